@@ -1,12 +1,13 @@
 #!/bin/sh
-# Makes dist/trilog, one file that needs nothing else: by `deno compile` where its runtime base can
-# be had, else a self-extracting file (shell stub, modules, deno). Says which one it made.
+# This script builds dist/trilog, a single self-contained executable. It uses `deno compile` if
+# Deno's base runtime (denort) is available. Otherwise it builds a self-extracting file that
+# consists of a shell stub, the program's modules and deno. It prints which kind it built.
 #
 #   deno task compile [--target aarch64-unknown-linux-gnu]
-#   sh compile.sh --modules DIRECTORY        only the program's modules, which deno runs
+#   sh compile.sh --modules DIRECTORY        build only the modules, to be run by deno
 #
-# A build for another system is dist/trilog-TARGET, and one for Windows ends in .exe. Runs in any
-# POSIX shell.
+# A cross build is named dist/trilog-TARGET, with the suffix .exe for Windows. The script runs in
+# any POSIX shell.
 #
 # DENO            the deno to build with and, in a self-extracting file, to ship
 # DENORT_BIN      a runtime base for `deno compile`, instead of the download
@@ -56,46 +57,46 @@ esac
 output=dist/trilog$suffix
 [ "$target" = "$host" ] || output=dist/trilog-$target$suffix
 
-# The least that works: files anywhere (data directories, tokens), the network, our own variables,
-# what the system says of itself (free space, users, its name and authorities), and starting ourselves
-# again (`trilog up`).
-# V8 begins with 1 MiB for young objects, which costs a busy broker a tenth of its time.
-# Each in quotes, for a shell.
-options=$(sed "s/.*/'&'/" lib/tools/cli/deno_options.txt | tr '\n' ' ')
+# The options grant only the permissions that trilog needs: files anywhere (data directories and
+# tokens), the network, trilog's own environment variables, system information (free space, users,
+# the host name and CA certificates), and starting trilog again (`trilog up`). They also enlarge
+# V8's young generation, because the default of 1 MiB costs a busy broker a tenth of its time. Each
+# option is quoted for the shell.
+options=$(sed "s/.*/'&'/" lib/terminal/deno_options.txt | tr '\n' ' ')
 
 mkdir -p dist
 work=$(mktemp -d "$PWD/dist/build.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 
-# Runs a command for 120 seconds at most. Not every system has timeout(1).
-briefly() {
+# Runs a command with a timeout of 120 seconds. Not every system has timeout(1).
+with_timeout() {
   "$deno" eval 'const [command, ...args] = Deno.args;
     const signal = AbortSignal.timeout(120_000);
     const { code } = await new Deno.Command(command, { args, signal, stdin: "null" }).spawn().status;
-    if (signal.aborted) console.error("no end within 120 s");
+    if (signal.aborted) console.error("timed out after 120 s");
     Deno.exit(code);' "$@"
 }
 
-# Returns 0 when the file was made, 1 when the base cannot be had. That outcome is remembered for
-# a day with its reason, so that only the first build waits for a download that fails.
+# Returns 0 if the executable was built, or 1 if the base runtime is unavailable. A failure and its
+# reason are cached for a day, so that only the first build waits for a download that fails.
 compile_with_base() {
-  remembered=dist/.no-base-$version-$target
-  if [ -z "${DENORT_BIN:-}" ] && [ -n "$(find "$remembered" -mmin -1440 2>/dev/null)" ]; then
+  failure_cache=dist/.no-base-$version-$target
+  if [ -z "${DENORT_BIN:-}" ] && [ -n "$(find "$failure_cache" -mmin -1440 2>/dev/null)" ]; then
     return 1
   fi
   eval "set -- $options"
-  if briefly "$deno" compile --quiet --no-check --no-prompt --target "$target" --allow-run \
+  if with_timeout "$deno" compile --quiet --no-check --no-prompt --target "$target" --allow-run \
     "$@" --output "$work/trilog$suffix" "$program/main.js" 2>"$work/log"; then
-    rm -f "$remembered"
+    rm -f "$failure_cache"
     return 0
   fi
   if [ -n "${DENORT_BIN:-}" ]; then
     cat "$work/log" >&2
     fail "Cannot compile trilog with DENORT_BIN=$DENORT_BIN: see above"
   fi
-  # The modules are bundled by now: what fails is the base.
-  sed -n -e '/<unknown>/d' -e 's/^ *1: //p' -e '/^no end/p' -e 's/^error: //p' "$work/log" | tail -n 1 >"$remembered"
+  # Bundling has already succeeded, so the failure must come from the base runtime.
+  sed -n -e '/<unknown>/d' -e 's/^ *1: //p' -e '/^timed out/p' -e 's/^error: //p' "$work/log" | tail -n 1 >"$failure_cache"
   return 1
 }
 
@@ -114,11 +115,11 @@ target_deno() {
     aarch64-unknown-linux-gnu) package=linux-arm64-glibc ;;
     x86_64-apple-darwin) package=darwin-x64 ;;
     aarch64-apple-darwin) package=darwin-arm64 ;;
-    *) fail "Cannot build for $target: the runtime base cannot be downloaded, and npm has no deno for it; name one in DENO_BIN_TARGET" ;;
+    *) fail "Cannot build for $target: the runtime base cannot be downloaded, and npm has no deno for it; set DENO_BIN_TARGET to a deno binary for that target" ;;
   esac
   (cd "$work" && npm pack --silent "@deno/$package@$version" >/dev/null 2>&1 &&
     tar -xzf ./*.tgz package/deno) ||
-    fail "Cannot build for $target: neither the runtime base nor npm's @deno/$package@$version can be had; name a deno for it in DENO_BIN_TARGET"
+    fail "Cannot build for $target: neither the runtime base nor npm's @deno/$package@$version is available; set DENO_BIN_TARGET to a deno binary for that target"
   echo "$work/package/deno"
 }
 
@@ -128,51 +129,52 @@ hash_of() { "$deno" eval 'const h = await crypto.subtle.digest("SHA-256", Deno.r
 
 build_self_extracting() {
   [ -z "$suffix" ] ||
-    fail "Cannot build for $target: the runtime base cannot be downloaded ($(cat "$remembered")), and a self-extracting file needs a Unix shell; name a downloaded denort.exe in DENORT_BIN"
+    fail "Cannot build for $target: the runtime base cannot be downloaded ($(cat "$failure_cache")), and a self-extracting file needs a Unix shell; set DENORT_BIN to a downloaded denort.exe"
   stub=$work/stub
   mark=@STUB_SIZE@
   runtime=$(target_deno)
   [ -f "$runtime" ] || fail "Cannot build for $target: there is no file $runtime"
-  import_late
-  # As the stub adds them up.
+  make_imports_lazy
+  # The stub computes the checksums in the same way.
   (cd "$program" && LC_ALL=C sh -c 'cksum -- *.js') >"$work/sums"
   tar -cf "$work/archive" -C "$program" .
   sed -e "s|@PROGRAM_HASH@|$(hash_of "$work/sums")|" -e "s|@PROGRAM_SUM@|$(sum_of "$work/sums")|" \
     -e "s|@ARCHIVE_SIZE@|$(size_of "$work/archive")|" -e "s|@DENO_HASH@|$(hash_of "$runtime")|" \
     -e "s|@DENO_SIZE@|$(size_of "$runtime")|" -e "s|@DENO_SUM@|$(sum_of "$runtime")|" \
-    -e "s|@OPTIONS@|$options|" lib/tools/cli/self_extracting.sh lib/tools/cli/start_deno.sh >"$stub.sized"
-  # The stub says its own size in ten digits, whose number does not change the size.
+    -e "s|@OPTIONS@|$options|" lib/terminal/self_extracting.sh lib/terminal/start_deno.sh >"$stub.sized"
+  # The stub contains its own size, padded to ten digits so that the value does not affect the size.
   size=$(($(size_of "$stub.sized") - ${#mark} + 10))
   sed -e "s|$mark|$(printf '%010d' "$size")|" "$stub.sized" >"$stub"
   cat "$stub" "$work/archive" "$runtime" >"$work/trilog"
   chmod 755 "$work/trilog"
 }
 
-# Deno reads at once all modules that it can see a program import. These it sees when they are needed.
-import_late() {
+# Deno loads every statically visible import at startup. This rewrites dynamic imports so that each
+# module is loaded only when it is needed.
+make_imports_lazy() {
   sed -i.old 's|import("\./\([^"]*\)")|import(new URL("\1", import.meta.url).href)|g' "$program"/*.js
   rm "$program"/*.old
 }
 
-# Modules of several commands are files of their own: a start reads only what its command needs.
+# Code that several commands share goes into separate files, so a command loads only what it needs.
 program=${modules:-$work/program}
 "$deno" bundle --quiet --platform deno --code-splitting --outdir "$program" main.ts
 build=$(git describe --always --dirty 2>/dev/null || echo "unknown build")
 sed -i.old "s|@TRILOG_BUILD@|$build|" "$program"/*.js
 rm "$program"/*.old
-# The page of `trilog lab` is a bundle of its own, for browsers.
+# The web page of `trilog lab` is a separate bundle, for browsers.
 for part in @LAB_PAGE@ @COURSE@; do
-  "$deno" run --quiet --no-check --allow-all lib/tools/grade/deno_embed.ts $part "$(grep -lF $part "$program"/*.js)"
+  "$deno" run --quiet --no-check --allow-all lib/course/grade/deno_embed.ts $part "$(grep -lF $part "$program"/*.js)"
 done
 if [ -n "$modules" ]; then
-  import_late
+  make_imports_lazy
   exit
 fi
 if compile_with_base; then
   kind="compiled with deno's runtime base"
 else
   build_self_extracting
-  kind="self-extracting (the runtime base of deno $version for $target cannot be had: $(cat "$remembered"))"
+  kind="self-extracting (the runtime base of deno $version for $target is unavailable: $(cat "$failure_cache"))"
 fi
 mv -f "$work/trilog$suffix" "$output"
 echo "$output: $target, $kind, $(size_of "$output") bytes"

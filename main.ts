@@ -1,12 +1,18 @@
-/** The program: a table of commands, and the terminal and signals of this process. */
+/**
+ * This is the entry point. It lists the commands, and connects them to the terminal and signals of
+ * this process.
+ */
 
 import { VERSION_TEXT } from "./lib/base/version.ts";
-import { DenoSignals } from "./lib/tools/cli/deno_signals.ts";
-import { denoTerminal } from "./lib/tools/cli/deno_terminal.ts";
-import { watchSignals } from "./lib/tools/cli/interruption.ts";
-import { type CommandTable, runProgram } from "./lib/tools/cli/program.ts";
+import { DenoSignals } from "./lib/terminal/deno_signals.ts";
+import { denoTerminal } from "./lib/terminal/deno_terminal.ts";
+import { watchSignals } from "./lib/terminal/interruption.ts";
+import { type CommandTable, runProgram } from "./lib/terminal/program.ts";
 
-/** Each import is written out, so that the bundler finds it; each runs only when it is needed. */
+/**
+ * Each import path is a literal so that the bundler can find it. A module is loaded only when it is
+ * needed.
+ */
 const commands: CommandTable = {
   atm: () => import("./cmd/atm.ts"),
   bench: () => import("./cmd/bench.ts"),

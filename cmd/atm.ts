@@ -1,23 +1,26 @@
-/** `trilog atm`: an ATM of the bank, its terminal, or both. */
+/**
+ * This module declares `trilog atm`, which runs a node of the replicated bank (an ATM), an
+ * interactive client, or both.
+ */
 
 import { language } from "../lib/apps/bank/client.ts";
-import { AppCommand } from "../lib/tools/applications/app_command.ts";
-import { flags, runAtmTerminal } from "../lib/tools/applications/atm.ts";
-import { recordLines } from "../lib/tools/applications/deno_record_file.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
+import { AppCommand } from "../lib/cli/apps/app_command.ts";
+import { flags, runAtmTerminal } from "../lib/cli/atm/atm.ts";
+import { recordHelpLines } from "../lib/cli/apps/deno_record_file.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "atm",
-  summary: "run an ATM of the bank, or its terminal",
+  summary: "run a node of the replicated bank example (an ATM), or a client for it",
   details: [
-    "Reads commands from its terminal or from a pipe, one a line:",
+    "Reads commands from the terminal or from a pipe, one per line:",
     "",
     ...AppCommand.helpOf(language),
     "",
-    "Amounts have at most two digits after the point. A command that moves money",
-    "may end with --request-id ID: repeated with the same ID it moves money once.",
+    "Amounts have at most two decimal places. A command that moves money may end with",
+    "--request-id ID. If a command is repeated with the same ID, the money moves only once.",
     "",
-    ...recordLines("bank", "deposits, withdrawals, transfers and balances", "an empty bank"),
+    ...recordHelpLines("bank", "deposits, withdrawals, transfers and balances", "an empty bank"),
   ].join("\n"),
   examples: [
     "trilog atm --id a1 --listen 127.0.0.1:7001 --data ./a1" +
@@ -26,13 +29,13 @@ export const command = defineCommand({
     "trilog atm --connect 127.0.0.1:7001 -- deposit alice 100",
   ],
   flags,
-  words: "one command, instead of a terminal",
+  words: "run this one command instead of reading commands from stdin",
   interruption: "server",
   async run(context) {
     const { connect } = context.flags;
     if (connect !== undefined) return await runAtmTerminal(context, connect);
-    // A terminal starts in half the time without the modules of a server.
-    const { runAtm } = await import("../lib/tools/applications/atm_node.ts");
+    // The server modules are loaded only here, which halves the startup time of a client.
+    const { runAtm } = await import("../lib/cli/atm/atm_node.ts");
     return await runAtm(context);
   },
 });

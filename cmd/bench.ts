@@ -1,22 +1,27 @@
-/** `trilog bench`: how fast it is, here and now. */
+/** This module declares `trilog bench`, which measures throughput, latency and failover time. */
 
-import { benchFailover } from "../lib/tools/bench/deno_failover.ts";
+import { benchFailover } from "../lib/cli/bench/deno_failover.ts";
 import {
   loadFlags,
   measureConsume,
   measureLatency,
   measureProduce,
-} from "../lib/tools/bench/queue.ts";
-import { ACCOUNTS, KEYS, measureAtm, measureKv, storeFlags } from "../lib/tools/bench/store.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
+} from "../lib/cli/bench/queue.ts";
+import { ACCOUNTS, KEYS, measureAtm, measureKv, storeFlags } from "../lib/cli/bench/store.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
 
 const produce = defineCommand({
   name: "produce",
-  summary: "acknowledged messages a second, many in flight",
+  summary: "measure produce throughput, with many messages in flight",
   examples: ["trilog bench produce", "trilog bench produce --size 1KiB --in-flight 10000 --json"],
   flags: {
-    messages: { type: "integer", min: 1, default: "500000", help: "messages to send" },
-    inFlight: { type: "integer", min: 1, default: "1000", help: "messages not yet acknowledged" },
+    messages: { type: "integer", min: 1, default: "500000", help: "number of messages to send" },
+    inFlight: {
+      type: "integer",
+      min: 1,
+      default: "1000",
+      help: "maximum number of messages that are sent but not yet acknowledged",
+    },
     ...loadFlags,
   },
   interruption: "graceful",
@@ -25,10 +30,10 @@ const produce = defineCommand({
 
 const latency = defineCommand({
   name: "latency",
-  summary: "time of one acknowledged message, one at a time",
+  summary: "measure produce latency, sending one message at a time",
   examples: ["trilog bench latency", "trilog bench latency --size 1KiB --messages 10000 --json"],
   flags: {
-    messages: { type: "integer", min: 1, default: "3000", help: "messages to send" },
+    messages: { type: "integer", min: 1, default: "3000", help: "number of messages to send" },
     ...loadFlags,
   },
   interruption: "graceful",
@@ -37,10 +42,15 @@ const latency = defineCommand({
 
 const consume = defineCommand({
   name: "consume",
-  summary: "messages a second read from the beginning",
+  summary: "measure consume throughput, reading a topic from the beginning",
   examples: ["trilog bench consume", "trilog bench consume --size 1KiB --partitions 4 --json"],
   flags: {
-    messages: { type: "integer", min: 1, default: "500000", help: "messages to write and read" },
+    messages: {
+      type: "integer",
+      min: 1,
+      default: "500000",
+      help: "number of messages to write and then read",
+    },
     ...loadFlags,
   },
   interruption: "graceful",
@@ -49,12 +59,25 @@ const consume = defineCommand({
 
 const failover = defineCommand({
   name: "failover",
-  summary: "gap in acknowledgements when a partition's leader is killed (-9)",
-  details: "Runs a cluster of its own in a temporary directory, since it kills servers.",
+  summary: "measure how long writes pause when a partition's leader is killed",
+  details: "Starts a separate cluster in a temporary directory, because it kills brokers\n" +
+    "with SIGKILL.",
   examples: ["trilog bench failover", "trilog bench failover --runs 10 --json"],
   flags: {
-    runs: { type: "integer", min: 1, max: 100, default: "5", help: "leaders to kill" },
-    basePort: { type: "integer", min: 1_024, max: 65_000, default: "19000", help: "as of `up`" },
+    runs: {
+      type: "integer",
+      min: 1,
+      max: 100,
+      default: "5",
+      help: "number of times to kill the leader",
+    },
+    basePort: {
+      type: "integer",
+      min: 1_024,
+      max: 65_000,
+      default: "19000",
+      help: "first port of the temporary cluster, as in `trilog up`",
+    },
   },
   interruption: "graceful",
   run: benchFailover,
@@ -62,27 +85,27 @@ const failover = defineCommand({
 
 const benchKv = defineCommand({
   name: "kv",
-  summary: "sets and gets a second of a key-value store",
-  details:
-    `Writes ${KEYS} keys, bench-ID-0 and so on, and deletes them at the end, also after a\n` +
-    "failure or Ctrl-C.",
+  summary: "measure the set and get throughput of a running key-value store",
+  details: `Writes ${KEYS} keys, named bench-ID-0 and so on, where ID is random. It deletes\n` +
+    "them at the end, even after a failure or Ctrl-C.",
   examples: [
     "trilog bench kv --connect 127.0.0.1:6001",
     "trilog bench kv --connect 127.0.0.1:6001 --in-flight 1 --messages 2000 --json",
     "trilog bench kv --connect 127.0.0.1:6001 --record history.jsonl",
   ],
-  flags: { ...storeFlags, size: { type: "size", default: "100", help: "bytes of a value" } },
+  flags: { ...storeFlags, size: { type: "size", default: "100", help: "size of each value" } },
   interruption: "graceful",
   run: measureKv,
 });
 
 const benchAtm = defineCommand({
   name: "atm",
-  summary: "deposits, transfers and balances a second of a bank",
-  details:
-    `Deposits into ${ACCOUNTS} accounts, bench-0 and so on, moves the money in a circle, and\n` +
-    "withdraws it at the end, also after a failure or Ctrl-C. Accounts cannot be deleted:\n" +
-    "the empty accounts remain, and with --record they are new ones, bench-ID-0 and so on.",
+  summary: "measure the deposit, transfer and balance throughput of a running bank",
+  details: `Deposits money into ${ACCOUNTS} accounts, named bench-0 and so on, and transfers\n` +
+    "it between them. It withdraws the money at the end, even after a failure or\n" +
+    "Ctrl-C. The empty accounts remain, because accounts cannot be deleted. With\n" +
+    "--record, each run uses new accounts, named bench-ID-0 and so on, where ID is\n" +
+    "random.",
   examples: [
     "trilog bench atm --connect 127.0.0.1:7001",
     "trilog bench atm --connect 127.0.0.1:7001 --in-flight 1 --messages 2000 --json",
@@ -95,7 +118,7 @@ const benchAtm = defineCommand({
 
 export const command = defineCommand({
   name: "bench",
-  summary: "measure a running cluster",
+  summary: "measure the throughput and latency of a running cluster",
   examples: ["trilog bench produce --in-flight 10000", "trilog bench latency --json"],
   subcommands: [produce, consume, latency, failover, benchKv, benchAtm],
 });

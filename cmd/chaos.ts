@@ -1,33 +1,56 @@
-/** `trilog chaos`: breaks a cluster of its own, and checks that it kept its promises. */
+/**
+ * This module declares `trilog chaos`, which injects faults into a temporary cluster and checks
+ * that its guarantees hold.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { breakClusters, testApp } from "../lib/tools/chaos/runs.ts";
-import { HIGHEST_SEED, WORKLOAD_NAMES } from "../lib/tools/chaos/settings.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { runChaos, testApp } from "../lib/verify/chaos/runs.ts";
+import { MAX_SEED, WORKLOAD_NAMES } from "../lib/verify/chaos/settings.ts";
 
 export const command = defineCommand({
   name: "chaos",
-  summary: "break a cluster of its own, and check that it kept its promises",
+  summary: "inject faults into a temporary cluster and check that its guarantees hold",
   details: [
-    "Starts servers as processes of this machine, in a temporary directory. Clients work and",
-    "record what they are answered while servers are killed, paused and cut off. At the end the",
-    "recorded history must be linearizable, the state complete and every file sound. The last",
-    "lines say so, and name a page that shows the run. The exit status is 1 where a promise was",
-    "broken; then the history, the data and the logs are kept.",
+    "Starts servers as local processes in a temporary directory. Clients send requests and",
+    "record the responses while servers are killed, paused and disconnected. At the end, " + "the",
+    "recorded history must be linearizable, no data may be lost, and every file must be " +
+    "intact.",
+    "The command prints the results and writes an HTML report. If a guarantee was " +
+    "violated, the",
+    "exit status is 1, and the history, the data and the logs are kept.",
     "",
-    "bank:      customers move money between accounts; the sum must stay",
-    "register:  clients read, write and compare keys of the store",
-    "queue:     producers and consumers; nothing lost, nothing twice, all in order",
+    "Workloads:\n" +
+    "  bank:      clients transfer money between accounts; the total must not change",
+    "  register:  clients read, write and compare-and-set keys of the key-value store",
+    "  queue:     clients produce and consume; no message may be lost, duplicated or " +
+    "reordered",
     "",
-    "kill, pause (SIGSTOP), partition and one-way always work. power, slow-disk, io-error and",
-    "clock need Linux, a C compiler and the right to start it, and disk-full the right to mount:",
-    "`deno task chaos` of the sources takes the same flags and has these rights. What cannot be",
-    "had is left out, with a line that says so.",
+    "Faults:\n" + "  kill:       a server is killed with SIGKILL and restarted\n" +
+    "  pause:      a server is paused with SIGSTOP and resumed\n" +
+    "  partition:  network links are cut in both directions\n" +
+    "  one-way:    network links are cut in one direction\n" +
+    "  power:      all servers lose power and their unsynced data\n" +
+    "  slow-disk:  every sync of a server is delayed\n" +
+    "  io-error:   a read, a write or a sync fails\n" +
+    "  clock:      the clocks of a server jump\n" +
+    "  disk-full:  the disk of a server runs out of space\n" + "\n" +
+    "The faults `kill`, `pause`, `partition` and `one-way` are always available. The faults\n" +
+    "`power`, `slow-disk`, `io-error` and `clock` need Linux and permission to run a C compiler.",
+    "`disk-full` needs permission to mount a file system. In a source checkout, `deno " +
+    "task chaos`",
+    "takes the same flags and has these permissions. A fault that is not available is " + "skipped",
+    "with a notice.",
     "",
-    "--app tests a program of yours instead, on a healthy cluster. It consumes $TRILOG_TOPIC as",
-    "$TRILOG_GROUP from $TRILOG_BOOTSTRAP, or from $KAFKA_BOOTSTRAP_SERVERS. For each message,",
-    "such as `order 17`, it prints what it did, such as `charged order 17`. It is killed right",
-    "after some of these lines, before it can acknowledge the message, and started again.",
-    "The kills end after --duration; then it has to finish.",
+    "--app tests your own consumer instead, against a healthy cluster. Your program must " +
+    "consume",
+    "$TRILOG_TOPIC in the group $TRILOG_GROUP, from $TRILOG_BOOTSTRAP or " +
+    "$KAFKA_BOOTSTRAP_SERVERS.",
+    "For each message, such as `order 17`, it must print what it did, such as `charged " +
+    "order 17`.",
+    "After some of these lines it is killed before it can acknowledge the message, and " +
+    "restarted.",
+    "The kills stop after --duration, and the program must then process the remaining " +
+    "messages.",
   ].join("\n"),
   examples: [
     "trilog chaos",
@@ -42,32 +65,46 @@ export const command = defineCommand({
       default: "bank",
       help: `one or more of ${WORKLOAD_NAMES.join(", ")}`,
     },
-    chaos: { type: "list", default: "kill,pause,partition,one-way", help: "kinds of faults" },
-    duration: { type: "duration", default: "30s", help: "how long faults come, for each workload" },
-    nodes: { type: "integer", min: 3, max: 9, default: "3", help: "ATMs, store nodes or brokers" },
-    app: { type: "string", placeholder: "COMMAND", help: "break this program, not the cluster" },
+    chaos: {
+      type: "list",
+      default: "kill,pause,partition,one-way",
+      help: "kinds of faults to inject",
+    },
+    duration: { type: "duration", default: "30s", help: "how long to inject faults, per workload" },
+    nodes: {
+      type: "integer",
+      min: 3,
+      max: 9,
+      default: "3",
+      help: "number of bank nodes, key-value nodes or brokers",
+    },
+    app: {
+      type: "string",
+      placeholder: "COMMAND",
+      help: "test this consumer program instead of the cluster",
+    },
     orders: {
       type: "integer",
       min: 1,
       max: 100_000,
       default: "200",
-      help: "with --app: how many messages it gets",
+      help: "with --app, the number of messages to send to the program",
     },
     seed: {
       type: "integer",
       min: 0,
-      max: HIGHEST_SEED,
-      help: "decides which faults come (default: drawn)",
+      max: MAX_SEED,
+      help: "seed that determines the sequence of faults (default: random)",
     },
-    html: { type: "path", help: "file for the page (default: chaos-SEED.html)" },
+    html: { type: "path", help: "file for the HTML report (default: chaos-SEED.html)" },
     basePort: {
       type: "integer",
       min: 1_024,
       max: 65_000,
       default: "21000",
-      help: "servers listen on free ports from here on",
+      help: "lowest port to use; servers listen on free ports from this one upwards",
     },
   },
-  run: ({ flags: { app, ...flags }, ...telling }) =>
-    app === undefined ? breakClusters(flags, telling) : testApp({ ...flags, app }, telling),
+  run: ({ flags: { app, ...flags }, ...output }) =>
+    app === undefined ? runChaos(flags, output) : testApp({ ...flags, app }, output),
 });

@@ -1,28 +1,37 @@
-/** `trilog cluster`: the state of a queue cluster, moves of its partitions, and its upkeep. */
+/**
+ * This module declares `trilog cluster` and its subcommands, which inspect and administer a queue
+ * cluster.
+ */
 
-import { printAddressHints } from "../lib/tools/admin/address_hints.ts";
-import { drainBroker, rebalanceBrokers, removeBroker } from "../lib/tools/admin/brokers.ts";
-import { showLevel } from "../lib/tools/admin/level.ts";
-import { admitManager, dismissManager, exchangeManager } from "../lib/tools/admin/managers.ts";
-import { movePartition, showStatus } from "../lib/tools/admin/status.ts";
-import { showAudit } from "../lib/tools/admin/users.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { backUpTo } from "../lib/tools/operations/backup.ts";
-import { managersCommand } from "../lib/tools/operations/managers_client.ts";
-import { recoverPartitions } from "../lib/tools/operations/partition_recovery.ts";
-import { restoreFrom } from "../lib/tools/operations/restore.ts";
+import { printAddressHints } from "../lib/cli/cluster/address_hints.ts";
+import { drainBroker, rebalanceBrokers, removeBroker } from "../lib/cli/cluster/brokers.ts";
+import { showLevel } from "../lib/cli/cluster/level.ts";
+import { runAddManager, runRemoveManager, runReplaceManager } from "../lib/cli/cluster/managers.ts";
+import { movePartition, showStatus } from "../lib/cli/cluster/status.ts";
+import { showAudit } from "../lib/cli/user/users.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
+import { backUpTo } from "../lib/cli/backup/backup.ts";
+import { managersCommand } from "../lib/cli/shared/managers_client.ts";
+import { recoverPartitions } from "../lib/cli/cluster/partition_recovery.ts";
+import { restoreFrom } from "../lib/cli/backup/restore.ts";
 
 const status = managersCommand({
   name: "status",
-  summary: "show managers, brokers and topics",
-  details:
-    "Where no majority of the managers answers, shows the last state that one of them has.\n" +
-    "The exit status is 0 for HEALTHY and BUSY (partitions move or start, or the cluster\n" +
-    "grows), 1 for SUSPECT (a broker is late or slow) and TROUBLE, 3 where no majority of\n" +
-    "the managers answers.\n" +
-    "--wait blocks until any one server may fail, which needs three servers, and then exits\n" +
-    "with 0. After --timeout it exits with 1, or with 3 without a majority of the managers.",
+  summary: "show the state of the managers, brokers and topics",
+  details: "If no majority of the managers responds, the command shows the last state known\n" +
+    "to one manager.\n" +
+    "\n" +
+    "The exit status is:\n" +
+    "  0  for HEALTHY, and for BUSY (partitions are moving or starting, or the\n" +
+    "     cluster is growing)\n" +
+    "  1  for SUSPECT (a broker is slow or its heartbeats are late), and for TROUBLE\n" +
+    "     (a server or a partition has a problem)\n" +
+    "  3  if no majority of the managers responds\n" +
+    "\n" +
+    "--wait blocks until the cluster can survive the failure of any one server, which\n" +
+    "requires three servers, and then exits with 0. If --timeout expires first, it\n" +
+    "exits with 1, or with 3 if no majority of the managers responds.",
   examples: [
     "trilog cluster status",
     "trilog cluster status --watch",
@@ -30,29 +39,40 @@ const status = managersCommand({
   ],
   interruption: "graceful",
   flags: {
-    watch: { type: "boolean", help: "show it again and again, until Ctrl-C" },
-    every: { type: "duration", default: "1s", help: "time between two looks of --watch" },
-    wait: { type: "boolean", help: "first wait until any one server may fail" },
-    timeout: { type: "duration", help: "longest time for --wait (default: no limit)" },
+    watch: { type: "boolean", help: "refresh the status continuously, until Ctrl-C" },
+    every: { type: "duration", default: "1s", help: "refresh interval for --watch" },
+    wait: {
+      type: "boolean",
+      help: "first wait until the cluster can survive the failure of any one server",
+    },
+    timeout: { type: "duration", help: "time limit for --wait (default: no limit)" },
   },
-  run: (context, ask, caller) =>
-    showStatus(context, ask, caller).then((status) =>
+  run: (context, callManager, caller) =>
+    showStatus(context, callManager, caller).then((status) =>
       printAddressHints(context, caller).then(() => status)
     ),
 });
 
 const move = managersCommand({
   name: "move",
-  summary: "place the replicas of a partition by hand",
-  details: "Waits until the move is done and shows how far it is. Ctrl-C ends the waiting, not\n" +
-    "the move; the same command again waits on.",
+  summary: "move the replicas of a partition to the given brokers",
+  details: "Waits until the move has finished, and shows its progress. Ctrl-C stops waiting\n" +
+    "but does not cancel the move. Run the same command again to resume waiting.",
   examples: [
     "trilog cluster move logs/0 --to b1,b2,b4",
     "trilog cluster move orders/3 --to b5,b1,b2 --json",
   ],
   interruption: "graceful",
-  positionals: { partition: { help: "TOPIC/PARTITION", completion: "partition" } },
-  flags: { to: { type: "names", required: true, help: "its brokers, the preferred leader first" } },
+  positionals: {
+    partition: { help: "the partition to move, as TOPIC/PARTITION", completion: "partition" },
+  },
+  flags: {
+    to: {
+      type: "names",
+      required: true,
+      help: "brokers that should hold the replicas, with the preferred leader first",
+    },
+  },
   run: movePartition,
 });
 
@@ -62,22 +82,28 @@ const brokerArgument = {
 
 const drain = managersCommand({
   name: "drain",
-  summary: "empty a broker: its leaderships first, then its replicas",
-  details:
-    "Waits until the broker holds nothing. Ctrl-C ends the waiting, not the draining; the\n" +
-    "same command again waits on. A drained broker gets no replicas until --cancel.",
+  summary: "move all partition leaders, and then all replicas, off a broker",
+  details: "Waits until the broker holds no replicas. Ctrl-C stops waiting but does not\n" +
+    "cancel the drain. Run the same command again to resume waiting. A drained broker\n" +
+    "is assigned no replicas until you run this command with --cancel.",
   examples: ["trilog cluster drain b1", "trilog cluster drain b1 --cancel"],
   interruption: "graceful",
   positionals: brokerArgument,
-  flags: { cancel: { type: "boolean", help: "let the broker have replicas again" } },
+  flags: {
+    cancel: {
+      type: "boolean",
+      help: "cancel the drain, so that the broker can be assigned replicas again",
+    },
+  },
   run: drainBroker,
 });
 
 const remove = managersCommand({
   name: "remove",
-  summary: "delete the registration of a broker that holds nothing",
-  details: "A broker that was drained, or that died and was replaced. If it starts again, it\n" +
-    "is refused and ends; with an empty data directory it may join as a new one.",
+  summary: "unregister a broker that holds no replicas",
+  details: "Use this for a broker that was drained, or that failed and was replaced. If a\n" +
+    "removed broker is started again, it is refused and exits. With an empty data\n" +
+    "directory, it can join as a new broker.",
   examples: ["trilog cluster remove b1", "trilog cluster remove b4 --json"],
   positionals: brokerArgument,
   run: removeBroker,
@@ -85,67 +111,75 @@ const remove = managersCommand({
 
 const rebalance = managersCommand({
   name: "rebalance",
-  summary: "even out replicas and leaders over the brokers",
-  details: "Also partitions that were placed by hand. A few are moved at a time. Ctrl-C ends it\n" +
-    "after those that are on their way; the same command again goes on.",
+  summary: "spread replicas and leaders evenly across the brokers",
+  details: "This also moves partitions that were placed with `trilog cluster move`. Only a\n" +
+    "few partitions move at a time. After Ctrl-C, the moves in progress finish and no\n" +
+    "new ones start. Run the same command again to continue.",
   examples: ["trilog cluster rebalance", "trilog cluster rebalance --json"],
   interruption: "graceful",
   run: rebalanceBrokers,
 });
 
-const newArgument = { manager: { help: "NEW=HOST:PORT of a manager that was never one before" } };
+const newManagerArgument = {
+  manager: {
+    help: "NAME=HOST:PORT of the new manager, which must never have been a manager before",
+  },
+};
 
 const addManager = managersCommand({
   name: "add-manager",
   summary: "add a manager",
-  details:
-    "Start it with an empty data directory and --peers naming the others and itself, before\n" +
-    "or after this. It votes as soon as it has caught up. Ctrl-C ends the waiting only.",
+  details: "Before or after this command, start the new manager with an empty data directory\n" +
+    "and with --peers listing all managers, including itself. It becomes a voter as\n" +
+    "soon as it has caught up. Ctrl-C stops waiting but does not cancel the change.",
   examples: [
     "trilog cluster add-manager m4=127.0.0.1:9004",
     "trilog cluster add-manager m4=127.0.0.1:9004 --json",
   ],
   interruption: "graceful",
-  positionals: newArgument,
-  run: admitManager,
+  positionals: newManagerArgument,
+  run: runAddManager,
 });
 
 const replaceManager = managersCommand({
   name: "replace-manager",
-  summary: "put a new manager in the place of another, dead or alive",
-  details: "Start the new one with an empty data directory and --peers naming the others and\n" +
-    "itself, before or after this. When it has caught up and votes, the old one is removed;\n" +
-    "if it still runs, it ends. Ctrl-C leaves it where it is; the same command again goes\n" +
-    "on. The new one must not be a manager already.",
+  summary: "replace a running or failed manager with a new one",
+  details: "Before or after this command, start the new manager with an empty data directory\n" +
+    "and with --peers listing the other managers and itself. It must not be a manager\n" +
+    "already. Once it has caught up and become a voter, the old manager is removed,\n" +
+    "and the old manager's process exits. Ctrl-C stops the replacement at its current\n" +
+    "step. Run the same command again to continue.",
   examples: [
     "trilog cluster replace-manager m1 m4=127.0.0.1:9004",
     "trilog cluster replace-manager m1 m4=127.0.0.1:9004 --json",
   ],
   interruption: "graceful",
   positionals: {
-    old: { help: "name of the manager that leaves", completion: "manager" },
-    ...newArgument,
+    old: { help: "name of the manager to replace", completion: "manager" },
+    ...newManagerArgument,
   },
-  run: exchangeManager,
+  run: runReplaceManager,
 });
 
 const removeManager = managersCommand({
   name: "remove-manager",
-  summary: "remove a manager, such as from five to three",
-  details: "The managers that stay must have a majority that is alive. The removed one ends if\n" +
-    "it runs. Ctrl-C ends the waiting only.",
+  summary: "remove a manager, for example to shrink from five managers to three",
+  details: "A majority of the remaining managers must be running. The removed manager exits\n" +
+    "if it is running. Ctrl-C stops waiting but does not cancel the change.",
   examples: ["trilog cluster remove-manager m5", "trilog cluster remove-manager m5 --json"],
   interruption: "graceful",
-  positionals: { manager: { help: "name of the manager that leaves" } },
-  run: dismissManager,
+  positionals: { manager: { help: "name of the manager to remove" } },
+  run: runRemoveManager,
 });
 
 const recover = defineCommand({
   name: "recover",
-  summary: "continue partitions that lost their majority for good",
-  details: "Only when the lost brokers will never return: what was acknowledged after the\n" +
-    "highest offset that --dry-run names is lost. The most complete survivor's log goes on\n" +
-    "in a new epoch; old replicas that return are refused and kept aside.",
+  summary: "recover partitions that have permanently lost a majority of their replicas",
+  details: "Use this only if the lost brokers will never return. It can lose data: any\n" +
+    "message that was acknowledged after the highest offset shown by --dry-run is\n" +
+    "lost. The partition continues in a new epoch from the surviving replica with the\n" +
+    "most complete log. If an old replica returns later, it is refused and its files\n" +
+    "are set aside.",
   examples: [
     "trilog cluster recover --dry-run",
     "trilog cluster recover logs/0 logs/1 --accept-loss",
@@ -153,44 +187,53 @@ const recover = defineCommand({
   interruption: "graceful",
   positionals: {
     partition: {
-      help: "each TOPIC/PARTITION; by default all without a living majority",
+      help: "partitions to recover, as TOPIC/PARTITION (default: all that have no live majority)",
       rest: true,
       completion: "partition",
     },
   },
   flags: {
-    dryRun: { type: "boolean", help: "say what is known and what may be lost; change nothing" },
-    acceptLoss: { type: "boolean", help: "do it" },
+    dryRun: {
+      type: "boolean",
+      help: "show the surviving replicas and what may be lost, without changing anything",
+    },
+    acceptLoss: {
+      type: "boolean",
+      help: "perform the recovery, accepting that acknowledged messages may be lost",
+    },
     ...queueFlags,
   },
   run: recoverPartitions,
 });
 
-const fileArgument = { file: { help: "the backup's file", completion: "file" } } as const;
+const fileArgument = { file: { help: "the backup file", completion: "file" } } as const;
 
 const backup = defineCommand({
   name: "backup",
   summary: "write topics, users and, with --with-data, all messages to a file",
-  details:
-    "Without --with-data the file holds no messages. With it, the file holds the cluster at\n" +
-    "one moment, while everything runs: whole transactions, the committed offsets of consumer\n" +
-    "groups, and the jobs of work groups. Transactions wait a moment for their commits.\n" +
-    "The file gets its name only after it has passed the test of `restore --check`. An existing\n" +
-    "file is kept unless --overwrite is given.",
+  details: "Without --with-data, the file holds no messages. With it, the file is a\n" +
+    "consistent snapshot of the running cluster. It contains only complete\n" +
+    "transactions, and includes the committed offsets of consumer groups and the job\n" +
+    "states of work groups. Transaction commits are briefly delayed while the\n" +
+    "snapshot is taken.\n" +
+    "\n" +
+    "The backup is written to a temporary file, and renamed to FILE only after it has\n" +
+    "passed the same check as `restore --check`. An existing file is kept unless\n" +
+    "--overwrite is given.",
   examples: [
     "trilog cluster backup topics.backup",
     "trilog cluster backup everything.backup --with-data",
   ],
   positionals: fileArgument,
-  // A backup that is ended leaves no unfinished file behind.
+  // The command handles signals itself, so that it can delete its unfinished file.
   interruption: "server",
   flags: {
-    withData: { type: "boolean", help: "messages, too" },
-    overwrite: { type: "boolean", help: "replace the file where it exists" },
+    withData: { type: "boolean", help: "also back up messages, committed offsets and job states" },
+    overwrite: { type: "boolean", help: "replace the file if it exists" },
     maxLevel: {
       type: "integer",
       min: 2,
-      help: "write a file that releases of this level can read",
+      help: "use only the formats of this feature level, so that older releases can read the file",
     },
     ...queueFlags,
   },
@@ -199,10 +242,10 @@ const backup = defineCommand({
 
 const restore = defineCommand({
   name: "restore",
-  summary: "create the topics of a backup, with the messages that are in it",
-  details: "None of the topics may exist. Keys, values, headers, times and offsets become what\n" +
-    "they were. The topics stay closed to clients until everything is restored. If a restore\n" +
-    "is interrupted, the same command resumes it.",
+  summary: "restore the topics, messages and users in a backup file",
+  details: "The topics must not exist yet. Messages keep their keys, values, headers,\n" +
+    "timestamps and offsets. Clients cannot use the topics until everything is\n" +
+    "restored. If a restore is interrupted, run the same command again to resume it.",
   examples: [
     "trilog cluster restore all.backup",
     "trilog cluster restore all.backup --check",
@@ -210,8 +253,14 @@ const restore = defineCommand({
   ],
   positionals: fileArgument,
   flags: {
-    check: { type: "boolean", help: "only verify that the file can be restored; needs no cluster" },
-    abandon: { type: "boolean", help: "delete what an unfinished restore of the file has created" },
+    check: {
+      type: "boolean",
+      help: "only check that the file can be restored, without connecting to a cluster",
+    },
+    abandon: {
+      type: "boolean",
+      help: "delete everything that an unfinished restore of this file has created",
+    },
     ...queueFlags,
   },
   run: restoreFrom,
@@ -219,27 +268,42 @@ const restore = defineCommand({
 
 const audit = managersCommand({
   name: "audit",
-  summary: "show administrative acts with their callers and outcomes",
-  details: "Refusals for lack of a right are among them. The managers keep the last 1,000 entries.",
+  summary: "show recent administrative operations, who requested them, and the results",
+  details: "Operations that were denied for lack of permission are included. The managers\n" +
+    "keep the last 1,000 entries.",
   examples: ["trilog cluster audit", "trilog cluster audit --last 100 --json"],
-  flags: { last: { type: "integer", min: 1, default: "20", help: "how many, newest last" } },
+  flags: {
+    last: {
+      type: "integer",
+      min: 1,
+      default: "20",
+      help: "number of recent entries to show, oldest first",
+    },
+  },
   run: showAudit,
 });
 
 const level = managersCommand({
   name: "level",
-  summary: "what the servers agree on, and who is missing for more",
-  details:
-    "A cluster of servers of several releases does what all of them know: its level. It rises\n" +
-    "by itself when every server has been connected for an hour and knows a higher one, or at\n" +
-    "once with --raise. After that an older trilog does not start on its data any more.\n" +
-    "--bootstrap may also name a node of a bank or a store.",
+  summary: "show or raise the feature level of a cluster",
+  details: "The feature level determines which features and data formats a cluster uses.\n" +
+    "While its servers run different releases, the cluster stays at a level that all\n" +
+    "of them support. The level rises automatically once every server supports a\n" +
+    "higher one and has been connected for an hour, or immediately with --raise.\n" +
+    "After that, older releases of trilog can no longer start on the cluster's data.\n" +
+    "\n" +
+    "--bootstrap may also be the address of a `trilog atm` or `trilog kv` node.",
   examples: [
     "trilog cluster level",
     "trilog cluster level --raise",
     "trilog cluster level --bootstrap 127.0.0.1:7001",
   ],
-  flags: { raise: { type: "boolean", help: "raise it now, or say who is missing" } },
+  flags: {
+    raise: {
+      type: "boolean",
+      help: "raise the feature level now, or list the servers that prevent raising it",
+    },
+  },
   run: showLevel,
 });
 

@@ -1,15 +1,18 @@
-/** `trilog explain`: what is wrong with a cluster, why, and what to do next. */
+/** This module declares `trilog explain`, which diagnoses a cluster and suggests what to do. */
 
-import { explain } from "../lib/tools/admin/explain.ts";
-import { managersCommand } from "../lib/tools/operations/managers_client.ts";
+import { explain } from "../lib/cli/explain/explain.ts";
+import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 
 export const command = managersCommand({
   name: "explain",
-  summary: "say what is wrong, why, and what to do next",
+  summary: "explain what is wrong with a cluster, why, and what to do next",
   details: [
-    "SUBJECT is `cluster`, a server's name, a topic or TOPIC/PARTITION. Each statement comes with",
-    "the observation that it rests on and its age. The exit status is 0 where all is well or on",
-    "its way, 1 where something is suspect or wrong, 3 where the managers have no majority.",
+    "SUBJECT is `cluster`, a server name, a topic, or TOPIC/PARTITION. Each finding is " +
+    "shown with",
+    "the evidence for it and the age of that evidence. The exit status is 0 if all is " +
+    "healthy or",
+    "progressing normally, 1 if a problem is suspected or found, and 3 if the managers have no\n" +
+    "majority.",
   ].join("\n"),
   examples: ["trilog explain", "trilog explain logs/0", "trilog explain --if-down b2,b3"],
   positionals: {
@@ -23,7 +26,8 @@ export const command = managersCommand({
     ifDown: {
       type: "names",
       placeholder: "ID,...",
-      help: "say instead what would stop if these servers stopped",
+      help: "show what would become unavailable if these servers stopped, instead of explaining " +
+        "SUBJECT",
       completion: "broker",
     },
   },

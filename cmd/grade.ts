@@ -1,33 +1,54 @@
-/** `trilog grade`: the scenarios of the course, on the submissions of its students. */
+/**
+ * This module declares `trilog grade`, which runs the course's test scenarios on students'
+ * submissions.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { gradeFolder } from "../lib/tools/grade/grading.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { gradeFolder } from "../lib/course/grade/grading.ts";
 
 export const command = defineCommand({
   name: "grade",
-  summary: "run the course's scenarios on the Raft of students, and write their grades",
+  summary: "grade students' Raft implementations with the course's test scenarios",
   details: [
-    "FOLDER has a folder with a raft.ts or kv.ts for each submission, or a .ts file for each; it",
-    "may be a submission itself. Each runs in a process without rights and passes a scenario only",
-    "where the grader has counted all its seeds. The results are a page of submissions by",
-    "scenarios with the runs that failed, grades.csv, and a file for Gradescope for each.",
+    "FOLDER contains one entry per submission: either a .ts file, or a folder with a " +
+    "raft.ts or",
+    "kv.ts. FOLDER may also be a single submission. Each submission runs in a process " + "without",
+    "permissions, and passes a scenario only if the grader confirms a pass for every seed.",
+    "The results are an HTML table of submissions and scenarios that shows the failed runs, the\n" +
+    "file grades.csv, and one Gradescope file per submission.",
     "",
-    "With --hand-out FOLDER gets the files that students begin with. They grade themselves with",
-    "`trilog grade .` there. The exit status is 1 where a scenario failed.",
+    "--hand-out writes the starter files to FOLDER. Students can check their own work by " +
+    "running",
+    "`trilog grade .` in that folder. The exit status is 1 if any scenario failed.",
   ].join("\n"),
   examples: [
     "trilog grade --hand-out my-raft",
     "trilog grade submissions --assignment election,log --seeds 20",
   ],
-  positionals: { folder: { help: "the submissions" } },
+  positionals: { folder: { help: "the folder that contains the submissions" } },
   flags: {
-    assignment: { type: "list", help: "election, log, ... (default: all that were begun)" },
-    seeds: { type: "integer", min: 1, max: 10_000, default: "5", help: "runs of each scenario" },
-    limit: { type: "duration", default: "30s", help: "longest time for one run of a scenario" },
-    total: { type: "duration", default: "10m", help: "longest time for one submission" },
+    assignment: {
+      type: "list",
+      help: "assignments to grade, such as election,log (default: all that were attempted)",
+    },
+    seeds: {
+      type: "integer",
+      min: 1,
+      max: 10_000,
+      default: "5",
+      help: "number of runs of each scenario, each with a different seed",
+    },
+    limit: { type: "duration", default: "30s", help: "time limit for one run of a scenario" },
+    total: { type: "duration", default: "10m", help: "time limit for one submission" },
     out: { type: "path", default: "grades", help: "folder for the results" },
-    pseudonyms: { type: "boolean", help: "numbers in place of names; names.csv has both" },
-    handOut: { type: "boolean", help: "write the files that students begin with" },
+    pseudonyms: {
+      type: "boolean",
+      help: "show numbers instead of students' names; names.csv lists the name for each number",
+    },
+    handOut: {
+      type: "boolean",
+      help: "write the starter files for students instead of grading",
+    },
   },
   run: gradeFolder,
 });

@@ -1,4 +1,7 @@
-/** `trilog group`: list, describe, reset and delete consumer groups. */
+/**
+ * This module declares `trilog group` and its subcommands, which manage consumer groups and work
+ * groups.
+ */
 
 import {
   deadFlags,
@@ -8,15 +11,15 @@ import {
   listGroups,
   resetFlags,
   resetOffsets,
-} from "../lib/tools/admin/groups.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
+} from "../lib/cli/group/groups.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
 
-const groupName = { group: { help: "the consumer group", completion: "group" } } as const;
+const groupName = { group: { help: "name of the group", completion: "group" } } as const;
 
 const list = defineCommand({
   name: "list",
-  summary: "list the consumer groups, and the work groups",
+  summary: "list consumer groups and work groups",
   examples: ["trilog group list", "trilog group list --json"],
   flags: queueFlags,
   run: listGroups,
@@ -24,8 +27,9 @@ const list = defineCommand({
 
 const describe = defineCommand({
   name: "describe",
-  summary: "show a group's members and its position in each partition",
-  details: "The lag of a partition is the number of its messages that the group has not committed.",
+  summary: "show a group's members, and its committed offset and lag in each partition",
+  details: "The lag is the number of messages in a partition after the group's committed\n" +
+    "offset.",
   examples: ["trilog group describe billing", "trilog group describe billing --json"],
   positionals: groupName,
   flags: queueFlags,
@@ -34,11 +38,11 @@ const describe = defineCommand({
 
 const reset = defineCommand({
   name: "reset",
-  summary: "have a group continue at another offset",
-  details:
-    "Refused while the group has members. To a time: to the first message at or after it by the\n" +
-    "producers' clocks, or to the end. --to -5 has it repeat the last five messages of each\n" +
-    "partition, --by -5 the five before its position.",
+  summary: "set a group's committed offsets, to replay or skip messages",
+  details: "The group must have no active members. If --to is a time, the group resumes at\n" +
+    "the first message whose producer timestamp is at or after that time, or at the\n" +
+    "end if there is none. --to -5 replays the last five messages of each partition.\n" +
+    "--by -5 moves each committed offset back by five.",
   examples: [
     "trilog group reset billing --topic orders --to earliest",
     "trilog group reset billing --topic orders --partition 3 --to 4711",
@@ -52,9 +56,9 @@ const reset = defineCommand({
 
 const remove = defineCommand({
   name: "delete",
-  summary: "delete a group and how far it has come in all partitions",
-  details: "Refused while it has members or workers. A group of that name that is made later\n" +
-    "begins like any new one.",
+  summary: "delete a group and its progress in all partitions",
+  details: "The group must have no active members or workers. If a group with the same name\n" +
+    "is created later, it starts like any new group.",
   examples: ["trilog group delete billing", "trilog group delete billing --json"],
   positionals: groupName,
   flags: queueFlags,
@@ -63,10 +67,10 @@ const remove = defineCommand({
 
 const dead = defineCommand({
   name: "dead",
-  summary: "list the dead jobs of a work group, have them tried again, or finish them",
-  details:
-    "Jobs are dead after their last retry, or when a worker gave them up. Where the group has\n" +
-    "a topic for dead letters, their copies are there, and they are finished by themselves.",
+  summary: "list, retry or discard the dead jobs of a work group",
+  details: "A job is dead when its last retry has failed or a worker has rejected it. If the\n" +
+    "group has a dead-letter topic, dead jobs are copied to that topic and then\n" +
+    "finished automatically.",
   examples: [
     "trilog group dead mail",
     "trilog group dead mail --revive",
@@ -79,7 +83,7 @@ const dead = defineCommand({
 
 export const command = defineCommand({
   name: "group",
-  summary: "list, describe, reset and delete consumer groups",
+  summary: "manage consumer groups and work groups",
   examples: ["trilog group list", "trilog group describe billing"],
   subcommands: [list, describe, reset, remove, dead],
 });

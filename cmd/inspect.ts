@@ -1,17 +1,23 @@
-/** `trilog inspect`: what a data directory holds, without a running server. */
+/**
+ * This module declares `trilog inspect`, which shows the contents of a data directory without a
+ * running server.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { inspect } from "../lib/tools/inspect/report.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { inspect } from "../lib/cli/inspect/report.ts";
 
 const flags = {
   records: { type: "boolean", help: "list every record of every segment" },
-  group: { type: "string", help: "only this group, such as atm, or TOPIC/PARTITION" },
+  group: { type: "string", help: "show only this Raft group, such as atm or TOPIC/PARTITION" },
   at: {
     type: "string",
     placeholder: "INDEX|TIME",
-    help: "show the state as of this log entry, or of this time (RFC 3339)",
+    help: "show the state as of this log index or time (RFC 3339)",
   },
-  diff: { type: "boolean", help: "compare two directories: the first entry or state that differs" },
+  diff: {
+    type: "boolean",
+    help: "compare two directories and show the first entry or state that differs",
+  },
 } as const;
 const positionals = {
   directory: { help: "data directory of one node", completion: "file" },
@@ -22,10 +28,13 @@ export const command = defineCommand({
   name: "inspect",
   summary: "show segments, records, hard state and snapshots of a data directory",
   details: [
-    "Changes nothing, and needs no lock: a directory in use may be looked at. Every",
-    "record's checksum is verified on the way; `trilog verify` reads the snapshots, too.",
-    "--at replays the stored log: accounts, keys or offsets as they were. --diff compares the",
-    "entries of two replicas and the state after them, and exits with 1 where they differ.",
+    "This command changes nothing and takes no lock, so it is safe on a directory that is " +
+    "in use.",
+    "It verifies the checksum of every record. `trilog verify` also checks the snapshots.",
+    "--at replays the stored log and shows the accounts, keys or offsets at that point. " +
+    "--diff",
+    "compares the log entries and resulting state of two replicas, and exits with 1 if " +
+    "they differ.",
   ].join("\n"),
   examples: [
     "trilog inspect ./trilog-data/b1",

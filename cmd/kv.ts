@@ -1,27 +1,30 @@
-/** `trilog kv`: a node of the key-value store, or a terminal of it. */
+/**
+ * This module declares `trilog kv`, which runs a node of the key-value store or a client for it.
+ */
 
 import { language } from "../lib/apps/kv/client.ts";
-import { AppCommand } from "../lib/tools/applications/app_command.ts";
-import { recordLines } from "../lib/tools/applications/deno_record_file.ts";
-import { CLOCK_ERROR_RATIO, flags, runClient } from "../lib/tools/applications/kv.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
+import { AppCommand } from "../lib/cli/apps/app_command.ts";
+import { recordHelpLines } from "../lib/cli/apps/deno_record_file.ts";
+import { CLOCK_ERROR_RATIO, flags, runClient } from "../lib/cli/kv/kv.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "kv",
-  summary: "run a node of the key-value store, or its client",
+  summary: "run a node of the replicated key-value store, or a client for it",
   details: [
-    "With --connect commands come from the words after --, a terminal, or a pipe,",
-    "one a line:",
+    "With --connect, it runs as a client. It executes the command after --, or reads " + "commands",
+    "from the terminal or a pipe, one per line. A node never reads standard input.",
     "",
     ...AppCommand.helpOf(language),
     "",
-    "get of a missing key prints nothing and exits 1. With --reads lease the leader",
-    "answers from its own state and clock, whose rate may differ from the others' by",
-    `${CLOCK_ERROR_RATIO * 100} %. ` +
-    "That clock stands still while a machine sleeps or is paused: a leader",
-    "that wakes may answer old values until its lease ends. A node never reads standard input.",
+    "`get` of a missing key prints nothing and exits with 1.\n" + "\n" +
+    "With --reads lease, the leader serves reads locally while its lease is valid. This assumes",
+    "that the clock rates of the nodes differ by no more than " +
+    `${CLOCK_ERROR_RATIO * 100} %.\nThe clock stops while a machine is suspended or paused, ` +
+    "so a leader that",
+    "resumes may return stale values until its lease expires.",
     "",
-    ...recordLines("kv", "get, set, delete and cas", "new keys"),
+    ...recordHelpLines("kv", "get, set, delete and cas", "new keys"),
   ].join("\n"),
   examples: [
     "trilog kv --id k1 --listen 127.0.0.1:6001 --data ./k1" +
@@ -30,13 +33,13 @@ export const command = defineCommand({
     "trilog kv --connect 127.0.0.1:6001 -- watch",
   ],
   flags,
-  words: "one command, instead of a terminal",
+  words: "run this one command instead of reading commands from stdin",
   interruption: "server",
   async run(context) {
     const { connect } = context.flags;
     if (connect !== undefined) return await runClient(context, connect);
-    // A client starts in half the time without the modules of a server.
-    const { runNode } = await import("../lib/tools/applications/kv_node.ts");
+    // The server modules are loaded only here, which halves the startup time of a client.
+    const { runNode } = await import("../lib/cli/kv/kv_node.ts");
     return await runNode(context);
   },
 });

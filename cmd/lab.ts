@@ -1,22 +1,29 @@
-/** `trilog lab`: the cluster in a browser. */
+/** This module declares `trilog lab`, which serves an interactive Raft simulation for browsers. */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { serveLab } from "../lib/tools/lab/deno_serving.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { serveLab } from "../lib/course/lab/deno_serving.ts";
 
 export const command = defineCommand({
   name: "lab",
-  summary: "watch Raft at work: a cluster in your browser, with lessons",
+  summary: "explore a simulated Raft cluster in your browser, with lessons",
   details: [
-    "The page runs the production Raft core, storage and replica layer in the browser, on a",
-    "virtual clock, network and disk. Crash nodes, cut links, send commands, step message by",
-    "message, and click anything to see why it is so. A link holds the whole run.",
+    "The page runs trilog's real Raft, storage and replication code in the browser, with a",
+    "simulated clock, network and disk. You can crash nodes, cut links, send commands, step",
+    "through messages, and click anything for an explanation. A link reproduces the whole " +
+    "run.",
     "",
-    "--export writes the page as one file of HTML that works offline, for a web site or a",
+    "--export writes the page as a single HTML file that works offline, for a web site or a",
     "course.",
   ].join("\n"),
   examples: ["trilog lab", "trilog lab --port 8090", "trilog lab --export lab.html"],
   flags: {
-    port: { type: "integer", min: 0, max: 65_535, default: "8080", help: "port on this machine" },
+    port: {
+      type: "integer",
+      min: 0,
+      max: 65_535,
+      default: "8080",
+      help: "local port on which to serve the page",
+    },
     export: { type: "path", help: "write the page to this file instead of serving it" },
   },
   interruption: "server",

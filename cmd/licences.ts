@@ -1,16 +1,23 @@
-/** `trilog licences`: the notices of what this program contains. */
+/**
+ * This module declares `trilog licences`, which prints the licence notices of trilog and of the
+ * third-party code in it.
+ */
 
-import own from "../LICENSE" with { type: "text" };
-import contained from "../lib/tools/cli/licences.txt" with { type: "text" };
-import ofPages from "../lib/tools/lab/page/LICENCES" with { type: "text" };
-import { defineCommand } from "../lib/tools/cli/command.ts";
+import trilogLicence from "../LICENSE" with { type: "text" };
+import thirdPartyLicences from "../lib/terminal/licences.txt" with { type: "text" };
+import webPageLicences from "../lib/course/lab/page/LICENCES" with { type: "text" };
+import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "licences",
-  summary: "print the licences of trilog and of what it contains",
+  summary: "print the licences of trilog and of the third-party software it includes",
   examples: ["trilog licences", "trilog licences | less"],
   async run({ terminal }) {
-    await terminal.print([own, contained, ofPages].map((text) => text.trim()).join("\n\n\n"));
+    await terminal.print(
+      [trilogLicence, thirdPartyLicences, webPageLicences].map((text) => text.trim()).join(
+        "\n\n\n",
+      ),
+    );
     return 0;
   },
 });

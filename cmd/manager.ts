@@ -1,12 +1,14 @@
-/** `trilog manager`: one of the managers of a queue cluster. */
+/** This module declares `trilog manager`, which runs one manager of a queue cluster. */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { managerCommandFlags, runManager } from "../lib/tools/launch/manager.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { managerCommandFlags, runManager } from "../lib/cli/server/manager.ts";
 
 export const command = defineCommand({
   name: "manager",
   summary: "run a manager of a queue cluster",
-  details: "Managers agree on brokers, topics and placements. Any majority of them is enough.",
+  details: "Managers store the cluster's metadata: its brokers, its topics, and the\n" +
+    "assignment of replicas to brokers. They replicate it with Raft, so a majority of\n" +
+    "them must be running.",
   examples: [
     "trilog manager --id m1 --listen 127.0.0.1:9001 --data ./m1 --peers m1=127.0.0.1:9001",
     "trilog manager --id m2 --listen 127.0.0.1:9002 --data ./m2" +

@@ -1,17 +1,19 @@
-/** `trilog produce`: the lines of stdin as messages of a topic. */
+/** This module declares `trilog produce`, which sends each line of stdin as a message. */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { produceFlags, produceLines } from "../lib/tools/messages/produce.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { produceFlags, produceLines } from "../lib/cli/produce/produce.ts";
 
 export const command = defineCommand({
   name: "produce",
-  summary: "send the lines of stdin to a topic",
-  details:
-    "Messages are bytes: every line comes out of `consume` as it went in. An acknowledged\n" +
-    "message is on the disks of a majority of its replicas, exactly once. A message that is\n" +
-    "refused ends the command at once. Ctrl-C sends what was read, then ends it.\n" +
-    "With --input json a line is what `consume --json` prints: an object with value (null for\n" +
-    "none) and perhaps key, headers, partition, time and encoding. Other fields are ignored,\n" +
+  summary: "send each line of stdin as a message to a topic",
+  details: "Lines are sent as raw bytes, so `trilog consume` prints them unchanged. An\n" +
+    "acknowledged message is stored exactly once, on the disks of a majority of the\n" +
+    "partition's replicas. If a message is refused, the command stops immediately. On\n" +
+    "Ctrl-C, it sends the lines that it has already read and then exits.\n" +
+    "\n" +
+    "With --input json, each line is a JSON object in the format that `consume\n" +
+    "--json` prints. The field value is required and may be null. The fields key,\n" +
+    "headers, partition, time and encoding are optional. Other fields are ignored\n" +
     "with a warning.",
   examples: [
     "cat access.log | trilog produce logs",
@@ -20,7 +22,7 @@ export const command = defineCommand({
     "trilog produce orders --header source=web --header trace=4bf92f < orders.txt",
     "trilog consume orders --json | trilog produce copy --input json",
   ],
-  positionals: { topic: { help: "the topic", completion: "topic" } },
+  positionals: { topic: { help: "the topic to write to", completion: "topic" } },
   interruption: "graceful",
   flags: produceFlags,
   run: produceLines,

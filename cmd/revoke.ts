@@ -1,9 +1,10 @@
-/** `trilog revoke`: take a right from a user. */
+/** This module declares `trilog revoke`, which removes a permission from a user. */
 
 import { grantCommand } from "./shared/grants.ts";
 
 export const command = grantCommand(
   "revoke",
-  "take a right from a user",
-  "Takes exactly the right that was granted, within moments also from open connections.",
+  "remove a permission from a user",
+  "The permission and the topics must match an earlier grant exactly. The change also applies\n" +
+    "to open connections, after a short delay.",
 );

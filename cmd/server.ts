@@ -1,14 +1,18 @@
-/** `trilog server`: a queue in one process, which grows into a cluster. */
+/**
+ * This module declares `trilog server`, which runs a manager and a broker in one process. Several
+ * such servers can form a cluster.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { runServer, serverCommandFlags } from "../lib/tools/launch/server.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { runServer, serverCommandFlags } from "../lib/cli/server/server.ts";
 
 export const command = defineCommand({
   name: "server",
-  summary: "run a queue in one process, alone or as one of several servers",
-  details: "It serves trilog's and Kafka's clients, curl and browsers at one address. Alone it\n" +
-    "keeps one copy of everything. A second server that joins it keeps another one; with\n" +
-    "the third any of them may fail.",
+  summary: "run a complete queue server in one process, alone or as part of a cluster",
+  details: "One address serves trilog clients, Kafka clients, HTTP clients and the web\n" +
+    "dashboard. A single server stores one replica of all data. A second server that\n" +
+    "joins it stores a second replica. With three servers, the cluster survives the\n" +
+    "failure of any one of them.",
   examples: [
     "trilog server",
     "trilog server --listen 10.0.0.1:9001 --token-file T",

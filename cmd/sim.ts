@@ -1,45 +1,112 @@
-/** `trilog sim`: the deterministic simulator. */
+/** This module declares `trilog sim`, which runs the deterministic simulator. */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { wrapped } from "../lib/tools/cli/width.ts";
-import { runSeeds } from "../lib/tools/lab/deno_seeds.ts";
-import { DEPLOYMENT_FAULT_KINDS } from "../lib/tools/sim/deployment/options.ts";
-import { FAULT_KINDS, SYSTEMS } from "../lib/tools/sim/options.ts";
-import { TRANSACTION_FAULT_KINDS } from "../lib/tools/sim/transactions/options.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { runSeeds } from "../lib/course/lab/deno_seeds.ts";
+import { DEPLOYMENT_FAULT_KINDS } from "../lib/verify/sim/deployment/options.ts";
+import { FAULT_KINDS, SYSTEMS } from "../lib/verify/sim/options.ts";
+import type { AnyFaultKind } from "../lib/verify/sim/simulate.ts";
+import { TRANSACTION_FAULT_KINDS } from "../lib/verify/sim/transactions/options.ts";
+
+const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
+  crash: "a process is killed and restarted",
+  power: "a machine loses power and some of its unsynced data",
+  pause: "a process is paused and resumed",
+  partition: "network links are cut",
+  clog: "network links deliver with a delay",
+  clock: "a wall clock jumps",
+  slow_disk: "every sync of a disk is delayed",
+  disk_full: "a disk runs out of space",
+  sync_error: "a sync fails",
+  read_error: "a read fails",
+  rot: "a byte on a disk is corrupted",
+  misdirected_write: "a write is lost or goes to the wrong position",
+  wipe: "a disk is replaced with an empty one",
+  membership: "the voters of a Raft group change",
+  transfer: "leadership is transferred",
+  starve: "processes get very little CPU time",
+  delete_group: "the directory of a Raft group is deleted",
+  put_back: "a disk is restored from an old copy",
+  reads: "servers restart with lease-based reads toggled",
+  diverge: "the state of a follower loses a command",
+  reset: "the connections of a running node are reset",
+  quarantine: "a node finds a replica corrupt and closes it",
+  unadopted: "a process is killed while it installs a snapshot",
+  restart: "a server is shut down cleanly and restarted",
+  crash_point: "a process dies right after a disk operation",
+  lost_group: "the directory of a Raft group is lost",
+  consumer: "a consumer dies or stops, and is replaced",
+  move: "a partition is moved to other brokers",
+  drain: "a broker is drained for a while",
+  rebalance: "the partitions are rebalanced",
+  alter: "the retention of a topic is changed",
+  grow: "a partition is added to a topic",
+  short_topic: "a topic is created and soon deleted",
+  join: "a new broker joins the cluster",
+  retire: "a broker is drained and removed",
+  recover: "a partition loses two replicas and is recovered",
+  new_address: "a server restarts with another address",
+  new_manager: "a manager is replaced by a new machine",
+  lost_move: "a partition loses two replicas while it is moved",
+  worker: "a worker of a work group dies, stops or is paused",
+  pause_all: "all servers are paused for hours",
+  hold_request: "a client's request is delayed",
+  hold_forwarded: "a request forwarded to a coordinator is delayed",
+  hold_decision: "a coordinator's commit or abort is delayed",
+  hold_answer: "the response to a client is delayed",
+  successor: "a client is paused, and a second instance starts",
+};
 
 const flags = {
-  seed: { type: "integer", min: 0, required: true, help: "decides everything that happens" },
-  runs: { type: "integer", min: 1, default: "1", help: "how many seeds, counting up from --seed" },
-  faults: { type: "list", help: "only these kinds of faults" },
-  system: { type: "choice", choices: SYSTEMS, default: "atm", help: "what is simulated" },
+  seed: { type: "integer", min: 0, required: true, help: "seed that determines the entire run" },
+  runs: {
+    type: "integer",
+    min: 1,
+    default: "1",
+    help: "number of runs, with consecutive seeds starting at --seed",
+  },
+  faults: { type: "list", help: "inject only these kinds of faults" },
+  system: { type: "choice", choices: SYSTEMS, default: "atm", help: "the system to simulate" },
   trace: { type: "path", help: "write every event of the run to this file (one run only)" },
-  tla: { type: "path", help: "write the first group as a trace of the Raft specification" },
-  html: { type: "path", help: "write the run as a page that shows it, at what broke" },
+  tla: {
+    type: "path",
+    help: "write a trace of the first Raft group to this file, for Raft's TLA+ specification",
+  },
+  html: { type: "path", help: "write an interactive HTML replay of the run to this file" },
 } as const;
 
 export const command = defineCommand({
   name: "sim",
-  summary: "run a cluster on a virtual clock, network and disk, under faults",
+  summary: "simulate a cluster under faults, with a virtual clock, network and disk",
   details: [
-    "The same seed always gives the same run and the same trace hash. A failing run is",
-    "made smaller and its faults are shown. Exit status 10: an invariant broke, 11: no",
-    "progress after healing, 12: a node's code failed.",
+    "The same seed always produces the same run and the same trace hash. A failing run is",
+    "minimised, and its faults are printed. The exit status is 10 if an invariant was " +
+    "violated,",
+    "11 if there was no progress after the faults ended, and 12 if a node's code threw an " +
+    "error.",
     "",
-    "The systems atm, kv and queue are groups on bare hosts. The system cluster is the",
-    "whole: managers, brokers, topics and clients as their commands start them. Each seed",
-    "switches some kinds of faults on; the run prints which. Kinds of atm, kv and queue:",
-    ...listed(FAULT_KINDS),
-    "Kinds of cluster:",
-    ...listed(DEPLOYMENT_FAULT_KINDS),
-    "The system servers is the same with `trilog server`, which grows from one to three.",
-    "The system transactions is a small cluster with transactional clients. Its kinds:",
-    ...listed(TRANSACTION_FAULT_KINDS),
+    "Each seed enables some kinds of faults, and the run prints which ones.\n",
+    "The systems `atm`, `kv` and `queue` are Raft groups without managers or brokers.",
+    "Their kinds of faults are:",
+    ...faultLines(FAULT_KINDS),
     "",
-    "--html writes the page of `trilog lab` with this run in it: the first that failed, or else",
-    "the last one. It opens at the broken invariant.",
+    "The system `cluster` is a full deployment with managers, brokers, topics and clients.\n" +
+    "Its kinds of faults are:",
+    ...faultLines(DEPLOYMENT_FAULT_KINDS),
+    "",
+    "The system `servers` is like `cluster`, but uses `trilog server` and grows from one " +
+    "server to three.",
+    "",
+    "The system `transactions` is a small cluster with transactional clients. Its kinds of " +
+    "faults are:",
+    ...faultLines(TRANSACTION_FAULT_KINDS),
+    "",
+    "--html writes the page of `trilog lab` with one run loaded: the first run that " +
+    "failed, or",
+    "the last run if none did. The page opens at the point where the invariant was " + "violated.",
     "",
     "--tla writes the variables of raft.tla (currentTerm, votedFor, state, commitIndex, log)",
-    "after each step, one JSON object a line; only faults that keep the members happen then.",
+    "after each step, as one JSON object per line. Faults that change membership are " +
+    "disabled.",
   ].join("\n"),
   examples: [
     "trilog sim --seed 7",
@@ -53,7 +120,7 @@ export const command = defineCommand({
   run: runSeeds,
 });
 
-/** Words in lines that are not too long for a terminal. */
-function listed(words: readonly string[]): string[] {
-  return wrapped(words.join(" "), 74).map((line) => `  ${line}`);
+/** Returns one line of help for each kind of fault. */
+function faultLines(kinds: readonly AnyFaultKind[]): string[] {
+  return kinds.map((kind) => `  ${kind.padEnd(18)} ${FAULT_DESCRIPTIONS[kind]}`);
 }

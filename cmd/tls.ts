@@ -1,7 +1,10 @@
-/** `trilog tls`: certificates for a small cluster, without an authority of one's own. */
+/**
+ * This module declares `trilog tls`, which creates certificates for a small cluster that has no
+ * certificate authority yet.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { initTls } from "../lib/tools/credentials/authority.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { initTls } from "../lib/cli/tls/certificate_authority.ts";
 
 const examples = [
   "trilog tls init ./tls 10.0.0.1 10.0.0.2 10.0.0.3",
@@ -10,26 +13,36 @@ const examples = [
 
 const init = defineCommand({
   name: "init",
-  summary: "make a private authority, and a certificate for each server",
-  details:
-    "DIR gets ca.pem, which servers and clients need, ca.key, which stays where it is, and\n" +
-    "HOST.pem and HOST.key for each HOST: the name or address that others dial. Run again, it\n" +
-    "makes new certificates by the same authority; SIGHUP has a server read its files again.",
+  summary: "create a private certificate authority and a certificate for each server",
+  details: "Writes these files to DIR:\n" +
+    "  ca.pem              the CA certificate, which all servers and clients need\n" +
+    "  ca.key              the CA's private key, which should not be copied anywhere\n" +
+    "  HOST.pem, HOST.key  a certificate and key for each HOST\n" +
+    "\n" +
+    "A HOST is the name or address with which others connect to a server. If you run\n" +
+    "the command again, it issues new certificates from the same CA. Send SIGHUP to a\n" +
+    "server to make it reload its certificate.",
   examples,
   positionals: {
-    dir: { help: "directory of the authority" },
+    dir: { help: "directory for the certificates and keys" },
     hosts: { rest: true, help: "names or addresses of the servers (default: this machine only)" },
   },
   flags: {
-    // With the day before, in which they begin: Apple takes 825 days in all.
-    days: { type: "integer", min: 1, max: 3_650, default: "824", help: "validity of certificates" },
+    // Certificates are backdated by one day, and Apple accepts a validity of at most 825 days.
+    days: {
+      type: "integer",
+      min: 1,
+      max: 3_650,
+      default: "824",
+      help: "number of days for which the certificates are valid",
+    },
   },
   run: initTls,
 });
 
 export const command = defineCommand({
   name: "tls",
-  summary: "make certificates for a small cluster",
+  summary: "create TLS certificates for a small cluster",
   examples,
   subcommands: [init],
 });

@@ -1,13 +1,17 @@
-/** `trilog token`: make the secret of a cluster, and the one that its clients get. */
+/**
+ * This module declares `trilog token`, which creates the cluster token (the servers' shared secret)
+ * and derives the client token from it.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { securityFlags } from "../lib/tools/cli/common_flags.ts";
-import { printClientToken, printNewToken } from "../lib/tools/credentials/secrets.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { securityFlags } from "../lib/terminal/common_flags.ts";
+import { printClientToken, printNewToken } from "../lib/cli/credentials/secrets.ts";
 
 const create = defineCommand({
   name: "create",
-  summary: "print a new token for the servers of a cluster",
-  details: "Store it in a file that only its owner may read, and give it to --token-file.",
+  summary: "print a new cluster token, the secret that the servers share",
+  details: "Store the token in a file that only its owner can read, and pass that file to\n" +
+    "--token-file.",
   examples: [
     "(umask 077; trilog token create > token)",
     "trilog manager --token-file token --id m1 --listen 10.0.0.1:9001 --data ./m1" +
@@ -18,9 +22,10 @@ const create = defineCommand({
 
 const client = defineCommand({
   name: "client",
-  summary: "print the token for a cluster's clients",
-  details: "It is made from the cluster's token. With it a process can do what clients can, and\n" +
-    "not what servers can. The HTTP API takes it as Authorization: Bearer.",
+  summary: "print the client token of a cluster",
+  details: "The client token is derived from the cluster token. It lets a process connect as\n" +
+    "a client, but not as a server. The HTTP API accepts it in the header\n" +
+    "Authorization: Bearer.",
   examples: [
     "(umask 077; trilog token client --token-file token > client-token)",
     'curl -H "Authorization: Bearer $(cat client-token)" http://10.0.0.1:9201/topics',
@@ -31,7 +36,7 @@ const client = defineCommand({
 
 export const command = defineCommand({
   name: "token",
-  summary: "make the secrets of a cluster and of its clients",
+  summary: "create the secret tokens for a cluster's servers and clients",
   examples: [
     "(umask 077; trilog token create > token)",
     "trilog token client --token-file token",

@@ -1,4 +1,7 @@
-/** `trilog topic`: create, list, describe, alter and delete topics. */
+/**
+ * This module declares `trilog topic` and its subcommands, which create, list, describe, alter and
+ * delete topics.
+ */
 
 import {
   alterFlags,
@@ -8,25 +11,25 @@ import {
   deleteTopic,
   describeTopic,
   listTopics,
-} from "../lib/tools/admin/topics.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { managersCommand } from "../lib/tools/operations/managers_client.ts";
+} from "../lib/cli/topic/topics.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 
-const topicName = { name: { help: "the topic", completion: "topic" } } as const;
+const topicName = { name: { help: "name of the topic", completion: "topic" } } as const;
 
 const create = managersCommand({
   name: "create",
   summary: "create a topic",
-  details:
-    "Each partition has three replicas, on three brokers of which two must be alive. One or\n" +
-    "two servers keep as many copies, and get more when others join.",
+  details: "Each partition has three replicas on three different brokers, and needs two of\n" +
+    "them to be running. A cluster of one or two servers keeps one replica per\n" +
+    "server, and adds replicas when more servers join.",
   examples: [
     "trilog topic create logs",
     "trilog topic create orders --partitions 12 --retention-time 7d --retention-bytes 10GiB",
     "trilog topic create jobs --until-done",
     "trilog topic create prices --compact",
   ],
-  positionals: { name: { help: "the new topic" } },
+  positionals: { name: { help: "name of the new topic" } },
   flags: createFlags,
   run: createTopic,
 });
@@ -48,8 +51,8 @@ const describe = managersCommand({
 
 const alter = managersCommand({
   name: "alter",
-  summary: "add partitions to a topic or change what it keeps",
-  details: "Keys go to other partitions once there are more of them.",
+  summary: "add partitions to a topic, or change its retention and other settings",
+  details: "Adding partitions changes which partition each key is sent to.",
   examples: [
     "trilog topic alter logs --partitions 6",
     "trilog topic alter logs --retention-time 2d --retention-bytes 0",
@@ -61,7 +64,7 @@ const alter = managersCommand({
 
 const remove = managersCommand({
   name: "delete",
-  summary: "delete a topic and everything in it",
+  summary: "delete a topic and all of its messages",
   examples: ["trilog topic delete logs", "trilog topic delete logs --json"],
   positionals: topicName,
   run: deleteTopic,

@@ -1,16 +1,22 @@
-/** `trilog up`: a whole cluster on this machine, every server a process of its own. */
+/**
+ * This module declares `trilog up`, which runs a whole cluster on this machine with one process per
+ * server.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { runCluster, upFlags } from "../lib/tools/launch/up.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { runCluster, upFlags } from "../lib/cli/up/up.ts";
 
 export const command = defineCommand({
   name: "up",
   summary: "run a whole cluster on this machine",
-  details: "Each manager and broker is a process of its own and may be killed. One that dies\n" +
-    "returns with --restart, or by the command that is printed. Started again on\n" +
-    "the same --data, the cluster has everything it had; more --managers or --brokers\n" +
-    "than before are added to it. Servers go on when this command is killed (kill -9):\n" +
-    "the next start then prints how to end them.",
+  details: "Each manager and broker runs as a separate process, so you can kill it to test\n" +
+    "failures. With --restart, a server that dies is restarted automatically.\n" +
+    "Otherwise, the command to restart it is printed.\n" +
+    "\n" +
+    "If you start it again with the same --data, the cluster keeps its data. If\n" +
+    "--managers or --brokers is higher than before, servers are added. If this\n" +
+    "command is killed with kill -9, the servers keep running, and the next start\n" +
+    "prints how to stop them.",
   examples: ["trilog up", "trilog up --brokers 5 --data /var/tmp/trilog --restart"],
   interruption: "server",
   flags: upFlags,

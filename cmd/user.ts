@@ -1,27 +1,32 @@
-/** `trilog user`: add, list and remove the users of a cluster, and change their passwords. */
+/**
+ * This module declares `trilog user` and its subcommands, which add, list and remove users and
+ * change their passwords.
+ */
 
-import { addUser, changePassword, listUsers, removeUser } from "../lib/tools/admin/users.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { newPasswordFlags } from "../lib/tools/credentials/new_password.ts";
-import { managersCommand } from "../lib/tools/operations/managers_client.ts";
+import { addUser, changePassword, listUsers, removeUser } from "../lib/cli/user/users.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
+import { newPasswordFlags } from "../lib/cli/credentials/new_password.ts";
+import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 
-const userName = { name: { help: "the user" } } as const;
+const userName = { name: { help: "name of the user" } } as const;
 
 const add = defineCommand({
   name: "add",
   summary: "add a user",
-  details:
-    "The first user must be an administrator: from then on the cluster serves only clients\n" +
-    "that log in, or that hold its token. The password stays here; the managers get\n" +
-    "what is needed to verify it.",
+  details: "The first user must be an administrator. Once a user exists, the cluster accepts\n" +
+    "only clients that log in or present a token. The password never leaves this\n" +
+    "machine, because the managers receive only the data needed to verify it.",
   examples: [
     "trilog user add root --admin",
     "trilog user add shop --new-password-file shop.password",
   ],
-  positionals: { name: { help: "the new user" } },
+  positionals: { name: { help: "name of the new user" } },
   flags: {
-    admin: { type: "boolean", help: "may do everything: the same as grant NAME admin '*'" },
+    admin: {
+      type: "boolean",
+      help: "make the user an administrator; the same as `trilog grant NAME admin '*'`",
+    },
     ...newPasswordFlags,
     ...queueFlags,
   },
@@ -30,7 +35,7 @@ const add = defineCommand({
 
 const list = managersCommand({
   name: "list",
-  summary: "list the users and their rights",
+  summary: "list the users and their permissions",
   examples: ["trilog user list", "trilog user list --json"],
   run: listUsers,
 });
@@ -38,8 +43,8 @@ const list = managersCommand({
 const remove = managersCommand({
   name: "remove",
   summary: "remove a user",
-  details:
-    "Its connections lose their rights within moments. After the last user all is open again.",
+  details: "The user's open connections lose their permissions after a short delay. Once the\n" +
+    "last user is removed, clients no longer need to log in.",
   examples: ["trilog user remove shop", "trilog user remove shop --json"],
   positionals: userName,
   run: removeUser,
@@ -48,7 +53,7 @@ const remove = managersCommand({
 const password = defineCommand({
   name: "password",
   summary: "change a user's password",
-  details: "A user may change its own, an administrator any.",
+  details: "Users can change their own password. An administrator can change any password.",
   examples: [
     "trilog user password shop",
     "trilog user password shop --user shop --password-file old --new-password-file new",

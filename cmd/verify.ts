@@ -1,19 +1,26 @@
-/** `trilog verify`: every checksum and invariant of a data directory, or what was acknowledged. */
+/**
+ * This module declares `trilog verify`, which checks the checksums and invariants of a data
+ * directory, or checks that no acknowledged message was lost.
+ */
 
-import { verify } from "../lib/tools/admin/verify.ts";
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
+import { verify } from "../lib/cli/verify/verify.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
 
 export const command = defineCommand({
   name: "verify",
-  summary: "check a data directory, or that nothing acknowledged was lost",
+  summary: "check a data directory, or check that no acknowledged message was lost",
   details: [
-    "Prints the place of each fault, and exits with 1 if there is one. Changes nothing,",
-    "and needs no lock: a directory in use may be looked at. What was written last and",
-    "never synced is no fault. Damage to files that only save work, and that the next",
-    "start creates again, is printed as harmless and leaves the exit status 0.",
-    "With --receipts it reads the topics of a running cluster instead, and counts messages",
-    "that `trilog produce --receipts FILE` was told are stored, and that are lost or changed.",
+    "Prints the location of each problem, and exits with 1 if there are any. It changes " +
+    "nothing",
+    "and takes no lock, so it is safe on a directory that is in use. An incomplete last " +
+    "write that",
+    "was never synced is not a problem. Damage to a file that the server rebuilds at its " + "next",
+    "start is reported as harmless, and the exit status remains 0.\n",
+    "With --receipts, it reads the topics of a running cluster instead. It counts the " +
+    "messages that",
+    "`trilog produce --receipts FILE` recorded as acknowledged but that are missing or " +
+    "changed.",
   ].join("\n"),
   examples: [
     "trilog verify ./trilog-data/b1",
@@ -27,13 +34,12 @@ export const command = defineCommand({
     receipts: {
       type: "path",
       placeholder: "FILE",
-      help: "check that the topics have what this file says was acknowledged",
+      help: "check that the cluster has every acknowledged message recorded in this file",
     },
     timeout: {
       type: "duration",
       default: "30s",
-      help:
-        "with --receipts: a cluster or a partition that does not answer for this long ends the command",
+      help: "with --receipts, fail if the cluster or a partition does not respond for this long",
     },
     ...queueFlags,
   },

@@ -1,11 +1,14 @@
-/** `trilog whoami`: what this client has proved to be, and what it may do. */
+/**
+ * This module declares `trilog whoami`, which shows the client's authenticated identity and
+ * permissions.
+ */
 
-import { whoami } from "../lib/tools/admin/users.ts";
-import { managersCommand } from "../lib/tools/operations/managers_client.ts";
+import { whoami } from "../lib/cli/user/users.ts";
+import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 
 export const command = managersCommand({
   name: "whoami",
-  summary: "show what this client has proved to be, and what it may do",
+  summary: "show who this client is authenticated as, and its permissions",
   examples: ["trilog whoami", "trilog whoami --user shop --password-file shop.password"],
   run: whoami,
 });

@@ -1,19 +1,23 @@
-/** `trilog why`: the life of one message. */
+/**
+ * This module declares `trilog why`, which traces one message from its producer to its consumers.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { why } from "../lib/tools/why/why.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
+import { why } from "../lib/cli/why/why.ts";
 
 export const command = defineCommand({
   name: "why",
-  summary: "follow one message: who sent it, when each replica had it, who received it",
+  summary: "trace a message: who sent it, when each replica stored it, and who read it",
   details: [
-    "Brokers remember times, the last 64 senders and readers of a partition and the last 10,000 jobs",
-    "of a group's home while they run; older times become less exact. A reader may fetch more than it",
-    "uses.",
+    "Brokers keep this information in memory, so it is lost when they restart. They keep the\n" +
+    "last 64 producers and readers of each partition, and the last 10,000 jobs of each coordinator",
+    "partition. Older times are less precise. A reader may have fetched a message that it " +
+    "never",
+    "processed.",
   ].join("\n"),
   examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],
-  positionals: { message: { help: "TOPIC/PARTITION@OFFSET, as receipts name it" } },
+  positionals: { message: { help: "the message, as TOPIC/PARTITION@OFFSET" } },
   flags: queueFlags,
   run: why,
 });

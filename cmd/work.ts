@@ -1,25 +1,34 @@
-/** `trilog work`: runs a command for each message of a topic, shared with other workers. */
+/**
+ * This module declares `trilog work`, which runs a command for each message of a topic as a worker
+ * in a work group.
+ */
 
-import { defineCommand } from "../lib/tools/cli/command.ts";
-import { workFlags, workOnTopic } from "../lib/tools/messages/work.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { workFlags, workOnTopic } from "../lib/cli/work/work.ts";
 
 export const command = defineCommand({
   name: "work",
-  summary: "run a command for each message of a topic, shared with other workers",
-  details: "Each message is a job of its own: any number of workers share the jobs of a group,\n" +
-    "whatever the number of partitions. The command gets the message on standard input, and\n" +
-    "TRILOG_KEY, TRILOG_OFFSET, TRILOG_ATTEMPT and TRILOG_HEADER_... in its environment.\n" +
-    "Exit status 0: the job is done. 75: it is tried again, and that does not count. Any other:\n" +
-    "it is tried again after a pause, and after the last retry given up. A worker that is\n" +
-    "killed loses its jobs to others after the lease. --retries, --backoff, --dead-letters,\n" +
-    "--ordered and --lease are settings of the group: they hold for all its workers.\n" +
-    "Ctrl-C lets running commands finish, and gives the other jobs back.",
+  summary: "run a command for each message of a topic, as one of a group of workers",
+  details: "Each message is a separate job. Any number of workers can share the jobs of a\n" +
+    "group, regardless of the number of partitions. The command receives the message\n" +
+    "on standard input, and TRILOG_KEY, TRILOG_OFFSET, TRILOG_ATTEMPT and\n" +
+    "TRILOG_HEADER_... in its environment.\n" +
+    "\n" +
+    "The command's exit status decides what happens to the job:\n" +
+    "  0      the job is done\n" +
+    "  75     the job is retried, and this attempt does not count towards --retries\n" +
+    "  other  the job is retried after a delay, and becomes a dead job after the last retry\n" +
+    "\n" +
+    "If a worker is killed, its jobs go to other workers when their leases expire.\n" +
+    "--retries, --backoff, --dead-letters, --ordered and --lease are settings of the\n" +
+    "group, so they apply to all of its workers. On Ctrl-C, running commands finish\n" +
+    "and all other jobs are released.",
   examples: [
     "trilog work jobs --group mail --parallel 4 -- ./send.sh",
     "trilog work jobs --group mail --retries 5 --backoff 1s..10m --dead-letters dead -- ./send.sh",
     "trilog work orders --group index --batch 100 --idle 10s -- ./index.py",
   ],
-  positionals: { topic: { help: "the topic", completion: "topic" } },
+  positionals: { topic: { help: "the topic that contains the jobs", completion: "topic" } },
   words: "the command to run, with its arguments",
   interruption: "graceful",
   flags: workFlags,

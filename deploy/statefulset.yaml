@@ -8,7 +8,7 @@ metadata:
   name: trilog
 spec:
   clusterIP: None
-  # The servers find each other before any of them is ready.
+  # The servers must be able to resolve each other before any of them is ready.
   publishNotReadyAddresses: true
   selector:
     app: trilog
@@ -58,7 +58,7 @@ spec:
         fsGroup: 1000
       containers:
         - name: trilog
-          # Load this image into the nodes, or replace the name by that in your registry.
+          # Load this image into the nodes, or use the name that it has in your registry.
           image: trilog
           # Without a tag the default is Always, which would ignore an image that the node has.
           imagePullPolicy: IfNotPresent
@@ -78,7 +78,7 @@ spec:
             - --join=trilog-0.trilog.$(NAMESPACE).svc:9001,trilog-1.trilog.$(NAMESPACE).svc:9001,trilog-2.trilog.$(NAMESPACE).svc:9001
             - --data=/var/lib/trilog/data
             - --token-file=/etc/trilog/token
-            # The pod's group may read the secret.
+            # This flag is needed because the mounted token file is readable by the pod's group.
             - --insecure
           ports:
             - containerPort: 9001

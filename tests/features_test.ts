@@ -1,4 +1,7 @@
-/** The first table of tests/README.md leads from every heading of the docs to tests that exist. */
+/**
+ * This test checks that the first table of tests/README.md maps every heading of the docs to tests
+ * that exist.
+ */
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -7,17 +10,17 @@ import { readReadmeTable } from "./readme_table.ts";
 
 const HERE = import.meta.dirname!;
 const DOCS = join(HERE, "../docs");
-/** Figures are measured, not tested. */
+/** The pages to check. figures.md is excluded because it contains measurements, not features. */
 const PAGES = [...Deno.readDirSync(DOCS)].map(({ name }) => `../docs/${name}`)
   .filter((path) => path.endsWith(".md") && !path.endsWith("/figures.md"))
   .concat("../docs/course/README.md", "../deploy/README.md");
 
-/** A heading's place in its page, as links name it. */
+/** Returns the link anchor of a heading. */
 function anchorOf(heading: string): string {
   return heading.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-");
 }
 
-/** Headings of a page as links; the page itself where it has none. */
+/** Returns a link to each heading of a page, or to the page itself if it has no headings. */
 function linksTo(page: string): string[] {
   const headings = Deno.readTextFileSync(join(HERE, page)).matchAll(/^## (.*)$/gm);
   const links = [...headings].map(([, heading]) => `${page}#${anchorOf(heading)}`);

@@ -1,28 +1,29 @@
 /**
- * Programs that tests use and that not every machine has. They are looked for on the PATH alone, so
- * that a PATH without them hides them. A missing one is named, and what needs it is skipped.
+ * This module finds and runs optional programs that tests use. It searches only the PATH, so a test
+ * can hide programs by changing the PATH. A missing program is reported, and the tests that need it
+ * are skipped.
  */
 
 import { join } from "@std/path";
 
-const found = new Map<string, string | null>();
+const cache = new Map<string, string | null>();
 
 /**
- * Path of the first program with one of these names that succeeds with the words `probe`; null,
- * after a line that names `what`, where there is none.
+ * Returns the path of the first program with one of these names that succeeds with the arguments
+ * `probe`. If there is none, prints a line that names `what` and returns null.
  */
 export function findProgram(
   what: string,
   names: readonly string[] = [what],
   probe: readonly string[] = ["--version"],
 ): string | null {
-  const known = found.get(what);
+  const known = cache.get(what);
   if (known !== undefined) return known;
   const directories = (Deno.env.get("PATH") ?? "").split(":").filter((path) => path !== "");
   const places = names.flatMap((name) => directories.map((directory) => join(directory, name)));
-  const path = places.find((place) => succeeds(place, probe)) ?? null;
+  const path = places.find((commandOptions) => succeeds(commandOptions, probe)) ?? null;
   if (path === null) console.log(`not installed: ${what}`);
-  found.set(what, path);
+  cache.set(what, path);
   return path;
 }
 
@@ -35,46 +36,55 @@ function succeeds(command: string, args: readonly string[]): boolean {
   }
 }
 
-/** A browser for tests of pages, from Debian or from its makers. */
+/** Finds Chromium or Google Chrome for the browser tests. */
 export function findChromium(): string | null {
   return findProgram("chromium", ["chromium", "chromium-browser", "google-chrome"]);
 }
 
-/** util-linux's script(1), which lends a terminal to a process; others have no such flags. */
+/**
+ * Finds util-linux's script(1), which runs a process in a pseudo-terminal. Other versions have
+ * different flags.
+ */
 export function findScript(): string | null {
   return findProgram("script (util-linux)", ["script"], ["-qec", "true", "/dev/null"]);
 }
 
-/** A Python that has this module. */
+/** Finds a Python interpreter that has this module. */
 export function findPython(module: string): string | null {
   return findProgram(`python3 with ${module}`, ["python3"], ["-c", `import ${module}`]);
 }
 
-interface Execution extends Pick<Deno.CommandOptions, "cwd" | "env"> {
-  readonly longestMs?: number;
+interface ExecuteOptions extends Pick<Deno.CommandOptions, "cwd" | "env"> {
+  readonly timeoutMs?: number;
 }
 
-/** Runs a program to its end, or until its time is over. `printed`: both of its streams. */
+/**
+ * Runs a program until it exits or times out. `printed` holds its standard output and standard
+ * error.
+ */
 export async function execute(
   [command, ...args]: readonly string[],
-  { longestMs = 1_200_000, ...place }: Execution = {},
+  { timeoutMs = 1_200_000, ...commandOptions }: ExecuteOptions = {},
 ) {
-  const signal = AbortSignal.timeout(longestMs);
-  const options = { args, ...place, signal, stdin: "null" } as const;
+  const signal = AbortSignal.timeout(timeoutMs);
+  const options = { args, ...commandOptions, signal, stdin: "null" } as const;
   const { success, code, ...output } = await new Deno.Command(command, options).output();
   const decoder = new TextDecoder();
   const [stdout, stderr] = [decoder.decode(output.stdout), decoder.decode(output.stderr)];
   return { success, code, stdout, stderr, printed: stdout + stderr, timedOut: signal.aborted };
 }
 
-/** The standard output of a program that must succeed. */
-export async function outputOf(words: readonly string[], options?: Execution): Promise<string> {
+/** Runs a program that must succeed, and returns its standard output. */
+export async function outputOf(
+  words: readonly string[],
+  options?: ExecuteOptions,
+): Promise<string> {
   const { success, stdout, printed } = await execute(words, options);
   if (success) return stdout;
   throw new Error(`Cannot run ${words.join(" ")}: ${printed.slice(-2_000)}`);
 }
 
-/** The same as {@link execute} for the deno that runs the tests. */
-export function runDeno(args: readonly string[], options: Execution = {}) {
+/** Runs the deno executable of this test run with {@link execute}. */
+export function runDeno(args: readonly string[], options: ExecuteOptions = {}) {
   return execute([Deno.execPath(), ...args], { env: { NO_COLOR: "1" }, ...options });
 }

@@ -1,10 +1,13 @@
-/** Tables of README files that a program writes, each between two marks. */
+/**
+ * This module reads and writes generated tables in README files. Each table is enclosed by two
+ * named markers.
+ */
 
 import { join } from "@std/path";
 
 const README = join(import.meta.dirname!, "README.md");
 
-/** A README around the table of a name: what is before, between and after its marks. */
+/** Splits a README into the text before, between and after the markers with this name. */
 function partsOf(mark: string, path: string): readonly [string, string, string] {
   const [begin, end] = [`<!-- ${mark}: begin -->`, `<!-- ${mark}: end -->`];
   const [before, rest] = Deno.readTextFileSync(path).split(begin);
@@ -13,7 +16,7 @@ function partsOf(mark: string, path: string): readonly [string, string, string] 
   return [before + begin, table, end + after];
 }
 
-/** Puts a table between the marks of its name, and its columns under each other. */
+/** Writes a table between the markers with this name, and aligns its columns. */
 export async function writeReadmeTable(
   mark: string,
   table: string,
@@ -24,20 +27,20 @@ export async function writeReadmeTable(
   await new Deno.Command(Deno.execPath(), { args: ["fmt", "--quiet", path] }).output();
 }
 
-/** The rows of the table between those marks, without its titles. */
+/** Returns the rows of the table between the markers, without its header. */
 export function readReadmeTable(mark: string, path: string = README): string[][] {
   const lines = partsOf(mark, path)[1].split("\n").filter((line) => line.startsWith("|"));
   return lines.slice(2).map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
 }
 
-/** Notes in tests/README.md what a command found when it last ran as a whole. */
-export async function noteResult(command: string, result: string): Promise<void> {
-  const known = new Map(readReadmeTable("last results") as [string, string][]);
-  const rows = [...known.set(`\`${command}\``, result)];
+/** Records the result of a command's last complete run in tests/README.md. */
+export async function recordResult(command: string, result: string): Promise<void> {
+  const results = new Map(readReadmeTable("last results") as [string, string][]);
+  const rows = [...results.set(`\`${command}\``, result)];
   await writeReadmeTable("last results", markdownTable(["command", "last result"], rows));
 }
 
-/** A table in Markdown, its columns not aligned yet. */
+/** Returns a Markdown table whose columns are not aligned. */
 export function markdownTable(
   titles: readonly string[],
   rows: readonly (readonly (string | number)[])[],

@@ -1,13 +1,16 @@
-/** For servers in the test's own process, on the machine's clock, sockets and disk. */
+/**
+ * This module has helpers for servers that run inside the test's process with the real clock,
+ * sockets and disk.
+ */
 
 import { silentLogger } from "../lib/base/logger.ts";
 import { Prng } from "../lib/base/prng.ts";
 import { systemClock } from "../lib/base/system_clock.ts";
 import { randomIdentity } from "../lib/base/system_random.ts";
 
-export { eventually, PATIENCE_MS } from "./e2e/waiting.ts";
+export { eventually, TIMEOUT_MS } from "./e2e/waiting.ts";
 
-/** What every such server is started with; `name`: a letter and a digit. */
+/** Returns the common options for such a server. `name` consists of a letter and a digit. */
 export function serverOptions(name: string) {
   return {
     name,

@@ -1,36 +1,36 @@
-/** Refusals as values, so that a test compares them like answers. */
+/** This module converts refusals into values, so that tests can compare them like results. */
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../lib/base/errors.ts";
 
-/** What `act` returns, or the code that it is refused with. Any other error passes. */
-export function orCode<T>(act: () => T): T | string {
+/** Returns the result of `action`, or the error code if it is refused. Other errors are rethrown. */
+export function resultOrCode<T>(action: () => T): T | string {
   try {
-    return act();
+    return action();
   } catch (thrown) {
     if (thrown instanceof TrilogError) return thrown.code;
     throw thrown;
   }
 }
 
-/** That code, or "none". */
-export function codeOf(act: () => unknown): string {
-  return orCode(() => (act(), "none"));
+/** Returns the error code with which `action` is refused, or "none". */
+export function codeOf(action: () => unknown): string {
+  return resultOrCode(() => (action(), "none"));
 }
 
-/** Demands a refusal with this code, whose message includes `words`. */
-export function throwsWith(code: ErrorCode, act: () => unknown, words = ""): TrilogError {
-  const error = assertThrows(act, TrilogError, words);
+/** Asserts that `action` is refused with this code and with a message that includes `messagePart`. */
+export function throwsWith(code: ErrorCode, action: () => unknown, messagePart = ""): TrilogError {
+  const error = assertThrows(action, TrilogError, messagePart);
   assertEquals(error.code, code, error.message);
   return error;
 }
 
 export async function rejectsWith(
   code: ErrorCode,
-  act: () => PromiseLike<unknown>,
-  words = "",
+  action: () => PromiseLike<unknown>,
+  messagePart = "",
 ): Promise<TrilogError> {
-  const error = await assertRejects(act, TrilogError, words);
+  const error = await assertRejects(action, TrilogError, messagePart);
   assertEquals(error.code, code, error.message);
   return error;
 }

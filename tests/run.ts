@@ -1,17 +1,17 @@
 /**
- * Runs tests by kind, and ends with one line that counts them. The path of a test file alone decides
- * its kind:
+ * This script runs tests by kind and prints a summary line. The path of a test file determines its
+ * kind:
  *
- *     promises   tests/promises/: each promise of the README once, by real processes
- *     processes  tests/{chaos,clients,e2e,releases}/: all other tests that start servers; those that
- *                need programs which not every machine has are in clients/, and skipped without them
- *     slow       names that end in `_slow_test.ts`, and the folders and files of SLOW below
+ *     promises   tests/promises/, which checks each promise of the README once on real processes
+ *     processes  tests/{chaos,clients,e2e,releases}/, all other tests that start servers. Tests
+ *                that need optional programs are in clients/, and are skipped without them.
+ *     slow       names that end in `_slow_test.ts`, and the folders and files in SLOW below
  *     fast       everything else
  *
- *     deno run -A tests/run.ts fast promises     what `deno task test` runs; deno.json has the others
+ *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
  *
- * `deno test` evaluates every module anew for each test file, which takes a third of a second of
- * processor time. So the fast files are imported by a few modules, which are run as test files.
+ * `deno test` evaluates every module again for each test file, which takes a third of a second of
+ * CPU time. To avoid that, a few generated modules import the fast files and are run instead.
  */
 
 import { walkSync } from "@std/fs";
@@ -19,55 +19,61 @@ import { join, relative, toFileUrl } from "@std/path";
 
 const ROOT = join(import.meta.dirname!, "..");
 const GROUP_COUNT = 6;
-/** No more count: tests have ten ranges of ports, and one test runs others. */
+/**
+ * At most four cores are used, because there are only ten port ranges and one test runs other
+ * tests.
+ */
 const CORES = Math.min(navigator.hardwareConcurrency, 4);
 
-/** Folders and files that take seconds, the longest first, so that no core is idle at the end. */
+/**
+ * The folders and files that take seconds. The longest come first, so that no core is idle at the
+ * end.
+ */
 const SLOW = [
-  "tools/sim",
+  "verify/sim",
   "queue/client/failover_slow_test.ts",
   "queue/broker",
   "scenarios",
   "apps",
   "crashpoints",
   "consensus/storage/crash_test.ts",
-  "consensus/storage/rot_test.ts",
+  "consensus/storage/corruption_test.ts",
   "queue/metadata/simulation_test.ts",
 ];
 
-/** In the order in which they run. */
+/** The kinds of tests, in the order in which they run. */
 const KINDS = ["fast", "slow", "promises", "processes"] as const;
 type Kind = typeof KINDS[number];
 
 /**
- * One more than there are cores: some tests wait. With more, the servers that tests start lose their
- * leaders for want of processor time.
+ * The number of files that run concurrently. It exceeds the core count by one because some tests
+ * wait. With more, the servers under test would lose their leaders for lack of CPU time.
  */
-const FILES_AT_ONCE = CORES + 1;
+const CONCURRENCY = CORES + 1;
 
-/** Place of the first entry that is the file or a folder around it; -1: there is none. */
-function placeInSlow(file: string): number {
+/** Returns the index of the first entry of `SLOW` that is or contains the file, or -1. */
+function slowIndex(file: string): number {
   return SLOW.findIndex((entry) => file === entry || file.startsWith(`${entry}/`));
 }
 
-/** `file`: path within tests. */
+/** Returns the kind of a file, whose path is relative to tests/. */
 function kindOf(file: string): Kind | null {
   if (file.startsWith("bench/")) return null;
   if (file.startsWith("promises/")) return "promises";
   if (/^(chaos|clients|e2e|releases)\//.test(file)) return "processes";
-  return file.endsWith("_slow_test.ts") || placeInSlow(file) >= 0 ? "slow" : "fast";
+  return file.endsWith("_slow_test.ts") || slowIndex(file) >= 0 ? "slow" : "fast";
 }
 
-/** Test files of a kind by their paths within tests, in the order in which they start. */
+/** Returns the test files of a kind, relative to tests/, in the order in which they start. */
 function filesOf(kind: Kind): string[] {
-  const place = (file: string) => (placeInSlow(file) + SLOW.length + 1) % (SLOW.length + 1);
+  const rank = (file: string) => (slowIndex(file) + SLOW.length + 1) % (SLOW.length + 1);
   return [...walkSync(import.meta.dirname!, { match: [/_test\.ts$/], includeDirs: false })]
     .map(({ path }) => relative(import.meta.dirname!, path))
     .filter((file) => kindOf(file) === kind)
-    .sort((left, right) => place(left) - place(right) || (left < right ? -1 : 1));
+    .sort((left, right) => rank(left) - rank(right) || (left < right ? -1 : 1));
 }
 
-/** Writes modules that import these files into a directory; gives their paths. */
+/** Writes modules that import these files into a directory, and returns their paths. */
 function grouped(files: readonly string[], directory: string): string[] {
   return Array.from({ length: GROUP_COUNT }, (_, group) => {
     const imports = files.filter((_, at) => at % GROUP_COUNT === group)
@@ -85,7 +91,7 @@ interface FileResult {
   readonly skipped: number;
 }
 
-/** Runs one file, and prints what it printed when it has ended. */
+/** Runs one file, and prints its output when it has finished. */
 async function run(path: string): Promise<FileResult> {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
@@ -95,12 +101,12 @@ async function run(path: string): Promise<FileResult> {
   }).output();
   await Deno.stdout.write(stdout);
   await Deno.stderr.write(stderr);
-  // The lines `ok | 12 passed | 0 failed | 1 ignored (1s)` that deno ends with.
+  // Find deno's summary lines, such as `ok | 12 passed | 0 failed | 1 ignored (1s)`.
   const lines = new TextDecoder().decode(stdout).match(/^(?:ok|FAILED) \| \d+ passed.*\)$/gm) ??
     [""];
   const sum = (what: string) =>
     lines.reduce((all, line) => all + Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0), 0);
-  // A file that does not load has no such line.
+  // A file that fails to load has no summary line.
   const failed = sum("failed") || (success ? 0 : 1);
   return { path, passed: sum("passed"), failed, skipped: sum("ignored") };
 }
@@ -115,7 +121,7 @@ async function runAll(kind: Kind): Promise<readonly FileResult[]> {
   const runNext = async () => {
     while (paths.length > 0) results.push(await run(paths.shift()!));
   };
-  await Promise.all(Array.from({ length: FILES_AT_ONCE }, runNext));
+  await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
   Deno.removeSync(directory, { recursive: true });
   return results;
 }

@@ -1,4 +1,4 @@
-/** What programs could use of a release is still there. */
+/** These tests check that the public interface of every release still exists. */
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -10,7 +10,10 @@ import { surfaceOf } from "./releases/surface.ts";
 const ROOT = join(import.meta.dirname!, "..");
 const present = new Set(await surfaceOf(ROOT));
 
-/** Modules may have moved, as long as their paths lead to them. promises/stored_test.ts has metrics. */
+/**
+ * Returns whether an item still exists. Modules may move as long as their released paths still
+ * resolve. promises/stored_test.ts checks the metrics.
+ */
 function isThere(line: string): boolean {
   const [kind, path] = line.split(" ");
   if (kind === "metric") return true;
@@ -18,7 +21,7 @@ function isThere(line: string): boolean {
 }
 
 for (const release of RELEASES) {
-  Deno.test(`nothing that programs could use of ${release} is gone`, () => {
+  Deno.test(`the public interface of ${release} still exists`, () => {
     const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
     const lines = surface.trimEnd().split("\n");
     assertEquals(lines.length > 600, true);
@@ -26,13 +29,13 @@ for (const release of RELEASES) {
   });
 }
 
-Deno.test("the paths of modules in 2379b67 lead to the present ones", async () => {
+Deno.test("the module paths of 2379b67 resolve to the current modules", async () => {
   const former = [await import("../lib/client/mod.ts"), await import("../lib/module/mod.ts")];
   const modules = [await import("trilog/client"), await import("trilog/raft")];
   assertEquals(former.map(Object.keys), modules.map(Object.keys));
 });
 
-Deno.test("the patches that make the next release fit the sources", () => {
+Deno.test("the patches that simulate the next release apply to the sources", () => {
   const fits = ({ file, find }: Patch) =>
     Deno.readTextFileSync(join(ROOT, file)).split(find).length === 2;
   assertEquals(nextRelease.filter((patch) => !fits(patch)), []);

@@ -1,29 +1,32 @@
-/** What a test borrows from its process, and has to give back. */
+/**
+ * This module provides temporary files, stubs and environment variables, and cleans them up
+ * afterwards.
+ */
 
 import { join } from "@std/path";
 
-/** A new, empty directory. It is removed when the last test of the file has ended. */
+/** Returns a new, empty directory, which is removed after the last test of the file. */
 export function temporaryDirectory(): string {
   const path = Deno.makeTempDirSync({ prefix: "trilog-test-" });
   addEventListener("unload", () => Deno.removeSync(path, { recursive: true }));
   return path;
 }
 
-/** The path of a file that is not there yet. */
+/** Returns the path of a temporary file that does not exist yet. */
 export function temporaryFile(name: string): string {
   return join(temporaryDirectory(), name);
 }
 
-/** For `using`: other methods in the place of these, to the end of the block. */
-export function replaced<Owner extends object>(owner: Owner, others: Partial<Owner>): Disposable {
-  const names = Object.keys(others) as (keyof Owner)[];
+/** Replaces methods of an object until the end of the `using` block. */
+export function stubMethods<Owner extends object>(owner: Owner, stubs: Partial<Owner>): Disposable {
+  const names = Object.keys(stubs) as (keyof Owner)[];
   const before = Object.fromEntries(names.map((name) => [name, owner[name]]));
-  Object.assign(owner, others);
+  Object.assign(owner, stubs);
   return { [Symbol.dispose]: () => Object.assign(owner, before) };
 }
 
-/** The same for an environment variable. */
-export function variable(name: string, value: string): Disposable {
+/** Sets an environment variable until the end of the `using` block. */
+export function stubEnv(name: string, value: string): Disposable {
   const before = Deno.env.get(name);
   Deno.env.set(name, value);
   return {

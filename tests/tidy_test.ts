@@ -1,7 +1,7 @@
 /**
- * The house rules that a program can check: which file may import which, which globals are out of bounds.
- * Each rule is a function from files to complaints, and is shown to fail
- * on a bad sample before it is asked about the tree.
+ * These tests enforce the project's coding rules, such as the allowed imports and the banned
+ * globals. Each rule is a function from files to violations. It is first shown to fail on a bad
+ * sample and is then applied to the repository.
  */
 
 import { assertEquals } from "@std/assert";
@@ -9,11 +9,12 @@ import { existsSync, walkSync } from "@std/fs";
 import { dirname, join, normalize, relative } from "@std/path";
 import tidy, { MAX_FUNCTION_LINES } from "./tidy/function_length.ts";
 import {
-  importCircles,
+  importCycles,
   importDirection,
   importsOf,
   isCode,
   knownFolders,
+  LAYER_ORDER,
   LAYERS,
   libFolder,
   libFolders,
@@ -25,8 +26,10 @@ type Rule = (files: readonly SourceFile[]) => string[];
 
 const ROOT = join(import.meta.dirname!, "..");
 
-/** Folders and files that are PURE or MACHINE even where no first comment says so. */
-const PURE_PLACES = [
+/**
+ * The folders and files that are PURE or MACHINE even if their opening comment does not state it.
+ */
+const PURE_PATHS = [
   "lib/consensus/raft/",
   "lib/queue/batch/",
   "lib/consensus/net/frame.ts",
@@ -47,14 +50,18 @@ const PURE_IMPORTS = [
 interface Ban {
   readonly what: string;
   readonly pattern: RegExp;
-  /** Where it holds. */
+  /** The files to which the ban applies. */
   readonly scope: RegExp;
-  /** Files that are named for it. */
+  /** The files that are exempt from the ban. */
   readonly allowed: RegExp;
 }
 
-/** The simulator owns none of the folders whose matter are files and processes of a machine. */
-const LIBRARY = /^lib\/(?!tools\/(chaos|credentials|grade|operations)\/)/;
+/**
+ * Matches lib, except for the folders that work with real files and processes and never run in the
+ * simulator.
+ */
+const LIBRARY =
+  /^lib\/(?!(verify\/chaos|course\/(grade|scenarios)|cli\/(backup|credentials|mirror|shared|tls))\/)/;
 
 const BANS: readonly Ban[] = [
   {
@@ -81,7 +88,7 @@ const BANS: readonly Ban[] = [
     pattern: /\bDeno\.|["']node:(fs|net|tls|os|process|child_process|timers|http)[\/"']/,
     scope: LIBRARY,
     allowed:
-      /\/(deno|system)_\w+\.ts$|^lib\/consensus\/net\/(tcp|tls)\w*\.ts$|^lib\/tools\/cli\/children\.ts$/,
+      /\/(deno|system)_\w+\.ts$|^lib\/consensus\/net\/(tcp|tls)\w*\.ts$|^lib\/terminal\/children\.ts$/,
   },
   {
     what: "console (take a Logger or a Terminal)",
@@ -105,43 +112,38 @@ function isMarkedPure(file: SourceFile): boolean {
   return /\b(PURE|MACHINE)\b/.test(firstComment.split("\n").slice(0, 2).join("\n"));
 }
 
-/** Folders whose files a pure file of another folder may import: they are checked as pure, too. */
+/**
+ * The folders that a pure file in another folder may import. Such imports are also checked for
+ * purity.
+ */
 const CHECKED_WITH_PURE =
-  /^lib\/(queue\/(metadata|partition|protocol|http\/message)|tools\/(explain|cli\/(common_flags|units|width)))/;
+  /^lib\/(queue\/(metadata|partition|protocol|compat|coordinator|registrations|http\/message)|monitor\/explain|terminal\/(common_flags|width)|apps\/history)/;
 
-/** A pure file is as pure as what it imports: files of its own folder count as pure with it. */
+/** Reports impure imports of pure files. Imports from a file's own folder must be pure too. */
 function pureImports(files: readonly SourceFile[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const pure = files.filter((file) =>
     isCode(file) && file.path.startsWith("lib/") &&
-    (isMarkedPure(file) || PURE_PLACES.some((place) => file.path.startsWith(place)))
+    (isMarkedPure(file) || PURE_PATHS.some((place) => file.path.startsWith(place)))
   ).map(({ path }) => path);
   const seen = new Set(pure);
-  const complaints: string[] = [];
+  const violations: string[] = [];
   for (const path of seen) {
     const file = byPath.get(path);
     for (const target of file === undefined ? [] : importsOf(file)) {
       if (PURE_IMPORTS.some((place) => target.startsWith(place))) continue;
       const isChecked = CHECKED_WITH_PURE.test(target);
       if (isChecked || libFolder(target) === libFolder(path)) seen.add(target);
-      else complaints.push(`${path} is pure and must not import ${target}`);
+      else violations.push(`${path} is pure and must not import ${target}`);
     }
     if (file !== undefined && BANS.some(({ pattern }) => pattern.test(withoutProse(file.text)))) {
-      complaints.push(`${path} is pure and must not touch the machine`);
+      violations.push(`${path} is pure and must not touch the machine`);
     }
   }
-  return complaints;
+  return violations;
 }
 
-/** The npm package with these is not by their makers: only tests and types may use it. */
-function ownStandardLibrary(files: readonly SourceFile[]): string[] {
-  return files.filter(({ path, text }) =>
-    isCode({ path, text }) && /^(lib|cmd|main)\b(?!\/types\/)/.test(path) &&
-    /from "@std\//.test(text)
-  ).map(({ path }) => `${path} imports @std (take node:path, node:fs or the runtime)`);
-}
-
-// Written in parts, so that this file does not break its own rules.
+// The words are split so that this file does not violate its own rules.
 const LEFTOVER = new RegExp(`\\b(${["TO" + "DO", "FIX" + "ME", "X" + "XX"].join("|")})\\b`);
 const MACHINE_PATH = new RegExp(`(^|[^\\w./-])/(${["wo" + "rk", "ro" + "ot"].join("|")})/`, "m");
 
@@ -155,8 +157,8 @@ function noMachinePaths(files: readonly SourceFile[]): string[] {
     .map(({ path }) => `${path} names a path of one machine`);
 }
 
-/** The map's table has one row for each folder of lib. */
-function onTheMap(files: readonly SourceFile[]): string[] {
+/** Checks that the table in lib/README.md has one row for each folder of lib. */
+function foldersInReadme(files: readonly SourceFile[]): string[] {
   const map = files.find(({ path }) => path === "lib/README.md");
   if (map === undefined) return ["there is no lib/README.md"];
   const rows = [...map.text.matchAll(/^\| \[?`([\w/-]+)\/`.*\|$/gm)].map(([, folder]) => folder);
@@ -169,7 +171,7 @@ function onTheMap(files: readonly SourceFile[]): string[] {
   ];
 }
 
-/** Links of the documents lead to files or folders of the tree. */
+/** Checks that the links in the documents point to existing files or folders. */
 function brokenLinks(files: readonly SourceFile[]): string[] {
   const paths = new Set(files.map(({ path }) => path));
   const exists = (path: string) => paths.has(path) || existsSync(join(ROOT, path));
@@ -180,7 +182,7 @@ function brokenLinks(files: readonly SourceFile[]): string[] {
   );
 }
 
-/** A file of cmd that declares a command is in main.ts's table, under its own name. */
+/** Checks that every command in cmd is listed in the table of main.ts under its file name. */
 function commandsInTable(files: readonly SourceFile[]): string[] {
   const table = files.find(({ path }) => path === "main.ts")?.text ?? "";
   return files.flatMap(({ path, text }) => {
@@ -191,17 +193,22 @@ function commandsInTable(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** What needs a loop, a class or a `try` is a command's work, which lib does. */
+/**
+ * Checks that files in cmd only declare commands. Loops, classes and `try` blocks belong in lib.
+ */
 function commandsOnlyDeclare(files: readonly SourceFile[]): string[] {
   const work = /\b(for|while) \(|\btry \{|\bclass \w|\basync function\b/;
   return files.filter(({ path, text }) => path.startsWith("cmd/") && work.test(withoutProse(text)))
     .map(({ path }) => `${path} does more than declare a command: move that to lib`);
 }
 
-/** A program by its bare name, other than those of every Unix. */
+/** Matches the start of a program by its bare name, except for programs that every Unix has. */
 const SPAWNED = /\b(?:Deno\.Command|startCommand)\(\s*"(?!(?:\/bin\/sh|sh|bash|env)")([^"]+)"/g;
 
-/** A test that starts a program which is not installed fails, where it is to be skipped. */
+/**
+ * Reports tests that start an optional program directly. If it is missing, they would fail instead
+ * of being skipped.
+ */
 function foreignPrograms(files: readonly SourceFile[]): string[] {
   const tests = /^tests\/(.*_test|(chaos|clients|e2e|promises|releases)\/.*)\.ts$/;
   return files.filter(({ path }) => tests.test(path)).flatMap(({ path, text }) =>
@@ -210,25 +217,25 @@ function foreignPrograms(files: readonly SourceFile[]): string[] {
   );
 }
 
-/** Texts of files by their paths. */
+/** File contents by path. */
 type Samples = Readonly<Record<string, string>>;
 
 const RULES: readonly {
-  readonly sentence: string;
+  readonly description: string;
   readonly rule: Rule;
-  /** Files that the rule must complain about, each once. */
+  /** The files that the rule must report, each exactly once. */
   readonly bad: Samples;
-  /** Files that look like it and are in order. */
+  /** Similar files that the rule must accept. */
   readonly good: Samples;
 }[] = [
   {
-    sentence: "imports go down the layers only",
+    description: "imports go down the layers only",
     rule: importDirection,
     bad: {
       "lib/base/x.ts": `import { a } from "../consensus/raft/types.ts";`,
       "lib/consensus/storage/x.ts": `import type {\n  A,\n} from "../raft/core.ts";`,
       "lib/queue/client/x.ts": `export * from "../../../tests/helper.ts";`,
-      "lib/tools/cli/x.ts": `const a = await import("../../../cmd/atm.ts");`,
+      "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
       "tests/e2e/x_test.ts": `import "../../lib/base/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
     },
@@ -239,8 +246,8 @@ const RULES: readonly {
     },
   },
   {
-    sentence: "no file imports itself through others",
-    rule: importCircles,
+    description: "no file imports itself through others",
+    rule: importCycles,
     bad: { "lib/base/x.ts": `import { a } from "./x.ts";` },
     good: {
       "lib/base/x.ts": `import { a } from "./y.ts";`,
@@ -248,13 +255,13 @@ const RULES: readonly {
     },
   },
   {
-    sentence: "every folder of lib has its place in the layers",
+    description: "every folder of lib is assigned to a layer",
     rule: knownFolders,
     bad: { "lib/utilities/x.ts": "" },
     good: { "lib/README.md": "", "lib/base/x.ts": "" },
   },
   {
-    sentence: "clock, randomness, disk and network come in through constructors",
+    description: "clock, randomness, disk and network are injected through constructors",
     rule: bannedGlobals,
     bad: {
       "lib/consensus/raft/a.ts": "const now = Date.now();",
@@ -276,7 +283,7 @@ const RULES: readonly {
     },
   },
   {
-    sentence: "PURE and MACHINE files import base, batch and the state machine's interface only",
+    description: "PURE and MACHINE files import base, batch and the state machine's interface only",
     rule: pureImports,
     bad: {
       "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../consensus/net/rpc.ts";`,
@@ -289,31 +296,31 @@ const RULES: readonly {
     },
   },
   {
-    sentence: "nothing is left to do",
+    description: "no file contains a marker for unfinished work",
     rule: noLeftovers,
     bad: { "lib/base/x.ts": "// TO" + "DO: more" },
     good: { "lib/base/x.ts": "// what is left to do: nothing" },
   },
   {
-    sentence: "no file names a path of one machine",
+    description: "no file contains a machine-specific path",
     rule: noMachinePaths,
     bad: { "README.md": "see /wo" + "rk/main" },
     good: { "README.md": "see ../network/ and a/wo" + "rk/b" },
   },
   {
-    sentence: "every folder of lib has one row on the map",
-    rule: onTheMap,
+    description: "every folder of lib has one row in lib/README.md",
+    rule: foldersInReadme,
     bad: { "lib/apps/bank/x.ts": "" },
     good: { "lib/base/x.ts": "" },
   },
   {
-    sentence: "links of documents lead somewhere",
+    description: "links in documents point to existing files",
     rule: brokenLinks,
     bad: { "docs/x.md": "see [the map](../lib/MAP.md)" },
     good: { "docs/x.md": "[a](../lib/README.md#layers) [b](https://a.b/c) [c](#d)" },
   },
   {
-    sentence: "tests look for programs that not every machine has",
+    description: "tests check for optional programs before they start them",
     rule: foreignPrograms,
     bad: {
       "tests/e2e/x_test.ts": `harness.startCommand(${'"'}kcat${'"'}, "-L")`,
@@ -325,19 +332,13 @@ const RULES: readonly {
     },
   },
   {
-    sentence: "what ships takes nothing from a copy of the standard library",
-    rule: ownStandardLibrary,
-    bad: { "cmd/x.ts": `import { join } from "@std/path";` },
-    good: { "tests/x_test.ts": `import { join } from "@std/path";` },
-  },
-  {
-    sentence: "a file of cmd declares its flags and calls a function",
+    description: "a file of cmd declares its flags and calls a function",
     rule: commandsOnlyDeclare,
     bad: { "cmd/x.ts": "for (const line of lines) print(line);" },
     good: { "cmd/x.ts": `const help = "waits for (at most) a minute";` },
   },
   {
-    sentence: "every command is in the table of main.ts",
+    description: "every command is in the table of main.ts",
     rule: commandsInTable,
     bad: { "cmd/x.ts": "export const command = 1;" },
     good: { "cmd/shared.ts": "export const flags = {};" },
@@ -349,16 +350,16 @@ const MAP: SourceFile = {
   text: "bank is no row\n| `base/` | what all share | nothing of ours |\n",
 };
 
-for (const { sentence, rule, bad, good } of RULES) {
-  Deno.test(`the rule can fail: ${sentence}`, () => {
-    const complaints = ([path, text]: [string, string]) => rule([{ path, text }, MAP]);
-    const found = Object.entries(bad).filter((sample) => complaints(sample).length === 0);
+for (const { description, rule, bad, good } of RULES) {
+  Deno.test(`the rule can fail: ${description}`, () => {
+    const violations = ([path, text]: [string, string]) => rule([{ path, text }, MAP]);
+    const found = Object.entries(bad).filter((sample) => violations(sample).length === 0);
     assertEquals(found, [], "bad samples that passed");
-    assertEquals(Object.entries(good).flatMap(complaints), []);
+    assertEquals(Object.entries(good).flatMap(violations), []);
   });
 }
 
-Deno.test("the rule can fail: what a PURE file imports from its own folder is pure, too", () => {
+Deno.test("the rule can fail: files that a PURE file imports from its own folder must be pure too", () => {
   const files = [
     { path: "lib/queue/metadata/b.ts", text: `/**\n * MACHINE: b.\n */\nimport "./c.ts";` },
     { path: "lib/queue/metadata/c.ts", text: `import { rpc } from "../client/routing.ts";` },
@@ -369,9 +370,9 @@ Deno.test("the rule can fail: what a PURE file imports from its own folder is pu
 });
 
 Deno.test(`the rule can fail: no function has more than ${MAX_FUNCTION_LINES} lines`, () => {
-  const complaints = (lines: number) =>
+  const violations = (lines: number) =>
     Deno.lint.runPlugin(tidy, "lib/x.ts", `const a = () => {${"\n".repeat(lines - 1)}};`).length;
-  assertEquals([MAX_FUNCTION_LINES, MAX_FUNCTION_LINES + 1].map(complaints), [0, 1]);
+  assertEquals([MAX_FUNCTION_LINES, MAX_FUNCTION_LINES + 1].map(violations), [0, 1]);
 });
 
 function tree(): SourceFile[] {
@@ -392,18 +393,51 @@ function tree(): SourceFile[] {
 
 const files = tree();
 
-Deno.test("the rule can fail: each row of the map is needed once", () => {
+Deno.test("the rule can fail: each row of lib/README.md is needed exactly once", () => {
   const map = files.find(({ path }) => path === "lib/README.md")!;
   const withMap = (text: string) => [...files.filter((file) => file !== map), { ...map, text }];
   for (const folder of Object.keys(LAYERS)) {
     const row = new RegExp(`^\\| \\[?\`${folder}/\`.*\n`, "m");
-    assertEquals(onTheMap(withMap(map.text.replace(row, ""))).length, 1, `without ${folder}`);
-    assertEquals(onTheMap(withMap(map.text.replace(row, "$&$&"))).length, 1, `${folder} twice`);
+    assertEquals(
+      foldersInReadme(withMap(map.text.replace(row, ""))).length,
+      1,
+      `without ${folder}`,
+    );
+    assertEquals(
+      foldersInReadme(withMap(map.text.replace(row, "$&$&"))).length,
+      1,
+      `${folder} twice`,
+    );
   }
 });
 
-for (const { sentence, rule } of RULES) {
-  Deno.test(`in the tree: ${sentence}`, () => {
+for (const { description, rule } of RULES) {
+  Deno.test(`in the tree: ${description}`, () => {
     assertEquals(rule(files), []);
   });
 }
+
+Deno.test("no layer may import from a higher top-level folder", () => {
+  const height = (path: string) => LAYER_ORDER.indexOf(path.split("/")[0]);
+  const upwards = Object.entries(LAYERS).flatMap(([folder, allowed]) =>
+    allowed.filter((target) => height(target) > height(folder))
+      .map((target) => `${folder} may import ${target}`)
+  );
+  assertEquals(upwards, []);
+  assertEquals(Object.keys(LAYERS).filter((folder) => height(folder) < 0), []);
+});
+
+Deno.test("the program itself uses each of the six standard packages", () => {
+  const shipped = files.filter(({ path }) => /^(lib|cmd)\/(?!types\/).*\.ts$/.test(path));
+  const unused = ["assert", "cli", "fs", "msgpack", "path", "streams"]
+    .filter((name) => !shipped.some(({ text }) => text.includes(`from "@std/${name}`)));
+  assertEquals(unused, []);
+});
+
+Deno.test("every source file opens with a comment", () => {
+  const sources = files.filter(({ path }) =>
+    /^(lib|cmd|tests)\/(?!.*\/vendor\/).*\.[jt]s$/.test(path)
+  );
+  const withoutComment = sources.filter(({ text }) => !/^\/[/*]/.test(text));
+  assertEquals(withoutComment.map(({ path }) => path), []);
+});

@@ -1,20 +1,23 @@
-/** The simulator's managers and brokers, without faults but those of the test. */
+/**
+ * This module runs the simulator's managers and brokers with no faults except those that a test
+ * injects.
+ */
 
 import { Prng } from "../lib/base/prng.ts";
 import { createTopicMethod } from "../lib/queue/protocol/mod.ts";
-import { ClientProcess } from "../lib/tools/sim/deployment/clients.ts";
-import { Deployment } from "../lib/tools/sim/deployment/deployment.ts";
+import { ClientProcess } from "../lib/verify/sim/deployment/clients.ts";
+import { Deployment } from "../lib/verify/sim/deployment/deployment.ts";
 import {
   type DeploymentOptions,
   deploymentOptionsOf,
-} from "../lib/tools/sim/deployment/options.ts";
-import { MICROTASK_TURNS } from "../lib/tools/sim/deployment/simulation.ts";
-import { goodLinks } from "../lib/tools/sim/links.ts";
-import { Scheduler } from "../lib/tools/sim/scheduler.ts";
+} from "../lib/verify/sim/deployment/options.ts";
+import { MICROTASK_TURNS } from "../lib/verify/sim/deployment/simulation.ts";
+import { goodLinks } from "../lib/verify/sim/links.ts";
+import { Scheduler } from "../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "./virtual_time.ts";
 
-/** Timeouts are those that the commands have by default. */
-const USUAL: Partial<DeploymentOptions> = {
+/** The default options. The timeouts match the defaults of the commands. */
+const DEFAULT_OPTIONS: Partial<DeploymentOptions> = {
   managers: 3,
   brokers: 3,
   spares: 0,
@@ -34,34 +37,40 @@ const USUAL: Partial<DeploymentOptions> = {
 export class VirtualCluster extends VirtualTime {
   readonly random: Prng;
   readonly deployment: Deployment;
-  /** The process of the test's own client. */
+  /** The simulated process of the test's client. */
   readonly program: ClientProcess;
 
-  private constructor(seed: number, more: Partial<DeploymentOptions>) {
+  private constructor(seed: number, overrides: Partial<DeploymentOptions>) {
     super(60_000, new Scheduler(MICROTASK_TURNS));
     this.random = new Prng(seed);
-    const options = deploymentOptionsOf(seed, { ...USUAL, ...more });
+    const options = deploymentOptionsOf(seed, { ...DEFAULT_OPTIONS, ...overrides });
     this.deployment = new Deployment(this.scheduler, options, this.random.fork());
     this.program = new ClientProcess(this.deployment, "program", this.random.fork());
   }
 
-  /** Resolves when all brokers are registered. `maxLevel`: the highest level that servers know. */
+  /**
+   * Starts a cluster and waits until all brokers are registered. `maxLevel` is the highest feature
+   * level that the servers support.
+   */
   static async start(
     seed: number,
-    more: Partial<DeploymentOptions> = {},
+    overrides: Partial<DeploymentOptions> = {},
     maxLevel?: number,
   ): Promise<VirtualCluster> {
-    const cluster = new VirtualCluster(seed, more);
+    const cluster = new VirtualCluster(seed, overrides);
     const { deployment } = cluster;
     for (const machine of deployment.machines) machine.maxLevel = maxLevel ?? machine.maxLevel;
     deployment.start();
-    const { length } = deployment.brokers.filter(({ part }) => part !== "spare");
+    const { length } = deployment.brokers.filter(({ lifecycle }) => lifecycle !== "spare");
     const areKnown = () => deployment.metadata?.brokers.size === length;
     await cluster.until("all brokers are registered", areKnown);
     return cluster;
   }
 
-  /** Asks for a topic without limits; the answer needs time to pass. */
+  /**
+   * Requests a topic without retention limits. The response arrives only when virtual time
+   * advances.
+   */
   createTopic(name: string, partitions = 1, requestId = name, deadlineMs = 10_000) {
     const settings = { retentionBytes: 0, retentionMs: 0 };
     const request = { requestId, name, partitions, settings };

@@ -1,45 +1,47 @@
 /**
- * Time that moves only when a test says so, on the simulator's scheduler: hours pass in no time, the
- * same way each run.
+ * This module provides virtual time on the simulator's scheduler. Time advances only when a test
+ * advances it, so hours pass instantly and every run is identical.
  */
 
 import type { Clock, Timer } from "../lib/base/clock.ts";
 import { Prng } from "../lib/base/prng.ts";
 import type { Sockets } from "../lib/consensus/net/socket.ts";
-import { SimClock } from "../lib/tools/sim/clock.ts";
-import { Links } from "../lib/tools/sim/links.ts";
-import { SimProcess } from "../lib/tools/sim/process.ts";
-import { SimStreams } from "../lib/tools/sim/streams.ts";
-import { Scheduler } from "../lib/tools/sim/scheduler.ts";
+import { SimClock } from "../lib/verify/sim/clock.ts";
+import { Links } from "../lib/verify/sim/links.ts";
+import { SimProcess } from "../lib/verify/sim/process.ts";
+import { SimStreams } from "../lib/verify/sim/streams.ts";
+import { Scheduler } from "../lib/verify/sim/scheduler.ts";
 
-/** The verbs of time, for worlds whose simulated processes have clocks of their own. */
+/** Advances virtual time for tests whose simulated processes have their own clocks. */
 export class VirtualTime {
-  /** `patienceMs`: how long `until` and `settle` wait where they are not told. */
-  constructor(private readonly patienceMs: number, readonly scheduler = new Scheduler()) {}
+  /** `defaultTimeoutMs` is the default time limit of `until` and `settle`. */
+  constructor(private readonly defaultTimeoutMs: number, readonly scheduler = new Scheduler()) {}
 
-  /** Milliseconds since the test began. */
+  /** The milliseconds since the test began. */
   get nowMs(): number {
     return this.scheduler.nowMs;
   }
 
-  /** Lets time pass, and with it everything that is due. */
+  /** Advances time and runs all events that become due. */
   async run(forMs: number): Promise<void> {
     await this.runTo(this.nowMs + forMs);
   }
 
-  /** Runs up to a moment, or until `done` holds; says whether it does. */
+  /**
+   * Runs until the given time or until `done` returns true. Returns whether `done` was satisfied.
+   */
   runTo(atMs: number, done?: () => boolean): Promise<boolean> {
     return this.scheduler.runUntil(atMs, done);
   }
 
-  /** Runs until `done` holds; throws where that takes longer than `withinMs`. */
-  async until(what: string, done: () => boolean, withinMs = this.patienceMs): Promise<void> {
+  /** Runs until `done` returns true, and throws if that takes longer than `withinMs`. */
+  async until(what: string, done: () => boolean, withinMs = this.defaultTimeoutMs): Promise<void> {
     if (await this.runTo(this.nowMs + withinMs, done)) return;
     throw new Error(`not within ${withinMs} ms of virtual time: ${what}`);
   }
 
-  /** What a promise comes to, after the time that it needs. */
-  async settle<T>(promise: Promise<T>, withinMs = this.patienceMs): Promise<T> {
+  /** Advances time until a promise settles, and returns its result. */
+  async settle<T>(promise: Promise<T>, withinMs = this.defaultTimeoutMs): Promise<T> {
     let settled = false;
     promise.then(() => settled = true, () => settled = true);
     await this.until("a promise settles", () => settled, withinMs);
@@ -47,17 +49,17 @@ export class VirtualTime {
   }
 }
 
-/** Turns of the microtask queue after which all promise chains of these tests have settled. */
-const MICROTASK_TURNS = 60;
-/** Not 0, which code may take for "never". */
+/** The number of microtasks after which all promise chains in these tests have settled. */
+const MICROTASK_ROUNDS = 60;
+/** The initial time. It is not 0, because code may treat 0 as "never". */
 const START_MS = 1_000;
 
-/** The exact clock of a single program. */
+/** An exact clock for a single program. */
 export class VirtualClock extends VirtualTime implements Clock {
   private readonly timers = new Set<Timer>();
 
-  constructor(patienceMs = Infinity) {
-    super(patienceMs, new Scheduler(MICROTASK_TURNS));
+  constructor(defaultTimeoutMs = Infinity) {
+    super(defaultTimeoutMs, new Scheduler(MICROTASK_ROUNDS));
   }
 
   monotonicMs(): number {
@@ -86,18 +88,19 @@ export class VirtualClock extends VirtualTime implements Clock {
   }
 
   override async runTo(atMs: number, done?: () => boolean): Promise<boolean> {
-    // What the test began outside of an event comes to its first timer.
-    for (let turn = 0; turn < MICROTASK_TURNS; turn += 1) await undefined;
+    // Let work that the test started outside an event run until it sets its first timer.
+    for (let round = 0; round < MICROTASK_ROUNDS; round += 1) await undefined;
     return await super.runTo(atMs, done);
   }
 }
 
-/** A test that still waits then waits for something that never comes, and deno says so. */
-const LONGEST_FLOW_MS = 300_000;
+/** The limit of virtual time. A test that is still waiting by then is stuck, which Deno reports. */
+const MAX_VIRTUAL_MS = 300_000;
 
 /**
- * Clock and sockets of one simulated process, whose time passes by itself until the test ends. A
- * test awaits as it would on the machine's clock, but nothing of the machine: that never comes.
+ * The clock and sockets of one simulated process, whose time advances automatically until the test
+ * ends. A test can await as it would on the real clock, but it must not await real I/O or timers,
+ * because virtual time would run out first.
  */
 export class FlowingTime implements Disposable {
   readonly clock: Clock;
@@ -106,12 +109,13 @@ export class FlowingTime implements Disposable {
   private isOver = false;
 
   constructor() {
-    const scheduler = new Scheduler(MICROTASK_TURNS);
+    const scheduler = new Scheduler(MICROTASK_ROUNDS);
     const process = new SimProcess(scheduler, "127.0.0.1");
     this.clock = new SimClock(process, { rate: 1, wallOffsetMs: 0, turnMs: 0.01 });
     this.sockets = new SimStreams(new Links(new Prng(1)), new Prng(2)).socketsOf(process);
-    // Not before the test first waits: without any event, time would run out at once.
-    setTimeout(() => void scheduler.runUntil(LONGEST_FLOW_MS, () => this.isOver));
+    // Start only after the test first waits, because time would run out at once if no event were
+    // pending.
+    setTimeout(() => void scheduler.runUntil(MAX_VIRTUAL_MS, () => this.isOver));
   }
 
   newAddress(): string {

@@ -1,4 +1,7 @@
-/** Each window that the replica layer's first comments, or the design of groups, name has a test. */
+/**
+ * This test checks that every failure case listed in an opening comment or design document has a
+ * test.
+ */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -7,7 +10,7 @@ import { TESTED_LISTS, type TestedList } from "./windows.ts";
 
 const HERE = import.meta.dirname!;
 
-/** Items of the list that is meant; each may go on in further lines. */
+/** Returns the items of a list in its source file. An item may span several lines. */
 function itemsOf({ source, title }: TestedList): string[] {
   const text = Deno.readTextFileSync(join(HERE, "../lib", source));
   if (source.endsWith(".md")) {

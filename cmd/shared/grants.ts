@@ -1,11 +1,11 @@
-/** The form that `trilog grant` and `trilog revoke` share. */
+/** This module declares the arguments that `trilog grant` and `trilog revoke` share. */
 
-import { rights } from "../../lib/queue/protocol/mod.ts";
-import { changeRight } from "../../lib/tools/admin/users.ts";
-import type { Command } from "../../lib/tools/cli/command.ts";
-import { managersCommand } from "../../lib/tools/operations/managers_client.ts";
+import { permissions } from "../../lib/queue/protocol/mod.ts";
+import { changePermission } from "../../lib/cli/user/users.ts";
+import type { Command } from "../../lib/terminal/command.ts";
+import { managersCommand } from "../../lib/cli/shared/managers_client.ts";
 
-/** A command that gives or takes one right. */
+/** Declares a command that grants or revokes one permission. */
 export function grantCommand(name: "grant" | "revoke", summary: string, details: string): Command {
   return managersCommand({
     name,
@@ -13,10 +13,10 @@ export function grantCommand(name: "grant" | "revoke", summary: string, details:
     details,
     examples: [`trilog ${name} shop produce orders`, `trilog ${name} shop consume 'orders-*'`],
     positionals: {
-      name: { help: "the user" },
-      right: { help: "produce, consume or admin", choices: rights },
-      topics: { help: "a topic, or the beginning of names and *" },
+      name: { help: "name of the user" },
+      right: { help: "the permission", choices: permissions },
+      topics: { help: "a topic name, or a prefix followed by *" },
     },
-    run: (context, ask) => changeRight(name === "grant", context, ask),
+    run: (context, callManager) => changePermission(name === "grant", context, callManager),
   });
 }

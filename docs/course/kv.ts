@@ -1,23 +1,32 @@
 /**
- * Your key-value service on a Raft server. Fill it in; `trilog grade . --assignment key-value`
- * plays its scenarios. Requests and answers are JSON in UTF-8.
+ * This file is the skeleton of your key-value service, which runs on top of a Raft server. Fill it
+ * in, then run its scenarios with `trilog grade . --assignment key-value`. Requests and responses
+ * are JSON in UTF-8.
  */
 
 import type { ApplyMessage, Clock, Persister, RaftServer } from "./trilog.d.ts";
 
-/** A repeat of a request has the same client and sequence, and must have one effect only. */
+/**
+ * A client request. A retry has the same `client` and `sequence`, and must take effect only once.
+ */
 export interface KvRequest {
   readonly client: string;
-  /** From 1, rising by one with each new request of the client. */
+  /**
+   * The sequence number, which starts at 1 and increases by one with each new request of the
+   * client.
+   */
   readonly sequence: number;
   readonly kind: "get" | "put" | "append";
   readonly key: string;
   readonly value: string;
 }
 
-/** `done: false`: this server cannot say; the client asks another one, or again. */
+/**
+ * The response to a request. If `done` is false, this server could not complete the request, and
+ * the client retries here or at another server.
+ */
 export interface KvAnswer {
-  /** Of a `get`: what was stored, or "". Else null. */
+  /** For a `get`, the stored value, or "" if there is none. For other requests it is null. */
   readonly value: string | null;
   readonly done: boolean;
 }
@@ -26,21 +35,24 @@ export class KvServer {
   constructor(
     protected readonly clock: Clock,
     protected readonly persister: Persister,
-    /** Take a snapshot when `persister.stateBytes` is larger; null: never. */
+    /**
+     * Take a snapshot when `persister.stateBytes` exceeds this value. If it is null, never take
+     * one.
+     */
     protected readonly snapshotAtBytes: number | null,
   ) {}
 
-  /** The Raft server below; called once, before anything else. */
+  /** Receives the underlying Raft server. It is called once, before any other method. */
   serve(_raft: Pick<RaftServer, "start" | "getState" | "snapshot">): void {
     throw new Error("serve is not written yet");
   }
 
-  /** A command was committed, or a snapshot replaces the state. */
+  /** Applies a committed command, or replaces the state with a snapshot. */
   apply(_message: ApplyMessage): void {
     throw new Error("apply is not written yet");
   }
 
-  /** A client's request. */
+  /** Handles a client's request and returns the response. */
   handle(_request: Uint8Array): Promise<Uint8Array> {
     throw new Error("handle is not written yet");
   }

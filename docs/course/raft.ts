@@ -1,9 +1,10 @@
 /**
- * Your Raft. Fill it in; `trilog grade . --assignment election` plays the first scenarios, and
- * docs/course/README.md of trilog has all assignments.
+ * This file is the skeleton of your Raft implementation. Fill it in, then run the first scenarios
+ * with `trilog grade . --assignment election`. All assignments are described in trilog's
+ * docs/course/README.md.
  *
- * Take time from `options.clock` and randomness from `options.random` only. Then a minute of your
- * servers passes in milliseconds, and a seed that fails once fails always.
+ * Get time only from `options.clock` and randomness only from `options.random`. A simulated minute
+ * then takes milliseconds, and a seed that fails once fails every time.
  */
 
 import type {
@@ -15,7 +16,10 @@ import type {
   StartResult,
 } from "./trilog.d.ts";
 
-/** Makes server `me` of `peers.length` and starts it; `persister` has what its last life stored. */
+/**
+ * Creates and starts server number `me` out of `peers.length`. `persister` contains the state that
+ * the server stored before its last crash.
+ */
 export function make(
   peers: readonly Peer[],
   me: number,
@@ -28,40 +32,49 @@ export function make(
 
 class Server {
   constructor(
-    /** `peers[i].call(request)` resolves with the answer of server i, or with null. */
+    /**
+     * `peers[i].call(request)` resolves with the response of server i, or with null if none
+     * arrives.
+     */
     protected readonly peers: readonly Peer[],
     protected readonly me: number,
     protected readonly persister: Persister,
-    /** Call it with every committed command, in order, each once. */
+    /** Call this function exactly once for every committed command, in order. */
     protected readonly apply: (message: ApplyMessage) => void,
     protected readonly options: ServerOptions,
   ) {}
 
-  /** A service asks for a command to be committed. Returns at once. */
+  /** Proposes a command from the service. Returns immediately, without waiting for the commit. */
   start(_command: Uint8Array): StartResult {
     throw new Error("start is not written yet");
   }
 
-  /** The present term, and whether this server leads in it as far as it has heard. */
+  /** Returns the current term, and whether this server believes that it is the leader. */
   getState(): ServerState {
     throw new Error("getState is not written yet");
   }
 
-  /** Another server called this one: returns the answer. */
+  /** Handles a request from another server and returns the response. */
   handle(_request: Uint8Array): Uint8Array | Promise<Uint8Array> {
     throw new Error("handle is not written yet");
   }
 
-  /** The service's state after the command of this number: the log before it may go. */
+  /**
+   * Stores a snapshot of the service's state up to and including `index`. The log up to that index
+   * may be discarded.
+   */
   snapshot(_index: number, _state: Uint8Array): void {
     throw new Error("snapshot is not written yet");
   }
 
-  /** For the assignment on leases: whether a read may be answered here, alone, at this moment. */
+  /**
+   * Returns whether this server may answer a read right now without contacting the others. Only the
+   * assignment on leases uses it.
+   */
   mayRead(): boolean {
     throw new Error("mayRead is not written yet");
   }
 
-  /** The end of this life: stop all timers, call no one any more. */
+  /** Shuts the server down. Stop all timers and send no more requests. */
   kill(): void {}
 }

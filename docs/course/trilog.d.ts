@@ -1,54 +1,60 @@
-/** What your Raft gets and gives; `lib/consensus/embedded` of trilog explains it. */
+/**
+ * This file declares the types that your Raft implementation receives and returns. They are
+ * explained in trilog's `lib/consensus/embedded`.
+ */
 
-/** A pending call; `cancel` after it ran does nothing. */
+/** A scheduled callback. Calling `cancel` after it has run does nothing. */
 export interface Timer {
   cancel(): void;
 }
 
-/** Where you get your time from. */
+/** The source of time for your server. */
 export interface Clock {
-  /** Milliseconds since an arbitrary start; never goes back. */
+  /** Returns the milliseconds since an arbitrary starting point. The value never decreases. */
   monotonicMs(): number;
   /** Calls `run` once after at least `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
 }
 
-/** Where you get your randomness from. */
+/** The source of randomness for your server. */
 export interface Random {
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number;
-  /** A whole number in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number;
 }
 
-/** The way to one other server. */
+/** The connection to one other server. */
 export interface Peer {
   /**
-   * Sends a request to the server's `handle` and resolves with its answer, or with null where none
-   * came. It never rejects, and it may deliver requests out of order or more than once.
+   * Sends a request to the other server's `handle` method. Resolves with its response, or with null
+   * if none arrives. It never rejects, and it may deliver requests out of order or more than once.
    */
   call(request: Uint8Array): Promise<Uint8Array | null>;
 }
 
-/** What you deliver to the service, in order and each once. */
+/** A message that your server delivers to the service. Deliver each one exactly once, in order. */
 export type ApplyMessage =
   | {
     readonly kind: "command";
-    /** Number of the command: the first is 1. */
+    /** The index of the command. The first command has index 1. */
     readonly index: number;
     readonly term: number;
     readonly command: Uint8Array;
   }
   | {
     readonly kind: "snapshot";
-    /** The service's state after the command of this number. */
+    /** The index of the last command that the snapshot includes. */
     readonly index: number;
     readonly term: number;
     readonly snapshot: Uint8Array;
   };
 
 export interface StartResult {
-  /** Number that the command has if it is ever committed; 0 where this server does not lead. */
+  /**
+   * The index that the command will have if it is committed. It is 0 if this server is not the
+   * leader.
+   */
   readonly index: number;
   readonly term: number;
   readonly isLeader: boolean;
@@ -61,34 +67,46 @@ export interface ServerState {
 
 export interface ServerOptions {
   readonly clock?: Clock;
-  /** Spreads the election timeouts. */
+  /** The source of randomness for election timeouts. */
   readonly random?: Random;
-  /** A follower campaigns after t to 2t of silence. */
+  /**
+   * A follower starts an election after one to two times this interval without a message from the
+   * leader.
+   */
   readonly electionTimeoutMs?: number;
   readonly heartbeatMs?: number;
-  /** How long a leader may answer reads alone after a majority answered it. Default 0: never. */
+  /**
+   * How long a leader may answer reads locally after a majority has responded to it. The default,
+   * 0, disables leases.
+   */
   readonly leaseMs?: number;
-  /** Largest difference between the rates of two servers' clocks. */
+  /** The maximum relative difference between the clock rates of two servers. */
   readonly clockErrorRatio?: number;
 }
 
-/** Storage of one server: a call returns when its effect is durable. */
+/** The durable storage of one server. Each call returns only when its effect is durable. */
 export interface Persister {
-  /** The last `replace` and all that was appended since; empty: this server never ran. */
+  /**
+   * Returns the state from the last `replace`, followed by everything appended since. It is empty
+   * if this server has never run.
+   */
   readState(): Uint8Array;
-  /** The newest snapshot, empty where there is none. */
+  /** Returns the latest snapshot, which is empty if there is none. */
   readSnapshot(): Uint8Array;
   append(state: Uint8Array): void;
-  /** Replaces the state and, where one is given, the snapshot: both or neither. */
+  /** Replaces the state and, if one is given, the snapshot. The two are replaced atomically. */
   replace(state: Uint8Array, snapshot?: Uint8Array): void;
   readonly stateBytes: number;
   readonly snapshotBytes: number;
 }
 
-/** The server below your key-value service. */
+/** The Raft server on which your key-value service runs. */
 export interface RaftServer {
   start(command: Uint8Array): StartResult;
   getState(): ServerState;
-  /** The service's state after the command of this number: the log before it may go. */
+  /**
+   * Stores a snapshot of the service's state up to and including `index`. The log up to that index
+   * may be discarded.
+   */
   snapshot(index: number, state: Uint8Array): void;
 }

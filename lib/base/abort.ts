@@ -1,10 +1,11 @@
-/** Waiting that an abort signal may end. */
+/** This module waits for a promise until an abort signal fires. */
 
 import { deferred } from "./deferred.ts";
 
 /**
- * What `work` comes to, or null where the signal is aborted first. Leaves nothing on the signal:
- * a race against one promise for the whole run would keep every result until the run ends.
+ * Returns the result of `work`, or null if the signal is aborted first. The listener is removed
+ * afterwards, because racing against one long-lived promise would keep every result in memory until
+ * that promise settles.
  */
 export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
   if (signal.aborted) {

@@ -1,9 +1,12 @@
-/** Growing pauses between attempts, spread so that many clients of one lost server do not return at once. */
+/**
+ * This module implements exponential backoff with jitter. The jitter keeps the clients of a failed
+ * server from all reconnecting at the same moment.
+ */
 
 import type { Random } from "./prng.ts";
 
-/** Pauses double from the first up to the longest. */
-export interface PauseRange {
+/** The range of delays. The delay starts at `firstMs` and doubles until it reaches `longestMs`. */
+export interface BackoffRange {
   readonly firstMs: number;
   readonly longestMs: number;
 }
@@ -11,9 +14,12 @@ export interface PauseRange {
 export class Backoff {
   private failures = 0;
 
-  constructor(private readonly random: Random, private readonly range: PauseRange) {}
+  constructor(private readonly random: Random, private readonly range: BackoffRange) {}
 
-  /** The next pause in milliseconds: at random between half of its step and the whole. */
+  /**
+   * Returns the next delay in milliseconds, chosen at random between 50% and 100% of the current
+   * step.
+   */
   next(): number {
     const { firstMs, longestMs } = this.range;
     const step = Math.min(longestMs, firstMs * 2 ** Math.min(this.failures, 30));
@@ -21,7 +27,7 @@ export class Backoff {
     return step / 2 + this.random.next() * step / 2;
   }
 
-  /** It worked: the next pause is a short one again. */
+  /** Restarts from the shortest delay. Call this after a successful attempt. */
   reset(): void {
     this.failures = 0;
   }

@@ -1,11 +1,15 @@
 /**
- * The first place from `low` on, below `high`, for which `holds` is true; `high` where there is none.
- * `holds` must be true for every place after one for which it is.
+ * Returns the first index in [low, high) for which `predicate` is true, or `high` if there is none.
+ * This is a binary search, so once `predicate` is true it must be true for all higher indexes.
  */
-export function firstPlace(low: number, high: number, holds: (place: number) => boolean): number {
+export function binarySearch(
+  low: number,
+  high: number,
+  predicate: (index: number) => boolean,
+): number {
   while (low < high) {
     const middle = low + ((high - low) >>> 1);
-    if (holds(middle)) high = middle;
+    if (predicate(middle)) high = middle;
     else low = middle + 1;
   }
   return low;

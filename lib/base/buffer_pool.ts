@@ -1,54 +1,52 @@
 /**
- * Large buffers that are used again. Fresh memory costs a page fault for each 4 KiB and has to be
- * cleared: more than reading, encoding and sending its content together. A buffer that nobody releases
- * is garbage like any other.
+ * This module pools large buffers for reuse. Fresh memory must be zeroed and causes a page fault
+ * for every 4 KiB, which costs more than reading, encoding and sending its content. A buffer that
+ * is never released is garbage-collected as usual.
  */
 
-/** Smaller buffers are cheap. */
-const SMALLEST_BYTES = 64 * 1024;
-/** Of all unused buffers together. */
-const MOST_UNUSED_BYTES = 32 * 1024 * 1024;
+/** Smaller buffers are cheap to allocate and are not pooled. */
+const MIN_POOLED_BYTES = 64 * 1024;
+/** The maximum total size of the unused buffers in the pool. */
+const MAX_UNUSED_BYTES = 32 * 1024 * 1024;
 
 const acquired = new WeakSet<ArrayBufferLike>();
-/** The one that was released last is the last: it is still in the processor's cache. */
+/** The unused buffers in order of release. The last one is probably still in the CPU cache. */
 const unused: ArrayBufferLike[] = [];
 let unusedBytes = 0;
 
-/** So many bytes, with any content, in a buffer that is not much larger. */
+/** Returns `length` uninitialized bytes, backed by a buffer that is not much larger. */
 export function acquireBytes(length: number): Uint8Array {
-  if (length < SMALLEST_BYTES) return new Uint8Array(length);
+  if (length < MIN_POOLED_BYTES) return new Uint8Array(length);
   return acquireBuffer(length, 1).subarray(0, length);
 }
 
 /**
- * A whole buffer with any content, at most about `mostTimes` as large as needed: a slow reader keeps all
- * of it.
+ * Returns a whole uninitialized buffer that is at most about `maxFactor` times as large as
+ * requested. The bound matters because a slow reader keeps the whole buffer in memory.
  */
-export function acquireBuffer(leastBytes: number, mostTimes: number): Uint8Array {
-  const mostBytes = rounded(leastBytes) * mostTimes;
-  const at = unused.findLastIndex(({ byteLength: size }) =>
-    size >= leastBytes && size <= mostBytes
-  );
-  const buffer = at < 0 ? new ArrayBuffer(rounded(leastBytes)) : take(at);
+export function acquireBuffer(minBytes: number, maxFactor: number): Uint8Array {
+  const maxBytes = roundUpSize(minBytes) * maxFactor;
+  const at = unused.findLastIndex(({ byteLength: size }) => size >= minBytes && size <= maxBytes);
+  const buffer = at < 0 ? new ArrayBuffer(roundUpSize(minBytes)) : take(at);
   acquired.add(buffer);
   return new Uint8Array(buffer);
 }
 
 /**
- * Takes back the buffer that `bytes` lie in: no view of it may be used any more. Does nothing where it is
- * not of this pool, or was released already.
+ * Returns the buffer behind `bytes` to the pool. No view of it may be used afterwards. Does nothing
+ * if the buffer does not belong to this pool or was already released.
  */
 export function releaseBuffer({ buffer }: Uint8Array): void {
   if (!acquired.delete(buffer)) return;
   unused.push(buffer);
   unusedBytes += buffer.byteLength;
-  while (unusedBytes > MOST_UNUSED_BYTES) take(0);
+  while (unusedBytes > MAX_UNUSED_BYTES) take(0);
 }
 
-/** Up by a quarter at most, so that a buffer serves others of about its length. */
-function rounded(length: number): number {
+/** Rounds a length up by at most 25%, so that the buffer can be reused for similar lengths. */
+function roundUpSize(length: number): number {
   const step = 2 ** (31 - Math.clz32(length)) / 4;
-  return Math.max(Math.ceil(length / step) * step, SMALLEST_BYTES);
+  return Math.max(Math.ceil(length / step) * step, MIN_POOLED_BYTES);
 }
 
 function take(at: number): ArrayBufferLike {

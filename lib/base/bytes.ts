@@ -1,4 +1,4 @@
-/** Small helpers over `Uint8Array`; none of them keeps a reference to its input. */
+/** This module provides helpers for `Uint8Array`. None of them keeps a reference to its input. */
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -6,31 +6,35 @@ const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const lenientDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** UTF-8 bytes of a string. */
+/** Encodes a string as UTF-8. */
 export function utf8(text: string): Uint8Array {
   return encoder.encode(text);
 }
 
-/** The text of UTF-8 bytes; throws a `TypeError` on bytes that are not UTF-8. */
+/** Decodes UTF-8. Throws a `TypeError` if the bytes are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string {
   return strictDecoder.decode(bytes);
 }
 
-/** The text of bytes for people to read: what is not UTF-8 shows as U+FFFD. */
+/** Decodes UTF-8 for display. Invalid bytes are replaced by U+FFFD. */
 export function displayText(bytes: Uint8Array): string {
   return lenientDecoder.decode(bytes);
 }
 
-/** Longest text that is made from one of {@link codes}, and the largest part of a longer one. */
+/**
+ * Strings up to this length are built from an array in {@link codes}. Longer ones are built in
+ * chunks of `PART_BYTES`.
+ */
 const SHORT_TEXT_BYTES = 256;
 const PART_BYTES = 4096;
 
-/** A list for each length, which is filled anew each time. */
+/** One reusable array of character codes for each string length. */
 const codes = new Array<number[] | null>(SHORT_TEXT_BYTES + 1).fill(null);
 
 /**
- * The characters whose codes are the bytes from `start` up to `end`: text where all are ASCII. Made
- * in one piece, since the runtime keeps every part of a string that grows.
+ * Returns the string whose character codes are the bytes from `start` up to `end`, which decodes
+ * ASCII correctly. The string is built in one step, because the runtime keeps every piece of a
+ * string that is built by concatenation.
  */
 export function charactersOf(bytes: Uint8Array, start = 0, end: number = bytes.length): string {
   const length = end - start;
@@ -42,22 +46,23 @@ export function charactersOf(bytes: Uint8Array, start = 0, end: number = bytes.l
   let text = "";
   for (let at = start; at < end; at += PART_BYTES) {
     const part = bytes.subarray(at, Math.min(end, at + PART_BYTES));
-    // `apply` takes bytes as they are; spreading them would cost five times as much.
+    // `apply` accepts the typed array directly. Spreading it would be five times slower.
     text += String.fromCharCode.apply(null, part as unknown as number[]);
   }
   return text;
 }
 
-/** Small results of {@link newBytesBriefly} share buffers of this size. */
+/** The size of the slabs from which {@link allocateTemporary} allocates small arrays. */
 const SLAB_BYTES = 64 * 1024;
 let slab = new Uint8Array(0);
 let slabUsed = 0;
 
 /**
- * Zeros for callers that soon drop them. Small arrays share a buffer, which lives as long as any of
- * them: a buffer of its own costs several times as much as a view.
+ * Returns a zero-filled array for short-lived use. Small arrays are views of a shared slab, because
+ * a separate buffer costs several times as much as a view. The slab stays in memory as long as any
+ * of its views does.
  */
-export function newBytesBriefly(length: number): Uint8Array {
+export function allocateTemporary(length: number): Uint8Array {
   if (length > SLAB_BYTES / 16) return new Uint8Array(length);
   if (length > slab.length - slabUsed) {
     slab = new Uint8Array(SLAB_BYTES);
@@ -68,14 +73,14 @@ export function newBytesBriefly(length: number): Uint8Array {
   return slab.subarray(start, slabUsed);
 }
 
-/** A copy for callers that soon drop it; see {@link newBytesBriefly}. */
-export function copyBriefly(bytes: Uint8Array): Uint8Array {
-  const copy = newBytesBriefly(bytes.length);
+/** Returns a copy for short-lived use. See {@link allocateTemporary}. */
+export function copyTemporary(bytes: Uint8Array): Uint8Array {
+  const copy = allocateTemporary(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/** One array holding all parts in order. */
+/** Concatenates the parts into one array. */
 export function concatBytes(
   parts: readonly Uint8Array[],
   allocate: (length: number) => Uint8Array = (length) => new Uint8Array(length),
@@ -100,14 +105,14 @@ export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
   return true;
 }
 
-/** Lower-case hexadecimal text of bytes. */
+/** Encodes bytes as lower-case hexadecimal text. */
 export function hexOf(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes) text += byte.toString(16).padStart(2, "0");
   return text;
 }
 
-/** A view for reading and writing numbers in `bytes`. */
+/** Returns a `DataView` over `bytes`. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

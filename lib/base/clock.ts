@@ -1,30 +1,37 @@
 /**
- * Time enters every part of trilog through this interface, so that the simulator can own it.
- * `system_clock.ts` is the real one.
+ * This module defines the clock interface. All of trilog reads the time through it, so that the
+ * simulator can control time. `system_clock.ts` contains the real implementation.
  */
 
-/** A pending call; `cancel` after it ran does nothing. */
+/** A scheduled call. Cancelling it after it has run has no effect. */
 export interface Timer {
-  /** Takes the call back. */
+  /** Cancels the call. */
   cancel(): void;
 }
 
-/** Where code gets its time from. */
+/** A source of time and timers. */
 export interface Clock {
-  /** Milliseconds since an arbitrary start; never goes back, not set by anyone. For durations. */
+  /**
+   * Returns milliseconds since an arbitrary start. The value never decreases and cannot be set. Use
+   * it for durations.
+   */
   monotonicMs(): number;
-  /** Milliseconds since 1970 UTC; may jump in both directions. For stamps that people read. */
+  /**
+   * Returns milliseconds since 1970 UTC. The value may jump in either direction. Use it for
+   * timestamps.
+   */
   wallMs(): number;
   /** Calls `run` once after at least `delayMs` (0 or more). */
   after(delayMs: number, run: () => void): Timer;
   /**
-   * Calls `run` in the next turn of the event loop. `withInput`: after as many as the runtime needs to
-   * take in what the network has for this process, which costs a quarter of a millisecond.
+   * Calls `run` in the next turn of the event loop. If `withInput` is true, it waits for as many
+   * turns as the runtime needs to poll the network, which costs about 0.25 ms.
    */
   nextTurn(run: () => void, withInput?: boolean): void;
   /**
-   * About `delayMs`, for work that is repeated: what a process repeats then falls due together, for it
-   * costs more to wake than most of that work. Without it: `delayMs`.
+   * Returns a delay close to `delayMs` that aligns periodic tasks with each other, because waking
+   * the process costs more than most of these tasks. If a clock lacks this method, callers use
+   * `delayMs` unchanged.
    */
   sharedDelay?(delayMs: number): number;
 }
@@ -36,10 +43,15 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
-/** Longest time that one piece of work keeps the process from reading, sending and ticking. */
-export const STRETCH_MS = 10;
+/**
+ * The longest time for which one task may block the process from reading, sending and running
+ * timers.
+ */
+export const TIME_SLICE_MS = 10;
 
-/** Lets other work go on, that for new input of the network as well: for use in work that takes long. */
-export function giveWay(clock: Pick<Clock, "nextTurn">): Promise<void> {
+/**
+ * Yields to the event loop, including its network input. Long-running tasks call this regularly.
+ */
+export function yieldToEventLoop(clock: Pick<Clock, "nextTurn">): Promise<void> {
   return new Promise((resolve) => clock.nextTurn(resolve, true));
 }

@@ -1,7 +1,8 @@
 /**
- * Typed shapes over MessagePack values: what is sent or stored is described once and gives both
- * directions. Decoding is strict (exact lengths, exact types, known words) and ends in a value of
- * the described type or in a `malformed` error that names the field.
+ * This module provides typed codecs for MessagePack values. The format of a message or stored value
+ * is described once, and the description both encodes and decodes it. Decoding is strict about
+ * lengths, types and enumerated values. It either returns a value of the described type or throws a
+ * `malformed` error that names the field.
  */
 
 import { assert } from "./assert.ts";
@@ -9,44 +10,48 @@ import { TrilogError } from "./errors.ts";
 import { isValidName } from "./limits.ts";
 import type { Packable } from "./msgpack.ts";
 
-/** Gets a field that has a value and is left out, because the reader's level does not have it. */
-export type LeftOut = (field: string) => void;
+/**
+ * A callback for each field that has a value but is omitted, because the reader's feature level
+ * does not support it.
+ */
+export type OnOmitted = (field: string) => void;
 
-/** A form may have fields that came with a level: see {@link since}. */
+/** Encodes and decodes one type. Some fields may require a feature level; see {@link since}. */
 export interface Codec<T> {
-  /** `level`: that of the reader; by default it knows what the value needs. */
-  encode(value: T, level?: number, leftOut?: LeftOut): Packable;
+  /** `level` is the reader's feature level. By default, all fields are assumed to be supported. */
+  encode(value: T, level?: number, onOmitted?: OnOmitted): Packable;
   /**
-   * `thing` names the value in the error. Binary values stay views into the decoded bytes. `level`:
-   * what came later is refused, as older builds refuse it; by default everything known is taken.
+   * Decodes a value. `valueName` is the name of the value in error messages. Binary values are returned
+   * as views of the input. Fields that were added after the feature level `level` are refused, just
+   * as older builds refuse them. By default, all fields that this build supports are accepted.
    */
-  decode(packed: Packable, thing: string, level?: number): T;
+  decode(packed: Packable, valueName: string, level?: number): T;
 }
 
 /** The type that a codec describes. */
 export type Decoded<C> = C extends Codec<infer T> ? T : never;
 
-function malformed(thing: string, state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode ${thing}: ${state}`);
+function malformed(valueName: string, reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode ${valueName}: ${reason}`);
 }
 
-const same = <T>(value: T): T => value;
+const identity = <T>(value: T): T => value;
 
-/** A codec for values that travel as they are, given the test that they must pass. */
+/** Returns a codec for values that need no conversion and must satisfy `accepts`. */
 function plain<T extends Packable>(
   description: string,
   accepts: (packed: Packable) => packed is T,
 ): Codec<T> {
   return {
-    encode: same,
-    decode(packed, thing) {
-      if (!accepts(packed)) throw malformed(thing, `not ${description}`);
+    encode: identity,
+    decode(packed, valueName) {
+      if (!accepts(packed)) throw malformed(valueName, `not ${description}`);
       return packed;
     },
   };
 }
 
-/** A whole number from 0 to 2^53 - 1. */
+/** A codec for a whole number, which is an integer from 0 to 2^53 - 1. */
 export const whole: Codec<number> = plain(
   "a whole number",
   (packed): packed is number => Number.isSafeInteger(packed) && (packed as number) >= 0,
@@ -62,7 +67,7 @@ export const binary: Codec<Uint8Array> = plain(
   (packed): packed is Uint8Array => packed instanceof Uint8Array,
 );
 
-/** Text of any kind, such as an error message; its length is bounded by the frame. */
+/** Arbitrary text, such as an error message. Its length is limited only by the frame size. */
 export const text: Codec<string> = plain(
   "text",
   (packed): packed is string => typeof packed === "string",
@@ -71,7 +76,10 @@ export const text: Codec<string> = plain(
 /** The name of a topic, group or node: see `isValidName`. */
 export const name: Codec<string> = plain("a valid name", isValidName);
 
-/** Text of printable ASCII without spaces, 1 to 249 characters: identities, addresses, labels. */
+/**
+ * Printable ASCII without spaces, 1 to 249 characters long. It is used for identities, addresses
+ * and labels.
+ */
 export const token: Codec<string> = plain(
   "printable text of 1 to 249 characters",
   (packed): packed is string => typeof packed === "string" && /^[!-~]{1,249}$/.test(packed),
@@ -83,10 +91,10 @@ export const label: Codec<string> = plain(
   (packed): packed is string => typeof packed === "string" && /^[!-~]{0,249}$/.test(packed),
 );
 
-/** Any value, as it travels. */
-export const packed: Codec<Packable> = { encode: same, decode: same };
+/** Any MessagePack value, without conversion. */
+export const packed: Codec<Packable> = { encode: identity, decode: identity };
 
-/** One of a few words. */
+/** Returns a codec for one of a fixed set of strings. */
 export function word<const W extends string>(...words: readonly W[]): Codec<W> {
   return plain(
     `one of ${words.join(", ")}`,
@@ -94,38 +102,41 @@ export function word<const W extends string>(...words: readonly W[]): Codec<W> {
   );
 }
 
-/** A value or null. */
+/** Returns a codec for a value that may be null. */
 export function nullable<T>(codec: Codec<T>): Codec<T | null> {
   return {
-    encode: (value, level, leftOut) => value === null ? null : codec.encode(value, level, leftOut),
-    decode: (packed, thing, level) => packed === null ? null : codec.decode(packed, thing, level),
+    encode: (value, level, onOmitted) =>
+      value === null ? null : codec.encode(value, level, onOmitted),
+    decode: (packed, valueName, level) =>
+      packed === null ? null : codec.decode(packed, valueName, level),
   };
 }
 
-/** Values of one type, in order. */
+/** Returns a codec for a list of values of one type. */
 export function list<T>(codec: Codec<T>): Codec<readonly T[]> {
   return {
-    encode: (values, level, leftOut) => values.map((value) => codec.encode(value, level, leftOut)),
-    decode(packed, thing, level) {
-      if (!Array.isArray(packed)) throw malformed(thing, "not a list");
-      return packed.map((item: Packable) => codec.decode(item, thing, level));
+    encode: (values, level, onOmitted) =>
+      values.map((value) => codec.encode(value, level, onOmitted)),
+    decode(packed, valueName, level) {
+      if (!Array.isArray(packed)) throw malformed(valueName, "not a list");
+      return packed.map((item: Packable) => codec.decode(item, valueName, level));
     },
   };
 }
 
 /**
- * A record that has grown: a value of the older form, with `fields` fields, decodes as if `added`
- * followed it.
+ * Returns a codec for a record that was extended. A value in the older format, which has `fields`
+ * fields, is decoded as if the values in `added` followed it.
  */
-export function grown<T>(
+export function extended<T>(
   codec: Codec<T>,
   { fields, added }: { readonly fields: number; readonly added: readonly Packable[] },
 ): Codec<T> {
   return {
     encode: (value, ...reader) => codec.encode(value, ...reader),
-    decode(packed, thing, level) {
+    decode(packed, valueName, level) {
       const older = Array.isArray(packed) && packed.length === fields;
-      return codec.decode(older ? [...packed, ...added] : packed, thing, level);
+      return codec.decode(older ? [...packed, ...added] : packed, valueName, level);
     },
   };
 }
@@ -133,86 +144,96 @@ export function grown<T>(
 /** A codec for each field of an object. */
 export type Fields<T> = { readonly [Field in keyof T]-?: Codec<T[Field]> };
 
-/** A field that came with a level. */
-interface LaterField<T> extends Codec<T> {
+/** A field that was added at a feature level. */
+interface VersionedField<T> extends Codec<T> {
   readonly since: number;
   readonly absent: T;
 }
 
 /**
- * A field of a {@link record} that came with a level, behind all older fields. Before that level it
- * does not exist: every build refuses it alike. A record whose later fields are all `absent` is
- * stored and sent in its older form.
+ * Declares a field of a {@link record} that was added at a feature level. It must follow all older
+ * fields. Below that feature level, every build refuses the field in the same way. `absent` is the
+ * value that the field has if it was not encoded. If all added fields of a record have their
+ * `absent` value, the record is stored and sent in its older format.
  */
 export function since<T>(
   level: number,
   codec: Codec<T>,
   absent: T & (string | number | boolean | null),
 ): Codec<T> {
-  const later: LaterField<T> = { ...codec, since: level, absent };
-  return later;
+  const versioned: VersionedField<T> = { ...codec, since: level, absent };
+  return versioned;
 }
 
-/** An object, as an array of its fields in the order in which they are given here. */
+/** Returns a codec that encodes an object as an array of its fields, in the order given here. */
 export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> {
   const names = Object.keys(fields) as (keyof T & string)[];
   const codecs = names.map((field) => fields[field] as Codec<unknown>);
-  // Taken out once: codecs have many shapes, which makes each look into one slow.
-  const encoders = codecs.map(({ encode }) => encode === same ? null : encode);
+  // The functions are looked up once, because codec objects have many shapes, which makes property
+  // access slow in V8.
+  const encoders = codecs.map(({ encode }) => encode === identity ? null : encode);
   const decoders = codecs.map(({ decode }) => decode);
-  const laters = codecs.filter((codec) => "since" in codec) as LaterField<unknown>[];
-  const fixed = codecs.length - laters.length;
-  assert(laters.length === 0 || codecs[fixed] === laters[0], "later fields come last");
-  /** How many fields a record has at most at a level. */
-  const most = (level: number) => fixed + laters.filter(({ since }) => since <= level).length;
+  const versionedFields = codecs.filter((codec) => "since" in codec) as VersionedField<unknown>[];
+  const requiredFieldCount = codecs.length - versionedFields.length;
+  assert(
+    versionedFields.length === 0 || codecs[requiredFieldCount] === versionedFields[0],
+    "fields added at a feature level must follow all other fields",
+  );
+  /** Returns the maximum number of fields at a feature level. */
+  const maxFieldsAt = (level: number) =>
+    requiredFieldCount + versionedFields.filter(({ since }) => since <= level).length;
   const isAbsent = (value: T, at: number) =>
-    value[names[at]] === undefined || value[names[at]] === laters[at - fixed].absent;
+    value[names[at]] === undefined ||
+    value[names[at]] === versionedFields[at - requiredFieldCount].absent;
   return {
-    encode(value, level = Infinity, leftOut) {
-      let count = laters.length === 0 ? fixed : most(level);
-      for (let at = count; leftOut !== undefined && at < codecs.length; at += 1) {
-        if (!isAbsent(value, at)) leftOut(names[at]);
+    encode(value, level = Infinity, onOmitted) {
+      let count = versionedFields.length === 0 ? requiredFieldCount : maxFieldsAt(level);
+      for (let at = count; onOmitted !== undefined && at < codecs.length; at += 1) {
+        if (!isAbsent(value, at)) onOmitted(names[at]);
       }
-      while (count > fixed && isAbsent(value, count - 1)) count -= 1;
+      while (count > requiredFieldCount && isAbsent(value, count - 1)) count -= 1;
       const packed = new Array<Packable>(count);
       for (let at = 0; at < count; at += 1) {
         const field = value[names[at]];
         const encode = encoders[at];
-        packed[at] = encode === null ? field as Packable : encode(field, level, leftOut);
+        packed[at] = encode === null ? field as Packable : encode(field, level, onOmitted);
       }
       return packed;
     },
-    decode(packed, thing, level = Infinity) {
-      if (!Array.isArray(packed)) throw malformed(thing, "not a list of fields");
-      const known = laters.length === 0 ? fixed : most(level);
-      if (packed.length < fixed || packed.length > known) {
-        throw malformed(thing, `${packed.length} fields instead of ${known}`);
+    decode(packed, valueName, level = Infinity) {
+      if (!Array.isArray(packed)) throw malformed(valueName, "not a list of fields");
+      const maxFields = versionedFields.length === 0 ? requiredFieldCount : maxFieldsAt(level);
+      if (packed.length < requiredFieldCount || packed.length > maxFields) {
+        throw malformed(valueName, `${packed.length} fields instead of ${maxFields}`);
       }
       const value: Record<string, unknown> = {};
       for (let at = 0; at < names.length; at += 1) {
         value[names[at]] = at < packed.length
           ? decoders[at](packed[at], names[at], level)
-          : laters[at - fixed].absent;
+          : versionedFields[at - requiredFieldCount].absent;
       }
       return value as T;
     },
   };
 }
 
-/** A record, which may be a `grown` one, with more fields before its own. */
-export function preceded<First extends object, Rest extends object>(
+/**
+ * Returns a codec that puts `fields` before the fields of the record `suffixCodec`, which may be an
+ * {@link extended} record.
+ */
+export function prefixed<First extends object, Suffix extends object>(
   fields: Fields<First>,
-  rest: Codec<Rest>,
-): Codec<Readonly<First> & Rest> {
+  suffixCodec: Codec<Suffix>,
+): Codec<Readonly<First> & Suffix> {
   const first = record(fields);
   const count = Object.keys(fields).length;
   return {
     encode: (value, ...reader) =>
-      [first, rest].flatMap((codec) => codec.encode(value as never, ...reader)),
-    decode(packed, thing, level) {
-      if (!Array.isArray(packed)) throw malformed(thing, "not a list of fields");
-      const own = first.decode(packed.slice(0, count), thing, level);
-      return { ...own, ...rest.decode(packed.slice(count), thing, level) };
+      [first, suffixCodec].flatMap((codec) => codec.encode(value as never, ...reader)),
+    decode(packed, valueName, level) {
+      if (!Array.isArray(packed)) throw malformed(valueName, "not a list of fields");
+      const prefix = first.decode(packed.slice(0, count), valueName, level);
+      return { ...prefix, ...suffixCodec.decode(packed.slice(count), valueName, level) };
     },
   };
 }

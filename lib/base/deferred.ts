@@ -1,4 +1,7 @@
-/** A promise and what settles it: `Promise.withResolvers`, which Node.js has from 22 on only. */
+/**
+ * Returns a promise together with its resolve and reject functions. This replaces
+ * `Promise.withResolvers`, which Node.js lacks before version 22.
+ */
 export function deferred<T>(): PromiseWithResolvers<T> {
   let resolve!: PromiseWithResolvers<T>["resolve"];
   let reject!: PromiseWithResolvers<T>["reject"];

@@ -1,12 +1,14 @@
 /**
- * Every failure a user or a script may meet: `Cannot <act> <thing>: <state>`, a stable code, and
- * whether the same request may be sent again as it is.
+ * This module defines the errors that a user or a script can encounter. Each has a message of the
+ * form `Cannot <action> <thing>: <reason>`, a stable code, and a flag that indicates whether the
+ * same request may be sent again unchanged.
  */
 
 /**
- * `certain` failures had no effect and never will; `unknown` ones may have taken effect. A caller
- * may resend what is `retryable`: for an unknown outcome only under the same session and sequence
- * (or request id), which make the repeat harmless.
+ * The error codes. If the outcome is `certain`, the request had no effect and never will. If it is
+ * `unknown`, the request may have taken effect. A caller may resend a request after a `retryable`
+ * error. If the outcome is unknown, it must reuse the same session and sequence number (or request
+ * id), so that the server can detect the duplicate.
  */
 export const errorCodes = {
   // consensus and transport
@@ -26,22 +28,30 @@ export const errorCodes = {
   bad_handshake: { retryable: false, outcome: "certain" },
   wrong_cluster: { retryable: false, outcome: "certain" },
   wrong_replica: { retryable: true, outcome: "certain" },
-  /** The connection has not proved what it must. */
+  /** The connection has not authenticated as required. */
   unauthorized: { retryable: false, outcome: "certain" },
-  /** Wrong passwords came from the address: it has to wait. They may be another client's. */
+  /**
+   * The client's IP address must wait, because too many wrong passwords came from that address.
+   * Another client may have sent them.
+   */
   too_many_attempts: { retryable: true, outcome: "certain" },
-  /** The user lacks a right; the message names it. */
+  /** The user lacks a permission, which the message names. */
   not_authorized: { retryable: false, outcome: "certain" },
   no_such_user: { retryable: false, outcome: "certain" },
   user_exists: { retryable: false, outcome: "certain" },
-  /** Without this user none would administer the cluster. */
+  /**
+   * The user cannot be removed or demoted, because the cluster would have no administrator left.
+   */
   last_admin: { retryable: false, outcome: "certain" },
   superseded: { retryable: false, outcome: "certain" },
   rolled_back: { retryable: false, outcome: "certain" },
-  /** A replica's state is not that of the others, although it took the same commands. */
+  /**
+   * A replica's state differs from the state of the other replicas, although all applied the same
+   * commands.
+   */
   diverged: { retryable: false, outcome: "certain" },
   unknown_group: { retryable: true, outcome: "certain" },
-  // bytes
+  // framing and encoding
   frame_too_large: { retryable: false, outcome: "certain" },
   malformed: { retryable: false, outcome: "certain" },
   unknown_method: { retryable: false, outcome: "certain" },
@@ -50,7 +60,7 @@ export const errorCodes = {
   unsupported_version: { retryable: false, outcome: "certain" },
   // storage
   disk_full: { retryable: true, outcome: "certain" },
-  /** The state has reached its limit; what makes it smaller is still taken. */
+  /** The state has reached its size limit. Commands that shrink it are still accepted. */
   storage_full: { retryable: false, outcome: "certain" },
   disk_failed: { retryable: false, outcome: "unknown" },
   corrupt: { retryable: false, outcome: "certain" },
@@ -93,7 +103,7 @@ export const errorCodes = {
   invalid_batch: { retryable: false, outcome: "certain" },
   out_of_order_sequence: { retryable: false, outcome: "certain" },
   producer_fenced: { retryable: false, outcome: "certain" },
-  /** It has ended, or the partition does not take part. */
+  /** The transaction has ended, or the partition is not part of it. */
   no_transaction: { retryable: false, outcome: "certain" },
   offset_out_of_range: { retryable: false, outcome: "certain" },
   no_such_group: { retryable: false, outcome: "certain" },
@@ -116,30 +126,30 @@ export type WireError = readonly [
 
 /** Optional parts of an error besides its code and message. */
 export interface ErrorDetails {
-  /** Address of the leader, where it is known: ask there. */
+  /** The address of the leader, if known. The client should send the request there. */
   readonly leader?: string | undefined;
-  /** Overrides the code's usual retryable bit. */
+  /** Overrides the default `retryable` flag of the code. */
   readonly retryable?: boolean;
-  /** A server gave this answer; false where the way to it failed. */
+  /** True if a server returned this error, and false if the server could not be reached. */
   readonly answered?: boolean;
   /** The error that caused it. */
   readonly cause?: unknown;
 }
 
-/** Every failure that is no bug: see the head of this file for the form of its message. */
+/** The class of all errors that are not bugs. */
 export class TrilogError extends Error {
-  /** What `toString` calls it. */
+  /** The name that `toString` prints. */
   override readonly name = "TrilogError";
-  /** What kind of failure it is; stable, for programs. */
+  /** The stable error code, intended for programs. */
   readonly code: ErrorCode;
-  /** Whether the same request may be sent again as it is. */
+  /** Whether the same request may be sent again unchanged. */
   readonly retryable: boolean;
-  /** Address of the leader, where it is known: ask there. */
+  /** The address of the leader, if known. The client should send the request there. */
   readonly leader: string | undefined;
-  /** Whether a server gave this answer; false for a failure on the way to it. */
+  /** True if a server returned this error, and false if the server could not be reached. */
   readonly answered: boolean;
 
-  /** `message` reads `Cannot <act> <thing>: <state>`. */
+  /** `message` has the form `Cannot <action> <thing>: <reason>`. */
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
@@ -159,32 +169,37 @@ export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === "string" && Object.hasOwn(errorCodes, value);
 }
 
-/** Any thrown value as a {@link TrilogError}; what is not one becomes `internal`. */
+/** Converts any thrown value to a {@link TrilogError}. Other errors get the code `internal`. */
 export function toTrilogError(thrown: unknown): TrilogError {
   if (thrown instanceof TrilogError) return thrown;
   const text = thrown instanceof Error ? thrown.message : String(thrown);
   return new TrilogError("internal", `Cannot carry on: ${text}`, { cause: thrown });
 }
 
-/** A client of this process was closed. Loops of retries end with it, and the process may exit. */
+/**
+ * A client in this process was closed. This error ends retry loops, so that the process can exit.
+ */
 export class ClientClosedError extends TrilogError {
   constructor(address: string) {
     super("unavailable", `Cannot reach ${address}: this client was closed`, { retryable: false });
   }
 }
 
-function isOfClosedClient(thrown: unknown): boolean {
+function isCausedByClosedClient(thrown: unknown): boolean {
   return thrown instanceof ClientClosedError ||
-    (thrown instanceof TrilogError && isOfClosedClient(thrown.cause));
+    (thrown instanceof TrilogError && isCausedByClosedClient(thrown.cause));
 }
 
-/** A server that stops closes its own clients: that is no reason for its callers to give up. */
+/**
+ * Converts an error to its wire form. An error caused by a closed client is marked retryable,
+ * because a stopping server closes its own clients, and its callers should try another server.
+ */
 export function errorToWire(error: TrilogError): WireError {
-  const retryable = error.retryable || isOfClosedClient(error);
+  const retryable = error.retryable || isCausedByClosedClient(error);
   return [error.code, error.message, retryable, error.leader ?? null];
 }
 
-/** The error of a wire form; an unknown code (a newer peer's) reads as `internal`. */
+/** Converts the wire form to an error. An unknown code from a newer peer becomes `internal`. */
 export function errorFromWire(wire: WireError): TrilogError {
   const [code, message, retryable, leader] = wire;
   return new TrilogError(isErrorCode(code) ? code : "internal", message, {

@@ -1,33 +1,33 @@
 /**
- * PURE. What each server answered last, for the error of a request that found no server able to
- * serve it. The last socket's message alone would name one address and no reason.
+ * PURE. This module records the last error from each server, to explain why no server could handle
+ * a request. The last socket error alone would name only one address and give no reason.
  */
 
 import type { TrilogError } from "./errors.ts";
 import { listed } from "./listed.ts";
 
 interface Failure {
-  /** The server that was asked, for people. */
+  /** The name and address of the server, for display. */
   readonly label: string;
   readonly error: TrilogError;
 }
 
-export class Failures {
+export class ServerFailures {
   private readonly byAddress = new Map<string, Failure>();
-  /** Servers that have answered, and whose next answer did not come in time. */
-  private readonly late = new Set<string>();
+  /** The servers that responded earlier but whose latest attempt timed out. */
+  private readonly timedOut = new Set<string>();
 
   /**
-   * A server that misses one deadline keeps the answer it gave before: the last attempt of a request
-   * is cut short by the end of the request.
+   * Records an error. After a single timeout, the server's previous response is kept, because the
+   * last attempt of a request is usually cut short by the request's own deadline.
    */
-  note(address: string, name: string | undefined, error: TrilogError): void {
-    const isLate = error.code === "deadline_exceeded" && !error.answered;
-    if (isLate && this.byAddress.get(address)?.error.answered && !this.late.has(address)) {
-      this.late.add(address);
+  record(address: string, name: string | undefined, error: TrilogError): void {
+    const isTimeout = error.code === "deadline_exceeded" && !error.answered;
+    if (isTimeout && this.byAddress.get(address)?.error.answered && !this.timedOut.has(address)) {
+      this.timedOut.add(address);
       return;
     }
-    this.late.delete(address);
+    this.timedOut.delete(address);
     this.byAddress.delete(address);
     const label = name === undefined ? address : `${name} (${address})`;
     this.byAddress.set(address, { label, error });
@@ -35,35 +35,40 @@ export class Failures {
 
   clear(): void {
     this.byAddress.clear();
-    this.late.clear();
+    this.timedOut.clear();
   }
 
-  /** The servers that no answer came from: `m1 (127.0.0.1:9001) and m2 (127.0.0.1:9002)`. */
-  get silent(): string | null {
-    const silent = [...this.byAddress.values()].filter(({ error }) => !error.answered);
-    return silent.length === 0 ? null : listed(silent.map(({ label }) => label).sort());
+  /** The servers that did not respond, such as `m1 (127.0.0.1:9001) and m2 (127.0.0.1:9002)`. */
+  get unresponsive(): string | null {
+    const unresponsive = [...this.byAddress.values()].filter(({ error }) => !error.answered);
+    return unresponsive.length === 0 ? null : listed(unresponsive.map(({ label }) => label).sort());
   }
 
-  /** How many of them did not answer. */
-  get silentCount(): number {
+  /** The number of servers that did not respond. */
+  get unresponsiveCount(): number {
     return [...this.byAddress.values()].filter(({ error }) => !error.answered).length;
   }
 
-  /** The newest answer of a server, without its `Cannot <act> <thing>: `; null where none gave one. */
-  get answer(): string | null {
-    const answers = [...this.byAddress.values()].filter(({ error }) => error.answered);
-    const newest = answers.at(-1);
-    return newest === undefined ? null : stateOf(newest.error);
+  /**
+   * The most recent error that a server returned, without its `Cannot <action> <thing>: ` prefix,
+   * or null if no server responded.
+   */
+  get lastResponse(): string | null {
+    const responses = [...this.byAddress.values()].filter(({ error }) => error.answered);
+    const newest = responses.at(-1);
+    return newest === undefined ? null : errorReason(newest.error);
   }
 
-  /** Why no connection to the server asked last could be used; null where it answered. */
+  /**
+   * The reason for the most recent failure to get a response, or null if every server responded.
+   */
   get reason(): string | null {
     const last = [...this.byAddress.values()].findLast(({ error }) => !error.answered);
-    return last === undefined ? null : stateOf(last.error);
+    return last === undefined ? null : errorReason(last.error);
   }
 }
 
-/** The state part of an error's message. */
-export function stateOf(error: TrilogError): string {
+/** Returns the part of an error message that follows `Cannot <action> <thing>: `. */
+export function errorReason(error: TrilogError): string {
   return error.message.slice(error.message.indexOf(": ") + 2);
 }

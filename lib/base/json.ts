@@ -1,13 +1,13 @@
 /**
- * PURE. JSON with exact whole numbers. `JSON.parse` rounds those from 2^53 on, so that two ids of 19
- * digits may become one; here they are read as `bigint`.
+ * PURE. This module reads and writes JSON with exact integers. `JSON.parse` rounds integers from
+ * 2^53 upwards, so two different 19-digit ids could become equal. Here they are read as `bigint`.
  */
 
-/** Only texts with one of these can hold a number that a double does not. */
+/** Only text that matches this pattern can contain an integer that a double cannot represent. */
 const MAY_BE_LARGE = /\d{16}|\d[eE]/;
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
-/** The value that `text` holds; throws a `SyntaxError` where it is not JSON. */
+/** Parses `text`. Throws a `SyntaxError` if it is not JSON. */
 export function parseJson(text: string): unknown {
   if (!MAY_BE_LARGE.test(text)) return JSON.parse(text);
   const revive = (_: string, value: unknown, { source }: { readonly source?: string }) =>
@@ -15,15 +15,18 @@ export function parseJson(text: string): unknown {
   return JSON.parse(text, revive as (name: string, value: unknown) => unknown);
 }
 
-/** What people and other languages write and JSON lacks; each is looked for outside of texts. */
-const SLIPS: readonly (readonly [RegExp, string])[] = [
-  [/^\s*```/, "it has a fence of Markdown"],
+/**
+ * Common mistakes in JSON input, with their explanations. The patterns are matched outside of
+ * strings.
+ */
+const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^\s*```/, "it contains a Markdown code fence"],
   [/(^|\s)(#|\/\/|\/\*)/, "it has a comment"],
-  [/['\u2018\u2019\u201c\u201d\u201e]/, 'texts need straight double quotes (")'],
-  [/,\s*[}\]]|[}\]]\s*,\s*$/, "it has a comma too many"],
+  [/['\u2018\u2019\u201c\u201d\u201e]/, 'strings need straight double quotes (")'],
+  [/,\s*[}\]]|[}\]]\s*,\s*$/, "it has a trailing comma"],
   [
     /\b(NaN|Infinity|None|True|False|undefined)\b/,
-    "values are numbers, texts, true, false or null",
+    "values must be numbers, strings, true, false or null",
   ],
   [/\}\s*\{/, "it has several objects, with no newline (LF) between them"],
   [/[{,]\s*[A-Za-z_]\w*\s*:/, "names need double quotes"],
@@ -31,25 +34,28 @@ const SLIPS: readonly (readonly [RegExp, string])[] = [
   [/\u00a0/, "it has a no-break space"],
   [/^\s*[[{]\s*$/, "a value is spread over lines; jq -c puts each on one"],
 ];
-/** A slip further on is not named. */
-const MOST_SEARCHED = 4_096;
+/** Only this many characters are searched for a mistake. */
+const MAX_SEARCHED_CHARACTERS = 4_096;
 
-/** `not JSON` for a text that {@link parseJson} refuses, with the cause where that is a usual one. */
-export function notJson(text: string): string {
-  const outside = text.slice(0, MOST_SEARCHED).replaceAll(/"(?:[^"\\]|\\.)*"?/g, '""');
-  const slip = SLIPS.find(([pattern]) => pattern.test(outside));
-  return slip === undefined ? "not JSON" : `not JSON: ${slip[1]}`;
+/**
+ * Returns `not JSON` for text that {@link parseJson} refuses, followed by the cause if it is a
+ * common mistake.
+ */
+export function describeInvalidJson(text: string): string {
+  const outside = text.slice(0, MAX_SEARCHED_CHARACTERS).replaceAll(/"(?:[^"\\]|\\.)*"?/g, '""');
+  const mistake = COMMON_MISTAKES.find(([pattern]) => pattern.test(outside));
+  return mistake === undefined ? "not JSON" : `not JSON: ${mistake[1]}`;
 }
 
-/** JSON of a value that may hold a `bigint`. */
+/** Serializes a value that may contain a `bigint`. */
 export function jsonText(value: unknown): string {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
   return JSON.stringify(value, (_, part) => typeof part === "bigint" ? rawJSON(`${part}`) : part);
 }
 
 /**
- * The number that digits mean, such as `-12.5e3`: a `bigint` where it is whole and beyond 2^53 - 1.
- * Throws a `SyntaxError` where it is larger than any double.
+ * Converts a numeric literal such as `-12.5e3`. The result is a `bigint` if it is an integer beyond
+ * 2^53 - 1. Throws a `SyntaxError` if it is larger than any double.
  */
 export function exactNumber(source: string): number | bigint {
   const value = Number(source);
@@ -59,8 +65,8 @@ export function exactNumber(source: string): number | bigint {
   }
   const [, sign, whole, fraction = "", exponent = "0"] = NUMBER.exec(source) ?? [];
   const digits = `${whole}${fraction}`;
-  const places = Number(exponent) - fraction.length;
-  if (places >= 0) return BigInt(`${sign}${digits}${"0".repeat(places)}`);
-  const cut = digits.length + places;
+  const decimalShift = Number(exponent) - fraction.length;
+  if (decimalShift >= 0) return BigInt(`${sign}${digits}${"0".repeat(decimalShift)}`);
+  const cut = digits.length + decimalShift;
   return /[1-9]/.test(digits.slice(cut)) ? value : BigInt(`${sign}${digits.slice(0, cut)}`);
 }

@@ -1,39 +1,48 @@
-/** One piece of work at a time for each key, in the order in which they came. */
+/**
+ * This module provides a mutex per key. Tasks with the same key run one at a time, in arrival
+ * order.
+ */
 
 import { TrilogError } from "./errors.ts";
 
 export class KeyedMutex<Key = number> {
-  /** Work that runs or waits, and the end of the last of it. */
-  private readonly lines = new Map<Key, { length: number; last: Promise<unknown> }>();
+  /** For each key, the number of running and waiting tasks and the completion of the last one. */
+  private readonly queues = new Map<Key, { length: number; last: Promise<unknown> }>();
 
-  /** `most`: how many may wait for the one that runs. */
-  constructor(private readonly most: number) {}
+  /** `maxWaiting` is the number of tasks that may wait behind the running one. */
+  constructor(private readonly maxWaiting: number) {}
 
-  /** Keys with work that runs or waits. */
+  /** The number of keys that have a running or waiting task. */
   get size(): number {
-    return this.lines.size;
+    return this.queues.size;
   }
 
-  /** Whether work of the key runs or waits. */
+  /** Whether a task with this key is running or waiting. */
   has(key: Key): boolean {
-    return this.lines.has(key);
+    return this.queues.has(key);
   }
 
-  /** Runs when all earlier work of the key is done; rejects with `overloaded`. */
+  /**
+   * Runs `work` after all earlier tasks with the same key. Rejects with `overloaded` if too many
+   * are waiting.
+   */
   async run<T>(key: Key, work: () => Promise<T>): Promise<T> {
-    const line = this.lines.get(key) ?? { length: 0, last: Promise.resolve() };
-    if (line.length > this.most) {
-      throw new TrilogError("overloaded", "Cannot serve request: too many wait for their turn");
+    const queue = this.queues.get(key) ?? { length: 0, last: Promise.resolve() };
+    if (queue.length > this.maxWaiting) {
+      throw new TrilogError(
+        "overloaded",
+        "Cannot serve request: too many requests are already waiting",
+      );
     }
-    line.length += 1;
-    this.lines.set(key, line);
-    const done = line.last.then(work);
-    line.last = done.catch(() => {});
+    queue.length += 1;
+    this.queues.set(key, queue);
+    const done = queue.last.then(work);
+    queue.last = done.catch(() => {});
     try {
       return await done;
     } finally {
-      line.length -= 1;
-      if (line.length === 0) this.lines.delete(key);
+      queue.length -= 1;
+      if (queue.length === 0) this.queues.delete(key);
     }
   }
 }

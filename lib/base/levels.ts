@@ -1,14 +1,16 @@
 /**
- * The level of a group of replicas: a number for all that they must agree on, such as the forms and
- * the outcomes of commands, limits, and the words of refusals. It is part of the group's membership,
- * so all replicas change it at the same entry. `lib/consensus/DESIGN.md` has the rules.
+ * This module defines feature levels. A feature level is a version number for everything that the
+ * replicas of a Raft group must agree on, such as the formats and results of commands, limits, and
+ * the text of refusals. It is part of the group's membership, so all replicas switch to a new level
+ * at the same log entry. `lib/consensus/DESIGN.md` gives the rules.
  *
- * What a level has brought stays in the code for good: a restart applies old entries again.
+ * The behavior of every released level must stay in the code permanently, because a restart replays
+ * old entries.
  */
 
 import { TrilogError } from "./errors.ts";
 
-/** What the first releases agree on: they know no other. */
+/** The only feature level that the first releases support. */
 export const FIRST_LEVEL = 1;
 
 /** This level added group coordinators, work groups, transactions and compaction. */
@@ -17,32 +19,39 @@ export const SECOND_LEVEL = 2;
 /** This level is not released yet, so what it stores and sends may still change. */
 export const THIRD_LEVEL = 3;
 
-/** The highest level that this build knows. */
+/** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 3;
 
-/** What has a level of its own; without one it has the first. */
-export interface Levelled {
+/** An object with a feature level. A missing level means the first level. */
+export interface HasFeatureLevel {
   readonly level?: number;
 }
 
-export function levelOf({ level = FIRST_LEVEL }: Levelled): number {
+export function levelOf({ level = FIRST_LEVEL }: HasFeatureLevel): number {
   return level;
 }
 
-/** The error for what a newer trilog wrote, at a level that this build does not know. */
-export function newerLevel(act: string, level: number): TrilogError {
-  const state =
-    `a newer trilog wrote it (level ${level}; this one knows levels up to ${HIGHEST_LEVEL})`;
-  return new TrilogError("unsupported_version", `Cannot ${act}: ${state}. Start the newer one`);
+/**
+ * Returns the error for data that a newer trilog wrote at a feature level that this build does not
+ * support.
+ */
+export function newerLevelError(action: string, level: number): TrilogError {
+  const reason =
+    `a newer trilog wrote it (level ${level}; this build supports levels up to ${HIGHEST_LEVEL})`;
+  return new TrilogError("unsupported_version", `Cannot ${action}: ${reason}. Start the newer one`);
 }
 
-/** The refusal of an act that came with a higher level than `who` has: the cluster, or a server. */
-export function notYet(act: string, who: string, level: number): TrilogError {
-  const state = `${who} is of level ${level}, which does not have that yet; ` +
+/**
+ * Returns the error for an operation that needs a higher feature level than `subject` (the cluster or a
+ * server) has. The message means that `subject` is at a feature level that lacks the operation, and
+ * that `trilog cluster level` lists the servers that must be upgraded first.
+ */
+export function levelTooLowError(action: string, subject: string, level: number): TrilogError {
+  const reason = `${subject} is of level ${level}, which does not have that yet; ` +
     "`trilog cluster level` says who is missing for the next one";
-  return new TrilogError("unsupported_version", `Cannot ${act}: ${state}`);
+  return new TrilogError("unsupported_version", `Cannot ${action}: ${reason}`);
 }
 
-export function isNewer(thrown: unknown): boolean {
+export function isUnsupportedVersion(thrown: unknown): boolean {
   return thrown instanceof TrilogError && thrown.code === "unsupported_version";
 }

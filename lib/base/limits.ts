@@ -1,6 +1,7 @@
 /**
- * Every limit in one place, with the relations between them asserted. Sizes are bytes, durations
- * milliseconds, counts plain numbers.
+ * This module defines all limits in one place and asserts the relations between them. Sizes are in
+ * bytes and durations are in milliseconds. Each value is a maximum unless its comment states
+ * otherwise.
  */
 
 import { assert } from "./assert.ts";
@@ -9,225 +10,296 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const limits = {
-  /** Frames before a connection's handshake is done. */
+  /** The size of a frame before the connection's handshake is complete. */
   handshakeFrameBytes: 4 * KIB,
-  /** Frames of clients. */
+  /** The size of a frame from a client. */
   clientFrameBytes: 2 * MIB,
-  /** Requests of Kafka clients that are in memory as a whole. */
+  /** The size of a Kafka request that is held in memory as a whole. */
   kafkaRequestBytes: 3 * MIB + 64 * KIB,
-  /** Those with batches for many partitions, which are taken in one by one: as large as in Kafka. */
+  /**
+   * The size of a Kafka Produce request, whose batches are read one at a time. Kafka has the same
+   * limit.
+   */
   kafkaProduceBytes: 100 * MIB,
-  /** The same before they have logged in. */
+  /** The size of a Kafka request before the client has logged in. */
   kafkaLoginBytes: 60 * KIB,
-  /** Frames between peers. */
+  /** The size of a frame between peers. */
   peerFrameBytes: 8 * MIB,
-  /** Values in one frame of a client, each costing up to some fifty bytes of memory. */
+  /** The number of values in one client frame. Each value takes up to about 50 bytes of memory. */
   clientFrameValues: 64 * KIB,
-  /** Nesting of arrays and maps in any frame. */
+  /** The nesting depth of arrays and maps in any frame. */
   nestingDepth: 16,
-  /** The same of a peer: an AppendEntries of the smallest entries has 200,000. */
+  /**
+   * The number of values in one peer frame. An AppendEntries of the smallest entries has 200,000.
+   */
   peerFrameValues: 512 * KIB,
-  /** Bytes of unfinished frames and unread answers of all clients of a process together. */
+  /** The total size of incomplete frames and unread responses of all clients of a process. */
   clientsBufferBytes: 128 * MIB,
   /** A connection that has not finished its handshake after this long is closed. */
   handshakeMs: 5_000,
   /**
-   * The same for one that has not said yet what it speaks, or has to log in by another protocol: on a
-   * busy machine clients are slow to begin.
+   * The handshake timeout for a connection whose protocol is not yet known, or that logs in through
+   * another protocol. It is longer than `handshakeMs` because clients on a busy machine are slow to
+   * start.
    */
   strangerMs: 60_000,
-  /** Wrong passwords that an address may send for a user in a row. */
+  /** The number of consecutive wrong passwords that an address may send for a user. */
   loginAttempts: 20,
-  /** Time after which it has one more attempt. */
+  /** The time after which the address is granted one more attempt. */
   loginAttemptMs: 10_000,
-  /** A password that is refused is answered this long after it came, at the earliest. */
+  /** The minimum delay before a wrong password is answered. */
   loginRefusalMs: 100,
-  /** Open connections of one process. */
+  /** The number of open connections of one process. */
   connections: 4_096,
-  /** Of those, kept free of clients so that peers always get in. */
+  /**
+   * The number of connections that are reserved for peers, so that clients cannot lock them out.
+   */
   reservedConnections: 64,
-  /** Calls of one connection that run at the same time; more are refused. */
+  /** The number of concurrent calls on one connection. Further calls are refused. */
   connectionCalls: 16_384,
   /** Bytes queued for one connection before its newest messages are dropped (peers) or refused. */
   connectionQueueBytes: 32 * MIB,
 
-  /** The value of one message of the queue. */
+  /** The size of the value of one queue message. */
   messageBytes: 1 * MIB,
-  /** Its key, value and headers (as encoded) together. */
+  /** The total size of a message's key, value and encoded headers. */
   recordBytes: 1 * MIB + 32 * KIB,
-  /** Latest timestamp of a message, milliseconds since 1970: the last one that is a date. */
+  /**
+   * The latest timestamp of a message, in milliseconds since 1970. It is the largest valid `Date`.
+   */
   timestampMs: 8_640_000_000_000_000,
-  /** One record batch, compressed or not, as stored. */
+  /** The stored size of one record batch, whether compressed or not. */
   batchBytes: 1 * MIB + 64 * KIB,
-  /** Records of a compressed batch of a Kafka client, unpacked: it is stored as several. */
+  /**
+   * The uncompressed size of a Kafka client's compressed batch, which is split into several batches
+   * for storage.
+   */
   dividedBytes: 16 * MIB,
-  /** One entry's data in any Raft log. */
+  /** The size of one entry's data in any Raft log. */
   entryBytes: 1 * MIB + 128 * KIB,
-  /** Entries of one AppendEntries message, all together (one entry always fits). */
+  /** The total size of the entries in one AppendEntries message. A single entry may exceed it. */
   appendBytes: 1 * MIB,
-  /** Entries sent to one follower and not yet answered. */
+  /** The size of the entries that were sent to one follower and are not yet acknowledged. */
   inflightBytes: 8 * MIB,
   inflightMessages: 64,
-  /** Entries that a leader keeps in memory for a follower that lags. */
+  /** The size of the entries that a leader keeps in memory for a lagging follower. */
   entryCacheBytes: 8 * MIB,
-  /** Proposals of one group that are not yet committed. */
+  /** The size of the uncommitted proposals of one Raft group. */
   uncommittedBytes: 32 * MIB,
-  /** A segment of a log is closed when it has grown to this; a stored position has 32 bits. */
+  /** The size at which a log segment is closed. File positions are stored in 32 bits. */
   segmentBytes: 1024 * MIB,
-  leastSegmentBytes: 4 * KIB,
-  /** Terms that a message may be ahead of its receiver: an election a second for half a year. */
+  minSegmentBytes: 4 * KIB,
+  /**
+   * The number of terms by which a message may be ahead of its receiver. This allows one election
+   * per second for half a year.
+   */
   termsAhead: 2 ** 24,
-  /** The journal of a process with many logs: its files together. */
+  /** The total size of the journal files of a process that has many logs. */
   journalBytes: 128 * MIB,
   snapshotChunkBytes: 256 * KIB,
-  /** A snapshot that is sent as one message: those of Raft as a module. */
+  /** The size of a snapshot that is sent as one message, as the embedded Raft module does. */
   wholeSnapshotBytes: 256 * MIB,
-  /** Bytes of a checkpoint that are written before other work goes on. */
+  /** The number of checkpoint bytes that are written before yielding to other work. */
   checkpointSliceBytes: 256 * KIB,
 
-  /** Names of topics, groups, nodes. */
+  /** The length of the name of a topic, group or node. */
   nameCharacters: 249,
-  /** Client sessions a group remembers; the least recently used one is evicted first. */
+  /**
+   * The number of client sessions in a Raft group. The least recently used session is evicted
+   * first.
+   */
   sessions: 4_096,
-  /** Answers kept per session for requests not yet acknowledged, each of many commands. */
-  sessionAnswers: 256,
-  /** Answers of all sessions; beyond it the least recently used session is evicted. */
-  sessionsAnswers: 1024 * KIB,
-  /** Commands of a turn that make one entry: up to so many, or so many bytes. */
+  /**
+   * The number of responses that a session keeps for unacknowledged requests. One response can
+   * cover many commands.
+   */
+  responsesPerSession: 256,
+  /**
+   * The number of responses in all sessions. Beyond it, the least recently used session is evicted.
+   */
+  responsesOfAllSessions: 1024 * KIB,
+  /**
+   * The number and total size of the commands from one event-loop turn that are batched into one
+   * entry.
+   */
   batchedCommands: 1_024,
   batchedCommandsBytes: 256 * KIB,
   /** Batches in flight per producer and partition. */
   producerInflight: 5,
   /**
-   * Producers whose sequences a partition remembers: for this long after the last batch; where
-   * they need more than so many bytes, those that are silent for longest go, yet none before the
-   * least time. A retry that may be of a first batch must not come later than that.
+   * A partition remembers a producer's sequence numbers for `producerMemoryMs` after the producer's
+   * last batch. If this state exceeds `partitionProducersBytes`, the producers that have been idle
+   * longest are evicted, but never before `minProducerMemoryMs`. A producer must not retry its
+   * first batch after that minimum time, because the partition could no longer detect the
+   * duplicate.
    */
   producerMemoryMs: 24 * 3_600_000,
-  producerLeastMemoryMs: 10 * 60_000,
+  minProducerMemoryMs: 10 * 60_000,
   partitionProducersBytes: 16 * MIB,
-  /** The same for requests of one message, such as those of the HTTP API. */
+  /**
+   * The corresponding limits for the ids of single-message requests, such as those of the HTTP API.
+   */
   requestMemoryMs: 10 * 60_000,
-  requestLeastMemoryMs: 60_000,
+  minRequestMemoryMs: 60_000,
   partitionRequestsBytes: 8 * MIB,
-  /** Consumer groups with an offset in one partition, deleted ones that still have one included. */
+  /**
+   * The number of consumer groups with an offset in one partition, including deleted groups that
+   * still have one.
+   */
   partitionGroups: 8_192,
-  /** What a Kafka client remarks on an offset that it commits. */
+  /** The size of the metadata that a Kafka client attaches to a committed offset. */
   offsetMetadataBytes: 4 * KIB,
-  /** Consumer groups of a cluster; more are refused. */
+  /** The number of consumer groups in a cluster. */
   groups: 4_096,
-  /** Members of one consumer group. */
+  /** The number of members of one consumer group. */
   groupMembers: 512,
-  /** Metadata and assignments of all members of one Kafka group. */
+  /** The total size of the metadata and assignments of all members of one Kafka group. */
   kafkaGroupBytes: 896 * KIB,
-  /** What members of all groups of a kind say: beyond it, a group gets no more than its share. */
+  /**
+   * The total size of the member data of all groups of one kind. Beyond it, each group is limited
+   * to its fair share.
+   */
   groupsBytes: 64 * MIB,
-  /** Topics that one member subscribes to. */
+  /** The number of topics that one member subscribes to. */
   memberTopics: 64,
-  /** The same where its group's home coordinates it: Kafka's clients subscribe by patterns. */
-  homeTopics: 1_024,
-  /** Partitions that one group divides among its members. */
+  /**
+   * The number of topics per member if a coordinator partition manages the group. It is higher
+   * because Kafka clients subscribe by pattern.
+   */
+  topicsPerCoordinator: 1_024,
+  /** The number of partitions that one group assigns to its members. */
   groupPartitions: 4_096,
-  /** Those of all groups together: every manager holds them in memory and in its snapshots. */
+  /**
+   * The number of assigned partitions in all groups. Every manager holds them in memory and in its
+   * snapshots.
+   */
   groupsPartitions: 524_288,
-  /** A member not heard for its session timeout is expelled. */
+  /**
+   * The range of session timeouts. A member that sends no heartbeat within its timeout is removed.
+   */
   shortestSessionMs: 1_000,
   longestSessionMs: 300_000,
-  /** Consumers of the HTTP API with a position in one partition. */
+  /** The number of HTTP API consumers with a committed offset in one partition. */
   partitionConsumers: 16_384,
-  /** Producers registered over the HTTP API, and consumers: of all topics together. */
+  /**
+   * The number of producers and of consumers that are registered through the HTTP API, across all
+   * topics.
+   */
   registeredProducers: 16_384,
   registeredConsumers: 16_384,
-  /** Where there are so many, those not used for this long make room for new ones. */
+  /**
+   * When the registration limit is reached, registrations that have been unused for this long are
+   * evicted.
+   */
   registrationMemoryMs: 24 * 3_600_000,
-  /** Settings of one topic beside retention, and characters of each. */
+  /** The number of settings of one topic other than retention, and the length of each. */
   topicOptions: 64,
   optionCharacters: 1_000,
-  /** Topics that were deleted lately, as a manager remembers them. */
+  /** The number of recently deleted topics that a manager remembers. */
   deletedTopics: 1_024,
-  /** Partitions of one topic. */
+  /** The number of partitions of one topic. */
   topicPartitions: 1_024,
-  /** Partitions of all topics together: the metadata of all of them fit into a client's frame. */
+  /** The number of partitions of all topics. Their metadata must fit into one client frame. */
   partitions: 20_000,
-  /** What managers allow of that by default: three brokers of two cores each open them in a minute. */
-  usualPartitions: 10_000,
-  /** Replicas of each partition, on as many brokers. */
+  /**
+   * The managers' default partition limit. Three brokers with two cores each open this many in a
+   * minute.
+   */
+  defaultPartitions: 10_000,
+  /** The number of replicas of each partition, each on a different broker. */
   partitionReplicas: 3,
   /**
-   * Requests whose answers the managers remember, for those that are repeated: for
-   * `requestMemoryMs`, or for `requestLeastMemoryMs` where there are more.
+   * The number of responses that the managers keep to deduplicate retries. A response is kept for
+   * `requestMemoryMs`, or only for `minRequestMemoryMs` if this limit is exceeded.
    */
-  requestAnswers: 32_768,
+  rememberedRequests: 32_768,
 
-  /** Users of a cluster, rights of one user, and administrative acts that the audit log keeps. */
+  /** The number of users in a cluster, of permissions per user, and of entries in the audit log. */
   users: 4_096,
   userGrants: 256,
   auditEntries: 1_000,
-  /** What one of these says: the names in it are as clients send them. */
+  /** The length of one audit entry, which contains names exactly as clients sent them. */
   auditCharacters: 1_000,
 
-  /** What is kept for people of how the cluster was: for a day, and less where there is much to say. */
+  /**
+   * The cluster history that operators see covers one day, or less if it exceeds
+   * `historyCharacters`. `momentCharacters` limits the size of one entry of that history.
+   */
   historyMs: 24 * 3_600_000,
   historyCharacters: MIB,
   momentCharacters: 16 * KIB,
 
-  /** Body of one HTTP request: the largest message, with room for JSON's escapes. */
+  /** The size of one HTTP request body. It fits the largest message plus JSON escapes. */
   httpBodyBytes: 2 * MIB,
-  /** Bodies of all HTTP requests that are being received or answered. */
+  /** The total size of the bodies of all HTTP requests that are being received or handled. */
   httpBodiesBytes: 64 * MIB,
-  /** Line and headers of an HTTP request. */
+  /** The size of the request line and headers of an HTTP request. */
   httpHeaderBytes: 16 * KIB,
-  /** Open HTTP connections; one address has at most half of them. */
+  /** The number of open HTTP connections. One address may use at most half of them. */
   httpConnections: 1_024,
-  /** Requests that wait on one HTTP connection for the answers to those before them. */
+  /** The number of pipelined requests that wait on one HTTP connection. */
   httpPipelined: 32,
-  /** Answers of all HTTP connections that their clients have not taken yet. */
+  /** The total size of the HTTP responses that clients have not read yet. */
   httpUnreadBytes: 32 * MIB,
-  /** An HTTP client that has not taken its answer after this long is disconnected. */
+  /** An HTTP client that has not read its response after this long is disconnected. */
   httpReadMs: 30_000,
-  /** An HTTP request that has not arrived whole after this long is refused. */
+  /** An HTTP request that has not arrived completely after this long is refused. */
   httpArrivalMs: 10_000,
   /**
-   * An HTTP connection without a request is closed after this long. Load balancers use one again for
-   * up to a minute: what they send while it closes would fail.
+   * An idle HTTP connection is closed after this long. Load balancers reuse a connection for up to
+   * a minute, and a request sent while it closes would fail.
    */
   httpIdleMs: 75_000,
-  /** Requests of one HTTP consumer that wait for the one that runs. */
+  /** The number of requests of one HTTP consumer that may wait behind its running request. */
   httpConsumerWaiting: 64,
 
-  /** Largest amount and largest balance, in cents: 90,000,000,000,000.00. */
+  /** The largest amount and balance in the bank, in cents (90,000,000,000,000.00). */
   balanceCents: 9_000_000_000_000_000,
-  /** Entries of an account's history that are kept. */
+  /** The number of entries that are kept in an account's history. */
   historyEntries: 1_000,
 
-  /** A key of the key-value store, from 1 byte on. */
+  /** The size of a key in the key-value store. The minimum is 1 byte. */
   keyBytes: 4 * KIB,
-  /** A value of the key-value store; of a compare-and-set the old and the new one together. */
+  /**
+   * The size of a value in the key-value store. For compare-and-set, it covers the old and new
+   * values together.
+   */
   valueBytes: 1 * MIB,
-  /** Longest time to live of a key: ten years. */
+  /** The longest time to live of a key (ten years). */
   timeToLiveMs: 3_652 * 24 * 3_600_000,
   /**
-   * State of one replicated machine: of the key-value store its keys and values and 64 bytes for
-   * each key; of the bank its histories and 1,000 bytes for each account. What would make it larger
-   * is refused (`storage_full`).
+   * The state size of one replicated state machine. The key-value store counts its keys and values
+   * plus 64 bytes per key. The bank counts its histories plus 1,000 bytes per account. Commands
+   * that would exceed the limit are refused with `storage_full`.
    */
   stateBytes: 1024 * MIB,
-  /** Changes of the key-value store that can still be watched; the oldest go first. */
+  /**
+   * The number of recent changes that the key-value store keeps for watchers. The oldest are
+   * dropped first.
+   */
   watchedChanges: 10_000,
-  /** Their keys and values together. */
+  /** The total size of the keys and values of those changes. */
   watchedBytes: 8 * MIB,
 
-  /** An answer promised to a person at a terminal, whatever happened. */
-  answerMs: 5_000,
-  /** Longest time that a node of a replicated machine works on one call of a client. */
+  /** The time within which a user at a terminal always gets a response. */
+  responseMs: 5_000,
+  /** The longest time that a node of a replicated state machine spends on one client call. */
   callMs: 60_000,
-  /** Silence after which another identity may take a server's name. */
+  /**
+   * After a server has sent no heartbeat for this long, another identity may take over its name.
+   */
   takeoverMs: 60_000,
-  /** Time for which all servers must take part in a higher level before their cluster gets it. */
+  /**
+   * All servers must support a higher feature level for this long before the cluster switches to
+   * it.
+   */
   levelMs: 3_600_000,
 } as const;
 
-assert(limits.messageBytes < limits.recordBytes, "a key and headers fit beside the largest value");
+assert(
+  limits.messageBytes < limits.recordBytes,
+  "a record must fit the largest value plus a key and headers",
+);
 assert(limits.recordBytes + KIB < limits.batchBytes, "a batch holds the largest message");
 assert(limits.batchBytes < limits.entryBytes, "an entry holds the largest batch");
 assert(limits.entryBytes < limits.clientFrameBytes, "a client frame holds the largest entry");
@@ -252,25 +324,33 @@ assert(limits.balanceCents < Number.MAX_SAFE_INTEGER, "cents are exact numbers")
 assert(limits.messageBytes < limits.httpBodyBytes, "an HTTP body holds the largest message");
 assert(
   limits.registeredConsumers <= limits.partitionConsumers,
-  "every registered consumer finds room in every partition",
+  "every partition must have capacity for all registered consumers",
 );
 
-assert(limits.answerMs < limits.requestLeastMemoryMs, "an HTTP request is over before its memory");
+assert(
+  limits.responseMs < limits.minRequestMemoryMs,
+  "an HTTP request must end before its id is forgotten",
+);
 
-assert(limits.groups < limits.partitionGroups, "every group finds room in every partition");
+assert(limits.groups < limits.partitionGroups, "every partition must have capacity for all groups");
 
-assert(limits.reservedConnections < limits.connections, "clients get in too");
+assert(limits.reservedConnections < limits.connections, "some connections must remain for clients");
 
-/** 1 for the code of each character of names. A pattern costs more than a short name's loop. */
-const IN_NAMES = new Uint8Array(128).map((_, code) => +/[\w.-]/.test(String.fromCharCode(code)));
-/** What {@link isValidName} asks for, for errors. */
+/**
+ * A lookup table with 1 for each character that is allowed in names. For short names, a loop over
+ * it is faster than a regular expression.
+ */
+const NAME_CHARACTERS = new Uint8Array(128).map((_, code) =>
+  +/[\w.-]/.test(String.fromCharCode(code))
+);
+/** The rule that {@link isValidName} checks, for use in error messages. */
 export const NAME_RULE = "a name has 1 to 249 letters, digits, dots, dashes or underscores";
 
 /** Whether `name` may name a topic, group or node. Names never become paths. */
 export function isValidName(name: unknown): name is string {
   if (typeof name !== "string" || name.length > limits.nameCharacters) return false;
   for (let at = 0; at < name.length; at += 1) {
-    if (IN_NAMES[name.charCodeAt(at)] !== 1) return false;
+    if (NAME_CHARACTERS[name.charCodeAt(at)] !== 1) return false;
   }
   return name.length > 2 || !["", ".", ".."].includes(name);
 }

@@ -1,4 +1,4 @@
-/** Names in a sentence: `a`, `a and b`, `a, b and c`. */
+/** Joins names for use in a sentence: `a`, `a and b`, or `a, b and c`. */
 export function listed(names: readonly string[]): string {
   if (names.length < 2) return names.join();
   return `${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;

@@ -1,4 +1,4 @@
-/** The node's own log: one line an event, text for people or JSON for machines. */
+/** This module writes a node's diagnostic log, with one line per event, as text or as JSON. */
 
 import { printable } from "./visible.ts";
 import type { Clock } from "./clock.ts";
@@ -11,9 +11,9 @@ export interface Logger {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** The same log with `fields` added to every line. */
+  /** Returns a logger that adds `fields` to every line. */
   with(fields: LogFields): Logger;
-  /** Whether lines of that level are written: ask before computing costly fields. */
+  /** Whether lines of this severity are written. Check it before computing expensive fields. */
   enabled(level: LogLevel): boolean;
 }
 
@@ -21,7 +21,7 @@ export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: "text" | "json";
   readonly clock: Pick<Clock, "wallMs">;
-  /** Takes one finished line without its newline. */
+  /** Receives one complete line without its newline. */
   readonly write: (line: string) => void;
 }
 
@@ -29,10 +29,10 @@ const rank: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, e
 
 export function createLogger(options: LoggerOptions, fields: LogFields = {}): Logger {
   const enabled = (level: LogLevel) => rank[level] >= rank[options.level];
-  const writer = (level: LogLevel) => (message: string, more?: LogFields) => {
+  const writer = (level: LogLevel) => (message: string, extraFields?: LogFields) => {
     if (!enabled(level)) return;
     const time = new Date(options.clock.wallMs()).toISOString();
-    const all = { ...fields, ...more };
+    const all = { ...fields, ...extraFields };
     options.write(
       options.format === "json"
         ? JSON.stringify({ time, level, message, ...all })
@@ -44,7 +44,7 @@ export function createLogger(options: LoggerOptions, fields: LogFields = {}): Lo
     info: writer("info"),
     warn: writer("warn"),
     error: writer("error"),
-    with: (more) => createLogger(options, { ...fields, ...more }),
+    with: (extraFields) => createLogger(options, { ...fields, ...extraFields }),
     enabled,
   };
 }
@@ -63,8 +63,8 @@ function textFields(fields: LogFields): string {
   let text = "";
   for (const [name, value] of Object.entries(fields)) {
     if (value === undefined) continue;
-    const shown = String(value);
-    text += ` ${name}=${/[\s"=]/.test(shown) ? JSON.stringify(shown) : shown}`;
+    const valueText = String(value);
+    text += ` ${name}=${/[\s"=]/.test(valueText) ? JSON.stringify(valueText) : valueText}`;
   }
   return text;
 }

@@ -1,9 +1,9 @@
-/** PURE. A map that keeps the entries set last, up to a number of them. */
+/** PURE. This module provides a bounded map that evicts the entry that was set least recently. */
 
 export class RecentMap<Key, Value> {
   private readonly entries = new Map<Key, Value>();
 
-  constructor(private readonly most: number) {}
+  constructor(private readonly capacity: number) {}
 
   get(key: Key): Value | undefined {
     return this.entries.get(key);
@@ -16,6 +16,6 @@ export class RecentMap<Key, Value> {
   set(key: Key, value: Value): void {
     this.entries.delete(key);
     this.entries.set(key, value);
-    if (this.entries.size > this.most) this.entries.delete(this.entries.keys().next().value!);
+    if (this.entries.size > this.capacity) this.entries.delete(this.entries.keys().next().value!);
   }
 }

@@ -1,9 +1,10 @@
 /**
- * Counters, gauges and histograms of one process. What is counted on a hot path is a plain number
- * that its owner increments; names and labels are added only when they are read (`families`).
+ * This module provides the counters, gauges and histograms of a process. A counter on a hot path is
+ * a plain number that its owner increments. Names and labels are added only when the metrics are
+ * read (`families`).
  */
 
-/** Upper bounds of a histogram's buckets, ascending, in seconds: 50 us to 10 s, a row for each decade. */
+/** The upper bounds of the histogram buckets, in seconds, from 50 microseconds to 10 seconds. */
 export const LATENCY_BOUNDS_SECONDS: readonly number[] = [
   [0.00005, 0.0001],
   [0.00025, 0.0005, 0.001],
@@ -13,9 +14,11 @@ export const LATENCY_BOUNDS_SECONDS: readonly number[] = [
   [2.5, 5, 10],
 ].flat();
 
-/** Counts durations by size. */
+/** A histogram of durations. */
 export class Histogram {
-  /** One more than bounds: the last takes whatever is longer. */
+  /**
+   * The count for each bucket. An extra bucket at the end counts durations above the highest bound.
+   */
   readonly counts: number[] = new Array(LATENCY_BOUNDS_SECONDS.length + 1).fill(0);
   sumSeconds = 0;
 
@@ -33,9 +36,12 @@ export class Histogram {
 export type MetricType = "counter" | "gauge" | "histogram";
 
 export interface Sample {
-  /** Behind the family's name: empty, or `_bucket`, `_sum`, `_count` of a histogram. */
+  /**
+   * The suffix of the family's name. It is `_bucket`, `_sum` or `_count` for a histogram, and
+   * otherwise empty.
+   */
   readonly suffix: string;
-  /** Names and values of labels in turn. */
+  /** Alternating label names and values. */
   readonly labels: readonly string[];
   readonly value: number;
 }
@@ -48,8 +54,8 @@ export interface MetricFamily {
   readonly samples: readonly Sample[];
 }
 
-/** A family of one sample. */
-export function single(
+/** Returns a metric family with one sample. */
+export function singleSampleFamily(
   type: "counter" | "gauge",
   name: string,
   help: string,
@@ -59,7 +65,7 @@ export function single(
   return { name, type, help, samples: [{ suffix: "", labels, value }] };
 }
 
-/** The samples of a histogram: cumulative buckets, sum and count. */
+/** Returns the samples of a histogram, which are the cumulative buckets, the sum and the count. */
 export function histogramSamples(histogram: Histogram, labels: readonly string[] = []): Sample[] {
   const samples: Sample[] = [];
   let count = 0;
@@ -74,19 +80,23 @@ export function histogramSamples(histogram: Histogram, labels: readonly string[]
   return samples;
 }
 
-/** Families of several processes as one: samples of equal names come together. */
+/**
+ * Merges the families of several processes by combining the samples of families with the same name.
+ */
 export function mergeFamilies(families: Iterable<MetricFamily>): MetricFamily[] {
   const merged = new Map<string, MetricFamily>();
   for (const family of families) {
-    const known = merged.get(family.name);
-    const samples = known === undefined ? family.samples : [...known.samples, ...family.samples];
+    const existing = merged.get(family.name);
+    const samples = existing === undefined
+      ? family.samples
+      : [...existing.samples, ...family.samples];
     merged.set(family.name, { ...family, samples });
   }
   return [...merged.values()];
 }
 
-/** The same family, with samples of equal labels added up. */
-export function summed(family: MetricFamily): MetricFamily {
+/** Returns the family with samples that have equal labels added together. */
+export function sumByLabels(family: MetricFamily): MetricFamily {
   const sums = new Map<string, Sample>();
   for (const sample of family.samples) {
     const key = [sample.suffix, ...sample.labels].join("\n");
@@ -95,8 +105,8 @@ export function summed(family: MetricFamily): MetricFamily {
   return { ...family, samples: [...sums.values()] };
 }
 
-/** The same family with one more label on every sample. */
-export function labelled(family: MetricFamily, name: string, value: string): MetricFamily {
+/** Returns the family with one more label on every sample. */
+export function withLabel(family: MetricFamily, name: string, value: string): MetricFamily {
   const samples = family.samples.map((sample) => ({
     ...sample,
     labels: [name, value, ...sample.labels],
@@ -104,7 +114,7 @@ export function labelled(family: MetricFamily, name: string, value: string): Met
   return { ...family, samples };
 }
 
-/** Prometheus's text format, version 0.0.4. */
+/** Formats the families in the Prometheus text format, version 0.0.4. */
 export function prometheusText(families: readonly MetricFamily[]): string {
   return families.map(({ name, type, help, samples }) => {
     const lines = [`# HELP ${name} ${escapeHelp(help)}`, `# TYPE ${name} ${type}`];
@@ -132,7 +142,7 @@ function escapeLabel(text: string): string {
   return escapeHelp(text).replaceAll('"', '\\"');
 }
 
-/** The value of a sample's label; empty where it has none of that name. */
+/** Returns the value of a label, or an empty string if there is no such label. */
 export function labelOf(labels: readonly string[], name: string): string {
   const at = labels.indexOf(name);
   return at < 0 ? "" : labels[at + 1];

@@ -1,11 +1,13 @@
 /**
- * PURE. A 32-bit checksum of numbers, made from one number after the other: about a nanosecond for
- * each. It finds mistakes and is no protection against an attacker.
+ * PURE. This module computes an incremental 32-bit checksum of numbers, at about one nanosecond per
+ * number. It detects accidental differences and offers no protection against an attacker.
  */
 
 import type { Packable } from "./msgpack.ts";
 
-/** `sum` with the whole number `value` (up to 2^53) added; the order of the values counts. */
+/**
+ * Mixes the integer `value` (up to 2^53) into `sum`. The result depends on the order of the values.
+ */
 export function mix(sum: number, value: number): number {
   let mixed = Math.imul(sum ^ value, 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 15) ^ (value / 2 ** 32), 0xc2b2ae35);
@@ -13,8 +15,8 @@ export function mix(sum: number, value: number): number {
 }
 
 /**
- * The same for a value that can be packed. Of long texts, bytes and lists the length and some parts
- * stand for the whole.
+ * Mixes a MessagePack value into `sum`. For strings, byte arrays and lists, only the length and a
+ * few elements are included.
  */
 export function mixValue(sum: number, value: Packable): number {
   if (typeof value === "number") return mix(sum, value);
@@ -28,15 +30,15 @@ export function mixValue(sum: number, value: Packable): number {
   }
   if (!Array.isArray(value)) return mix(sum, value === true ? 1 : 2);
   let mixed = mix(sum, value.length);
-  for (let at = 0; at < value.length && at < MOST_ITEMS; at += 1) {
+  for (let at = 0; at < value.length && at < MAX_ITEMS; at += 1) {
     mixed = mixValue(mixed, value[at]);
   }
   return mixed;
 }
 
-const MOST_ITEMS = 8;
+const MAX_ITEMS = 8;
 
-/** The checksum of a list of numbers. */
+/** Returns the checksum of a list of numbers. */
 export function mixOf(...values: readonly number[]): number {
   let sum = values.length;
   for (const value of values) sum = mix(sum, value);

@@ -1,19 +1,21 @@
 /**
- * The part of MessagePack that trilog uses: null, booleans, numbers, strings, binary, arrays, and maps with
- * string keys. Decoding is a single walk, because hostile bytes must cost bounded memory: a length
- * counts only as far as there are bytes, nesting is limited, strings must be UTF-8. Extension types,
- * the key `__proto__` and whole numbers that a double cannot hold exactly are refused.
+ * This module implements the subset of MessagePack that trilog uses: null, booleans, numbers,
+ * strings, binary, arrays, and maps with string keys. The decoder validates while it decodes, so
+ * that hostile input takes bounded memory. A declared length must not exceed the remaining bytes,
+ * nesting is limited, and strings must be UTF-8. Extension types, the key `__proto__` and integers
+ * that a double cannot represent exactly are refused.
  *
- * The decoder of `@msgpack/msgpack` lets numbers lose digits, takes bytes that are not UTF-8 and
- * allocates by claimed counts. It would need a second walk before it; one walk that does both is a
- * third faster.
+ * The decoder of `@msgpack/msgpack` rounds large numbers, accepts invalid UTF-8 and allocates
+ * memory according to declared counts. It would need a separate validation pass, and a single pass
+ * is a third faster.
  */
 
+import { encode, type ValueType } from "@std/msgpack/encode";
 import { charactersOf, textOf, utf8, viewOf } from "./bytes.ts";
 import { TrilogError } from "./errors.ts";
 import { limits } from "./limits.ts";
 
-/** What a frame or a command may hold. */
+/** A value that a frame or a command may contain. */
 export type Packable =
   | null
   | boolean
@@ -23,19 +25,47 @@ export type Packable =
   | readonly Packable[]
   | { readonly [name: string]: Packable };
 
-/** What {@link shared} holds, and the view of it. */
+/** The value that {@link shared} currently holds, and its encoded bytes. */
 let packed: { readonly value: Packable; readonly bytes: Uint8Array } | null = null;
 
-/** The bytes of a value, in an array of their own. */
+/** Encodes a value with `@std/msgpack`. Use this function unless encoding speed matters. */
 export function pack(value: Packable): Uint8Array {
+  return encode(toStandardValue(value, 1));
+}
+
+/**
+ * Adapts a value so that `@std/msgpack` produces the same bytes as {@link Writer}, which request
+ * digests and snapshots rely on. The library would write integers beyond 32 bits as floats, reject
+ * `undefined`, and accept any nesting depth.
+ */
+function toStandardValue(value: Packable | undefined, depth: number): ValueType {
+  if (depth > limits.nestingDepth) throw new RangeError("Cannot pack value: it is too deep");
+  if (typeof value === "number") {
+    const isLarge = Number.isSafeInteger(value) && (value >= 2 ** 32 || value < -(2 ** 31));
+    return isLarge ? BigInt(value) : value;
+  }
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) {
+    return value ?? null;
+  }
+  const adapt = (part: Packable) => toStandardValue(part, depth + 1);
+  if (Array.isArray(value)) return Array.from(value, adapt);
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, adapt(part)]));
+}
+
+/**
+ * Returns the same bytes as {@link pack}, using trilog's own writer, which is about twenty times as
+ * fast. It is meant for frequent commands and snapshot bodies.
+ */
+export function packFast(value: Packable): Uint8Array {
   packed = null;
   return shared.overwrite(value).slice();
 }
 
 /**
- * The bytes of a value as a view of the writer's own buffer: valid only until anything else is
- * packed, for callers that copy them onwards at once. The same array again costs nothing, so that a
- * frame for several peers is encoded once; it must not have changed in between.
+ * Encodes a value and returns a view of a shared buffer. The view is valid only until the next
+ * value is encoded, so the caller must copy it at once. Passing the same object again returns the
+ * cached bytes, so that a frame for several peers is encoded only once. The object must not change
+ * between those calls.
  */
 export function packShared(value: Packable): Uint8Array {
   if (packed?.value === value) return packed.bytes;
@@ -45,12 +75,12 @@ export function packShared(value: Packable): Uint8Array {
   return bytes;
 }
 
-/** The bytes of a value for callers that soon drop them: they share a buffer with others. */
-export function packBriefly(value: Packable): Uint8Array {
-  return brief.add(value);
+/** Encodes a value for short-lived use. The result shares its buffer with other results. */
+export function packTemporary(value: Packable): Uint8Array {
+  return temporary.add(value);
 }
 
-/** What a list of `count` values begins with: the values may then be packed one by one. */
+/** Returns the header of a list of `count` values. The values can then be encoded one by one. */
 export function packListHead(count: number): Uint8Array {
   if (count < 2 ** 4) return new Uint8Array([0x90 | count]);
   if (count < 2 ** 16) return new Uint8Array([0xdc, count >> 8, count & 0xff]);
@@ -61,9 +91,10 @@ export function packListHead(count: number): Uint8Array {
 }
 
 /**
- * The value in `bytes`. Binary parts are views into `bytes`, not copies. Throws `malformed` on
- * anything else than exactly one well-formed value within the nesting limit, and on more than
- * `maxValues` values in all (an empty array is one byte on the wire and fifty in memory).
+ * Decodes `bytes`. Binary values are views of `bytes`, not copies. Throws `malformed` unless the
+ * input is exactly one well-formed value within the nesting limit that contains at most `maxValues`
+ * values in total. That limit is needed because an empty array takes one byte on the wire but fifty
+ * in memory.
  */
 export function unpack(bytes: Uint8Array, maxValues: number = Infinity): Packable {
   const reader = new Reader(bytes, maxValues);
@@ -73,31 +104,34 @@ export function unpack(bytes: Uint8Array, maxValues: number = Infinity): Packabl
 }
 
 const SMALLEST_BUFFER_BYTES = 64 * 1024;
-/** A type and the longest number. */
+/** The size of a type byte plus the longest number. */
 const HEAD_BYTES = 9;
-/** ASCII strings up to this long are copied code by code, which is faster than an encoder. */
+/**
+ * ASCII strings up to this length are copied character by character, which is faster than
+ * `TextEncoder`.
+ */
 const COPIED_STRING_BYTES = 255;
 
 /**
- * Writes each value in its shortest form: byte for byte what `@msgpack/msgpack` writes, which earlier
- * releases used. That library walks each string twice, offers each list to its extensions, and
- * cannot write a value where it is to stay.
+ * Writes each value in its shortest form. The output is identical to that of `@msgpack/msgpack`,
+ * which earlier releases used. That library scans each string twice, checks each list against its
+ * extensions, and cannot write a value directly into its final buffer.
  */
 class Writer {
   private bytes = new Uint8Array(0);
   private view = viewOf(this.bytes);
-  /** Where the value begins that is being written. */
+  /** The start position of the value that is being written. */
   private start = 0;
   private at = 0;
 
-  /** A view of the value's bytes, behind those of earlier values. */
+  /** Appends a value after the earlier ones and returns a view of its bytes. */
   add(value: Packable): Uint8Array {
     this.start = this.at;
     this.append(value, 1);
     return this.bytes.subarray(this.start, this.at);
   }
 
-  /** The same in the place of earlier values, whose views it changes. */
+  /** Writes a value at the start of the buffer, which invalidates the views of earlier values. */
   overwrite(value: Packable): Uint8Array {
     this.at = 0;
     return this.add(value);
@@ -149,17 +183,21 @@ class Writer {
     this.copy(bytes);
   }
 
-  /** False, and nothing is appended, where it has another character. */
+  /**
+   * Appends an ASCII string. Returns false and appends nothing if it contains any other character.
+   */
   private ascii(value: string): boolean {
     const { length } = value;
     this.reserve(HEAD_BYTES + length);
     const before = this.at;
     this.textHead(length);
     const { bytes, at } = this;
-    let all = 0;
-    for (let next = 0; next < length; next += 1) all |= bytes[at + next] = value.charCodeAt(next);
-    this.at = all < 0x80 ? at + length : before;
-    return all < 0x80;
+    let combinedBits = 0;
+    for (let next = 0; next < length; next += 1) {
+      combinedBits |= bytes[at + next] = value.charCodeAt(next);
+    }
+    this.at = combinedBits < 0x80 ? at + length : before;
+    return combinedBits < 0x80;
   }
 
   private textHead(length: number): void {
@@ -167,13 +205,19 @@ class Writer {
     else this.unsigned(length, 0xd9);
   }
 
-  /** Of a list or a map: within `shortType`, or behind `type` in 16 bits or the next in 32. */
+  /**
+   * Writes the length of a list or map, either inside `shortType`, as 16 bits after `type`, or as
+   * 32 bits after `type + 1`.
+   */
   private count(count: number, shortType: number, type: number): void {
     if (count < 16) this.bytes[this.at++] = shortType | count;
     else this.wide(count, type);
   }
 
-  /** `type` is that of 8 bits; those of 16 and 32 follow it. */
+  /**
+   * `type` is the type byte of the 8-bit form. The next two type bytes are the 16-bit and 32-bit
+   * forms.
+   */
   private unsigned(value: number, type: number): void {
     if (value < 2 ** 8) this.bytes[this.head(type, 1)] = value;
     else this.wide(value, type + 1);
@@ -184,7 +228,7 @@ class Writer {
     else this.view.setUint32(this.head(type + 1, 4), value);
   }
 
-  /** Writes a type; returns the place of the `width` bytes behind it. */
+  /** Writes a type byte and returns the position of the `width` bytes that follow it. */
   private head(type: number, width: number): number {
     this.bytes[this.at] = type;
     this.at += 1 + width;
@@ -198,31 +242,37 @@ class Writer {
   }
 
   private reserve(count: number): void {
-    if (count > this.bytes.length - this.at) this.renew(count);
+    if (count > this.bytes.length - this.at) this.grow(count);
   }
 
-  /** Goes on in a new buffer; views of earlier values keep the old one. */
-  private renew(count: number): void {
-    const kept = this.bytes.subarray(this.start, this.at);
-    this.bytes = new Uint8Array(Math.max(SMALLEST_BUFFER_BYTES, 2 * (kept.length + count)));
-    this.bytes.set(kept);
+  /** Switches to a new buffer. Views of earlier values keep the old buffer alive. */
+  private grow(count: number): void {
+    const partialValue = this.bytes.subarray(this.start, this.at);
+    this.bytes = new Uint8Array(Math.max(SMALLEST_BUFFER_BYTES, 2 * (partialValue.length + count)));
+    this.bytes.set(partialValue);
     this.view = viewOf(this.bytes);
     this.start = 0;
-    this.at = kept.length;
+    this.at = partialValue.length;
   }
 }
 
 const shared = new Writer();
-const brief = new Writer();
+const temporary = new Writer();
 
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode message: ${state}`);
+function malformed(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode message: ${reason}`);
 }
 
-/** ASCII strings up to this long are built from their codes, which is faster than a decoder. */
+/**
+ * ASCII strings up to this length are built from character codes, which is faster than
+ * `TextDecoder`.
+ */
 const SHORT_STRING_BYTES = 64;
 
-/** A list that grows takes room for this many at once. */
+/**
+ * Lists up to this length are preallocated, because a growing array reserves this many slots
+ * anyway.
+ */
 const FEW_ITEMS = 16;
 
 class Reader {
@@ -230,7 +280,7 @@ class Reader {
 
   constructor(private readonly bytes: Uint8Array, private valuesLeft: number) {}
 
-  /** One value; `depth` is 1 for the outermost. */
+  /** Reads one value. `depth` is 1 for the outermost value. */
   value(depth: number): Packable {
     if (this.at >= this.bytes.length) throw malformed("it ends too early");
     this.valuesLeft -= 1;
@@ -294,11 +344,12 @@ class Reader {
       case 0xdf:
         return this.map(this.unsigned32(), depth);
       default:
+        // The type byte is unused in MessagePack or denotes an extension type, which is unsupported.
         throw malformed(`type 0x${type.toString(16)} is not known here`);
     }
   }
 
-  /** Room for many elements is taken as they arrive, never by the count that is claimed. */
+  /** A long array grows as its elements are read. It is never allocated from the declared count. */
   private array(count: number, depth: number): Packable {
     this.enter(count, depth);
     const items = new Array<Packable>(count <= FEW_ITEMS ? count : 0);

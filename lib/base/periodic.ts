@@ -1,29 +1,30 @@
-/** PURE. Work that is repeated at an interval. */
+/** PURE. This module runs periodic tasks. */
 
 import type { Clock, Timer } from "./clock.ts";
 
-/** Work that is repeated until it is cancelled. */
-export interface Repeated extends Timer {
-  /** Where the interval has become shorter, it begins now. */
-  hasten(): void;
+/** A task that repeats until it is cancelled. */
+export interface PeriodicTask extends Timer {
+  /** Restarts the timer if the interval has become shorter. */
+  reschedule(): void;
 }
 
 /**
- * Calls `run` after about `intervalMs` each time (asked for again where it is a function) until it is
- * cancelled. The interval begins when the call before has returned, so calls never overlap.
+ * Calls `run` about every `intervalMs` until it is cancelled. If `intervalMs` is a function, it is
+ * evaluated for each interval. An interval starts when the previous call returns, so calls never
+ * overlap.
  */
 export function every(
   clock: Pick<Clock, "after" | "sharedDelay">,
   intervalMs: number | (() => number),
   run: () => void,
-): Repeated {
+): PeriodicTask {
   const nextMs = typeof intervalMs === "number" ? () => intervalMs : intervalMs;
   let cancelled = false;
   let timer: Timer | null = null;
-  let waitsMs = 0;
+  let currentIntervalMs = 0;
   function wait(): void {
-    waitsMs = nextMs();
-    timer = clock.after(clock.sharedDelay?.(waitsMs) ?? waitsMs, tick);
+    currentIntervalMs = nextMs();
+    timer = clock.after(clock.sharedDelay?.(currentIntervalMs) ?? currentIntervalMs, tick);
   }
   function tick(): void {
     timer = null;
@@ -36,33 +37,38 @@ export function every(
       cancelled = true;
       timer?.cancel();
     },
-    hasten() {
-      if (cancelled || timer === null || nextMs() >= waitsMs) return;
+    reschedule() {
+      if (cancelled || timer === null || nextMs() >= currentIntervalMs) return;
       timer.cancel();
       wait();
     },
   };
 }
 
-/** A missed {@link Repeated.hasten} costs no more than this. */
-const REST_MS = 60_000;
+/**
+ * The interval of an idle task. It bounds the delay if a call to {@link PeriodicTask.reschedule} is missed.
+ */
+const IDLE_INTERVAL_MS = 60_000;
 
-/** An interval that is long while there is nothing to look after. */
+/**
+ * Returns an interval function that yields `intervalMs` while `isNeeded` is true, and a long idle
+ * interval otherwise.
+ */
 export function whileNeeded(intervalMs: number, isNeeded: () => boolean): () => number {
-  return () => isNeeded() ? intervalMs : REST_MS;
+  return () => isNeeded() ? intervalMs : IDLE_INTERVAL_MS;
 }
 
 /**
- * A function that has `run` called in the next turn of the event loop: once, however often it was
- * called in between.
+ * Returns a function that schedules `run` for the next turn of the event loop. Several calls before
+ * that turn result in a single run.
  */
 export function oncePerTurn(clock: Pick<Clock, "nextTurn">, run: () => void): () => void {
-  let isDue = false;
+  let isScheduled = false;
   return () => {
-    if (isDue) return;
-    isDue = true;
+    if (isScheduled) return;
+    isScheduled = true;
     clock.nextTurn(() => {
-      isDue = false;
+      isScheduled = false;
       run();
     });
   };

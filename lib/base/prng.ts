@@ -1,31 +1,32 @@
 /**
- * Randomness enters through this interface. `Prng` is xoshiro128** (Blackman and Vigna 2018),
- * seeded through splitmix32: small, fast, and the same on every machine, which the simulator needs.
+ * This module defines the interface through which trilog obtains random numbers. `Prng` implements
+ * xoshiro128** (Blackman and Vigna 2018), seeded through splitmix32. It is small and fast, and it
+ * gives the same sequence on every machine, which the simulator requires.
  */
 
 export interface Random {
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number;
-  /** A whole number in [0, bound); `bound` from 1 to 2^32. */
+  /** Returns an integer in [0, bound). `bound` must be between 1 and 2^32. */
   below(bound: number): number;
 }
 
 export class Prng implements Random {
   private readonly state = new Uint32Array(4);
 
-  /** `seed` is any whole number up to 2^53; equal seeds give equal sequences. */
+  /** `seed` is any integer up to 2^53. Equal seeds give equal sequences. */
   constructor(seed: number) {
     let mixed = (seed >>> 0) ^ Math.imul(Math.floor(seed / 2 ** 32) >>> 0, 0x9e3779b9);
-    for (let slot = 0; slot < 4; slot += 1) {
+    for (let word = 0; word < 4; word += 1) {
       mixed = (mixed + 0x9e3779b9) >>> 0;
       let z = mixed;
       z = Math.imul(z ^ (z >>> 16), 0x21f0aaad);
       z = Math.imul(z ^ (z >>> 15), 0x735a2d97);
-      this.state[slot] = (z ^ (z >>> 15)) >>> 0;
+      this.state[word] = (z ^ (z >>> 15)) >>> 0;
     }
   }
 
-  /** 32 random bits. */
+  /** Returns 32 random bits. */
   nextUint32(): number {
     const state = this.state;
     const scrambled = Math.imul(rotateLeft(Math.imul(state[1], 5), 7), 9) >>> 0;
@@ -47,22 +48,22 @@ export class Prng implements Random {
     return Math.floor(this.next() * bound);
   }
 
-  /** True with the given probability in [0, 1]. */
+  /** Returns true with the given probability in [0, 1]. */
   chance(probability: number): boolean {
     return this.next() < probability;
   }
 
-  /** A whole number in [low, high], both included. */
+  /** Returns an integer in [low, high], inclusive. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  /** One element of a list that is not empty. */
+  /** Returns a random element of a non-empty list. */
   pick<T>(items: readonly T[]): T {
     return items[this.below(items.length)];
   }
 
-  /** A new list with the same elements in random order. */
+  /** Returns a shuffled copy of the list. */
   shuffled<T>(items: readonly T[]): T[] {
     const result = [...items];
     for (let last = result.length - 1; last > 0; last -= 1) {
@@ -72,7 +73,10 @@ export class Prng implements Random {
     return result;
   }
 
-  /** A generator of its own, so that one part's draws do not shift another's. */
+  /**
+   * Returns an independent generator, so that one component's use of random numbers does not affect
+   * another's.
+   */
   fork(): Prng {
     return new Prng(this.nextUint32() * 2 ** 20 + (this.nextUint32() >>> 12));
   }

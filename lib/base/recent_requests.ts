@@ -1,68 +1,69 @@
 /**
- * PURE. The answers to recent requests, for those that are repeated, in the order of the log.
+ * PURE. This module keeps the responses to recent requests, in log order, to deduplicate retries.
  *
- * A request is forgotten after `limits.requestMemoryMs`, by the stamps of the log. Where there are
- * too many, those older than `limits.requestLeastMemoryMs` go earlier; where none is that old, a
- * new request must be refused, because a repeat of a forgotten one would be carried out twice.
+ * A request is forgotten after `limits.requestMemoryMs`, measured by log timestamps. If the table
+ * is full, requests older than `limits.minRequestMemoryMs` are evicted early. If none is that
+ * old, a new request must be refused, because a retry of a forgotten request would be executed
+ * twice.
  */
 
 import { limits } from "./limits.ts";
 
-export class RecentRequests<Id, Answer extends { readonly timeMs: number }> {
-  private readonly answers = new Map<Id, Answer>();
+export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
+  private readonly responses = new Map<Id, Result>();
   /**
-   * The oldest is at `first`. A map has the same order, but finds its first key only by passing all
-   * that were deleted before it: up to a hundred thousand for each request.
+   * The ids in insertion order, with the oldest at index `first`. A `Map` has the same order, but
+   * to find its first key it must skip all deleted keys, which can be 100,000 per request.
    */
   private order: Id[] = [];
   private first = 0;
 
-  constructor(private readonly most: number) {}
+  constructor(private readonly capacity: number) {}
 
   get size(): number {
-    return this.answers.size;
+    return this.responses.size;
   }
 
   has(id: Id): boolean {
-    return this.answers.has(id);
+    return this.responses.has(id);
   }
 
-  get(id: Id): Answer | undefined {
-    return this.answers.get(id);
+  get(id: Id): Result | undefined {
+    return this.responses.get(id);
   }
 
-  /** Oldest first. */
-  entries(): Iterable<readonly [Id, Answer]> {
-    return this.answers;
+  /** Returns the entries, oldest first. */
+  entries(): Iterable<readonly [Id, Result]> {
+    return this.responses;
   }
 
-  /** Whether a new request with this stamp can be remembered. */
-  hasRoom(timeMs: number): boolean {
-    return this.size < this.most || this.oldestAgeMs(timeMs) > limits.requestLeastMemoryMs;
+  /** Whether there is capacity for a new request with this timestamp. */
+  hasCapacity(timeMs: number): boolean {
+    return this.size < this.capacity || this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;
   }
 
-  /** Keeps the answer to a request that had room, and forgets those whose time is over. */
-  remember(id: Id, answer: Answer): void {
-    this.restore(id, answer);
-    const { requestMemoryMs, requestLeastMemoryMs } = limits;
+  /** Stores a response and evicts expired ones. The caller must have checked `hasCapacity`. */
+  remember(id: Id, response: Result): void {
+    this.restore(id, response);
+    const { requestMemoryMs, minRequestMemoryMs } = limits;
     while (
-      this.oldestAgeMs(answer.timeMs) >
-        (this.size > this.most ? requestLeastMemoryMs : requestMemoryMs)
+      this.oldestAgeMs(response.timeMs) >
+        (this.size > this.capacity ? minRequestMemoryMs : requestMemoryMs)
     ) {
-      this.answers.delete(this.order[this.first++]);
+      this.responses.delete(this.order[this.first++]);
     }
     if (this.first * 2 <= this.order.length) return;
     this.order = this.order.slice(this.first);
     this.first = 0;
   }
 
-  /** Takes the next answer of a snapshot; forgets nothing. */
-  restore(id: Id, answer: Answer): void {
-    if (!this.answers.has(id)) this.order.push(id);
-    this.answers.set(id, answer);
+  /** Adds the next response from a snapshot without evicting anything. */
+  restore(id: Id, response: Result): void {
+    if (!this.responses.has(id)) this.order.push(id);
+    this.responses.set(id, response);
   }
 
   private oldestAgeMs(timeMs: number): number {
-    return timeMs - this.answers.get(this.order[this.first])!.timeMs;
+    return timeMs - this.responses.get(this.order[this.first])!.timeMs;
   }
 }

@@ -1,18 +1,21 @@
 /**
- * Repeats a request until it is answered, refused, or out of time, and keeps what is known of its
- * outcome: one attempt that may have had an effect makes it uncertain, whatever comes after it.
+ * This module retries a request until it succeeds, is refused or times out. It also tracks whether
+ * the outcome is known. Once any attempt may have taken effect, the outcome stays uncertain
+ * regardless of later failures.
  */
 
 import { type Clock, sleep } from "./clock.ts";
 import { toTrilogError, TrilogError } from "./errors.ts";
-import { stateOf } from "./failures.ts";
+import { errorReason } from "./failures.ts";
 
-/** How the attempts ended. */
-export type Ending<T> =
-  | { readonly kind: "answered"; readonly answer: T }
-  /** Another attempt would be of no use. */
+/** The result of a series of attempts. */
+export type RetryResult<T> =
+  | { readonly kind: "answered"; readonly response: T }
+  /** The error is final, so another attempt would not help. */
   | { readonly kind: "refused"; readonly error: TrilogError }
-  /** Another attempt would be too late; null: there was no time for a single one. */
+  /**
+   * No time is left for another attempt. `error` is null if there was no time even for the first.
+   */
   | { readonly kind: "expired"; readonly error: TrilogError | null };
 
 export class Retry {
@@ -20,64 +23,67 @@ export class Retry {
   mayHaveHappened = false;
 
   /**
-   * `endMs`: monotonic time after which no attempt begins. `shortestMs`: an attempt with less time
-   * than this is not made.
+   * `deadlineMs` is the monotonic time after which no attempt starts. An attempt is skipped if less than
+   * `minAttemptMs` remains for it.
    */
   constructor(
     private readonly clock: Clock,
-    private readonly endMs: number,
-    private readonly shortestMs: number = 0,
+    private readonly deadlineMs: number,
+    private readonly minAttemptMs: number = 0,
   ) {}
 
-  /** Milliseconds until the deadline; negative after it. */
-  get leftMs(): number {
-    return this.endMs - this.clock.monotonicMs();
+  /** The milliseconds until the deadline. The value is negative after the deadline. */
+  get remainingMs(): number {
+    return this.deadlineMs - this.clock.monotonicMs();
   }
 
-  /** Takes a failure into account that `run` does not see, such as that of a second server. */
-  note(error: TrilogError): void {
+  /** Records a failure that `run` does not see, such as that of a request to a second server. */
+  recordFailure(error: TrilogError): void {
     this.mayHaveHappened ||= error.outcomeUnknown;
   }
 
   /**
-   * Makes one attempt after the other. `pauseMs` gives the time before the next one; null: the
-   * error is final; `Infinity`: there is to be no other attempt, as at the deadline. With
-   * `shortestMs` 0 there is always a first attempt. `made`: the first attempt, where the caller has
-   * made it already.
+   * Makes attempts until one succeeds. `backoffMs` returns the delay before the next attempt, null if
+   * the error is final, or `Infinity` to stop as if the deadline had passed. If `minAttemptMs` is 0,
+   * the first attempt is always made. `firstAttempt` is the first attempt, if the caller has already
+   * started it.
    */
   async run<T>(
-    attempt: (leftMs: number) => Promise<T>,
-    pauseMs: (error: TrilogError) => number | null,
-    made?: Promise<T>,
-  ): Promise<Ending<T>> {
-    let { leftMs } = this;
-    const isLate = this.shortestMs > 0 && leftMs < this.shortestMs;
-    if (isLate && made === undefined) return { kind: "expired", error: null };
-    for (;; leftMs = this.leftMs, made = undefined) {
+    attempt: (remainingMs: number) => Promise<T>,
+    backoffMs: (error: TrilogError) => number | null,
+    firstAttempt?: Promise<T>,
+  ): Promise<RetryResult<T>> {
+    let { remainingMs } = this;
+    const isLate = this.minAttemptMs > 0 && remainingMs < this.minAttemptMs;
+    if (isLate && firstAttempt === undefined) return { kind: "expired", error: null };
+    for (;; remainingMs = this.remainingMs, firstAttempt = undefined) {
       let error: TrilogError;
       try {
-        return { kind: "answered", answer: await (made ?? attempt(leftMs)) };
+        return { kind: "answered", response: await (firstAttempt ?? attempt(remainingMs)) };
       } catch (thrown) {
         error = toTrilogError(thrown);
       }
-      this.note(error);
-      const pause = pauseMs(error);
-      if (pause === null) return { kind: "refused", error };
-      if (this.leftMs - pause <= this.shortestMs) return { kind: "expired", error };
-      await sleep(this.clock, pause);
+      this.recordFailure(error);
+      const delayMs = backoffMs(error);
+      if (delayMs === null) return { kind: "refused", error };
+      if (this.remainingMs - delayMs <= this.minAttemptMs) return { kind: "expired", error };
+      await sleep(this.clock, delayMs);
     }
   }
 }
 
-/** `work`, or the error that `late` makes when `work` takes longer than `timeoutMs`. */
-export function within<T>(
+/**
+ * Returns the result of `work`, or rejects with the error from `timeoutError` if it takes longer than
+ * `timeoutMs`.
+ */
+export function withTimeout<T>(
   clock: Clock,
   timeoutMs: number,
   work: Promise<T>,
-  late: () => TrilogError,
+  timeoutError: () => TrilogError,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(Math.max(0, timeoutMs), () => reject(late()));
+    const timer = clock.after(Math.max(0, timeoutMs), () => reject(timeoutError()));
     work.then(resolve, reject).finally(() => timer.cancel());
   });
 }
@@ -97,18 +103,20 @@ export function resolvesWithin(
   });
 }
 
-/** The end of a request whose last attempt failed with `error` and that has no time for another. */
-export function gaveUp(error: TrilogError, mayHaveHappened: boolean): TrilogError {
-  const [code, act] = mayHaveHappened
+/** Returns the error for a request that timed out after its last attempt failed with `error`. */
+export function retriesExhaustedError(error: TrilogError, mayHaveHappened: boolean): TrilogError {
+  const [code, prefix] = mayHaveHappened
     ? ["outcome_unknown", "Cannot determine the outcome of request"] as const
     : ["unavailable", "Cannot complete request in time"] as const;
-  return new TrilogError(code, `${act}: ${stateOf(error)}`, { cause: error });
+  return new TrilogError(code, `${prefix}: ${errorReason(error)}`, { cause: error });
 }
 
 /**
- * The end of a request that was refused. That no server can be asked any more, since the client was
- * closed, leaves open what an earlier attempt has done.
+ * Returns the error for a request that was refused. If the refusal only means that the client was
+ * closed, the outcome of an earlier attempt remains unknown.
  */
 export function refusal(error: TrilogError, mayHaveHappened: boolean): TrilogError {
-  return mayHaveHappened && error.code === "unavailable" ? gaveUp(error, true) : error;
+  return mayHaveHappened && error.code === "unavailable"
+    ? retriesExhaustedError(error, true)
+    : error;
 }

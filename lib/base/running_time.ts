@@ -1,15 +1,16 @@
 /**
- * PURE. Measures the time during which this process ran. The monotonic clock goes on while a process
- * is paused (SIGSTOP, `docker pause`, a suspended virtual machine). A waiting period that gives
- * others a chance to act must not expire during a pause, because they may have been paused as well.
+ * PURE. This module measures the time during which this process ran. The monotonic clock keeps
+ * running while a process is paused (SIGSTOP, `docker pause`, a suspended virtual machine). A
+ * timeout that waits for other processes must not expire during such a pause, because they may have
+ * been paused as well.
  */
 
 import type { Clock } from "./clock.ts";
 
 /** A longer gap between two readings means that the process did not run. */
-const LONGEST_GAP_MS = 2_000;
+const MAX_GAP_MS = 2_000;
 
-/** Its owner has to read it at least once a second. */
+/** A clock that excludes process pauses. Its owner must read it at least once per second. */
 export class RunningTime {
   private readAtMs: number | null = null;
   private pausedMs = 0;
@@ -17,12 +18,12 @@ export class RunningTime {
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
-  /** The monotonic time without all pauses so far. */
+  /** Returns the monotonic time minus all pauses so far. */
   nowMs(): number {
     const nowMs = this.clock.monotonicMs();
     const gapMs = nowMs - (this.readAtMs ?? nowMs);
     this.readAtMs = nowMs;
-    if (gapMs > LONGEST_GAP_MS) {
+    if (gapMs > MAX_GAP_MS) {
       this.pausedMs += gapMs;
       this.resumedMs = nowMs;
     }

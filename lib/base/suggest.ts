@@ -1,44 +1,32 @@
-/** PURE. The word that was probably meant: the nearest of the known ones. */
+/** PURE. This module suggests the known word that is closest to a misspelled one. */
 
-/** Levenshtein distance: insertions, deletions and replacements of one character each. */
-export function editDistance(left: string, right: string): number {
-  let above = Array.from({ length: right.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= left.length; row += 1) {
-    const current = [row];
-    for (let column = 1; column <= right.length; column += 1) {
-      const replaced = above[column - 1] + (left[row - 1] === right[column - 1] ? 0 : 1);
-      current.push(Math.min(replaced, above[column] + 1, current[column - 1] + 1));
-    }
-    above = current;
-  }
-  return above[right.length];
-}
+import { levenshteinDistance } from "@std/text/levenshtein-distance";
 
 /**
- * The known word nearest to `word`, or null where none is near: at most a third of the longer
- * word's characters (and always one) may differ. A word that `word` begins is near, too,
- * and one such as `request_id` that it ends.
+ * Returns the known word that is closest to `word`, or null if none is close. At most a third of
+ * the longer word's characters may differ, but one difference is always allowed. A candidate is
+ * also close if it starts with `word`, or ends with it after an underscore, like `request_id`.
  */
-export function nearestWord(word: string, known: Iterable<string>): string | null {
+export function nearestWord(word: string, candidates: Iterable<string>): string | null {
   let nearest: string | null = null;
-  let least = Infinity;
-  for (const candidate of known) {
-    const begun = word.length >= 2 && candidate.startsWith(word);
-    const ended = word.length >= 3 && candidate.endsWith(`_${word}`);
-    const distance = begun || ended
+  let minDistance = Infinity;
+  for (const candidate of candidates) {
+    const isPrefix = word.length >= 2 && candidate.startsWith(word);
+    const isSuffix = word.length >= 3 && candidate.endsWith(`_${word}`);
+    const distance = isPrefix || isSuffix
       ? 0.5
-      : editDistance(word.toLowerCase(), candidate.toLowerCase());
+      : levenshteinDistance(word.toLowerCase(), candidate.toLowerCase());
     const allowed = Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3));
-    if (distance <= allowed && distance < least) {
+    if (distance <= allowed && distance < minDistance) {
       nearest = candidate;
-      least = distance;
+      minDistance = distance;
     }
   }
   return nearest;
 }
 
-/** `; did you mean X?` or nothing, to end an error message with. */
-export function suggestion(word: string, known: Iterable<string>): string {
-  const nearest = nearestWord(word, known);
+/** Returns `; did you mean X?` to append to an error message, or an empty string. */
+export function suggestion(word: string, candidates: Iterable<string>): string {
+  const nearest = nearestWord(word, candidates);
   return nearest === null ? "" : `; did you mean ${nearest}?`;
 }

@@ -1,83 +1,101 @@
-/** The machine's own clocks and timers: one of the few files that may touch them. */
+/**
+ * This module implements `Clock` with the system's clocks and timers. It is one of the few files
+ * that may use them directly.
+ */
 
 import type { Clock, Timer } from "./clock.ts";
 
-/** The runtime's timers take 31 bits, some 24 days; a longer one would fire at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
+/**
+ * The runtime's timers are limited to 31 bits (about 24 days). A longer timer would fire at once.
+ */
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Work that is repeated at multiples of this is due at multiples of it: the shared moments. */
-const SHARED_MS = 100;
-/** Timers that are due so shortly before a shared moment wait for it. */
-const JOINING_MS = 1;
+/**
+ * Periodic tasks whose interval is a multiple of this value are aligned to shared ticks at
+ * multiples of it.
+ */
+const SHARED_TICK_MS = 100;
+/** A timer that is due at most this long before a shared tick fires with that tick. */
+const TICK_TOLERANCE_MS = 1;
 
 export const systemClock: Clock = {
-  /** Begins at 0 with the process. */
+  /** Starts at 0 when the process starts. */
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs: number, run: () => void): Timer {
     const dueMs = performance.now() + delayMs;
-    const momentMs = Math.ceil(dueMs / SHARED_MS) * SHARED_MS;
-    if (momentMs - dueMs > JOINING_MS || delayMs < SHARED_MS / 2) return timeout(delayMs, run);
-    return joinMoment(momentMs, run);
+    const tickMs = Math.ceil(dueMs / SHARED_TICK_MS) * SHARED_TICK_MS;
+    if (tickMs - dueMs > TICK_TOLERANCE_MS || delayMs < SHARED_TICK_MS / 2) {
+      return timeout(delayMs, run);
+    }
+    return scheduleAtTick(tickMs, run);
   },
   sharedDelay(delayMs) {
-    if (delayMs < SHARED_MS || delayMs % SHARED_MS !== 0) return delayMs;
+    if (delayMs < SHARED_TICK_MS || delayMs % SHARED_TICK_MS !== 0) return delayMs;
     const nowMs = performance.now();
-    return Math.round((nowMs + delayMs) / SHARED_MS) * SHARED_MS - JOINING_MS / 2 - nowMs;
+    return Math.round((nowMs + delayMs) / SHARED_TICK_MS) * SHARED_TICK_MS - TICK_TOLERANCE_MS / 2 -
+      nowMs;
   },
   // setTimeout(0) costs 2 ms under Deno, setImmediate 3 us.
   nextTurn(run, withInput = false) {
-    if (withInput) afterInput(run);
+    if (withInput) afterNetworkPoll(run);
     else setImmediate(run);
   },
 };
 
 function timeout(delayMs: number, run: () => void): Timer {
-  const id = setTimeout(run, Math.min(delayMs, LONGEST_TIMER_MS));
+  const id = setTimeout(run, Math.min(delayMs, MAX_TIMER_MS));
   return { cancel: () => clearTimeout(id) };
 }
 
-const moments = new Map<number, { readonly calls: Set<() => void>; readonly timer: Timer }>();
+const sharedTicks = new Map<number, { readonly calls: Set<() => void>; readonly timer: Timer }>();
 
-/** One timer for all that is due at a moment: the runtime would wake for each, 2 ms apart. */
-function joinMoment(momentMs: number, run: () => void): Timer {
-  const { calls, timer } = moments.get(momentMs) ?? {
+/**
+ * Uses one timer for all calls that are due at a shared tick. Otherwise the runtime would wake up
+ * for each of them, 2 ms apart.
+ */
+function scheduleAtTick(tickMs: number, run: () => void): Timer {
+  const { calls, timer } = sharedTicks.get(tickMs) ?? {
     calls: new Set<() => void>(),
-    timer: timeout(momentMs - performance.now(), () => {
-      moments.delete(momentMs);
+    timer: timeout(tickMs - performance.now(), () => {
+      sharedTicks.delete(tickMs);
       for (const call of calls) call();
     }),
   };
-  moments.set(momentMs, { calls, timer });
-  // The same function may wait twice.
+  sharedTicks.set(tickMs, { calls, timer });
+  // The wrapper allows the same function to be scheduled twice.
   const call = () => run();
   calls.add(call);
   return {
     cancel() {
       if (!calls.delete(call) || calls.size > 0) return;
       timer.cancel();
-      moments.delete(momentMs);
+      sharedTicks.delete(tickMs);
     },
   };
 }
 
 /**
- * While there is always work, Deno looks only once in so many turns whether the network has input
- * (`event_interval` of Tokio). Heartbeats would wait for as many pieces of a long work.
+ * While the event loop is busy, Deno polls the network only once in this many turns (Tokio's
+ * `event_interval`). Without waiting for a poll, heartbeats would be delayed by that many slices of
+ * a long task.
  */
-const INPUT_TURNS = 61;
-/** The turns are short while all long work waits for them. Where other work fills them, it goes on. */
-const LONGEST_INPUT_MS = 20;
+const TURNS_PER_POLL = 61;
+/**
+ * The longest wait for a network poll. Turns are short if all long tasks are waiting, but if other
+ * work makes them slow, the waiting tasks resume after this time.
+ */
+const MAX_POLL_WAIT_MS = 20;
 const waiting: (() => void)[] = [];
 
-function afterInput(run: () => void): void {
+function afterNetworkPoll(run: () => void): void {
   waiting.push(run);
-  if (waiting.length === 1) passTurns(INPUT_TURNS, performance.now() + LONGEST_INPUT_MS);
+  if (waiting.length === 1) skipTurns(TURNS_PER_POLL, performance.now() + MAX_POLL_WAIT_MS);
 }
 
-function passTurns(turns: number, endMs: number): void {
+function skipTurns(turns: number, endMs: number): void {
   setImmediate(() => {
-    if (turns > 1 && performance.now() < endMs) return passTurns(turns - 1, endMs);
+    if (turns > 1 && performance.now() < endMs) return skipTurns(turns - 1, endMs);
     for (const run of waiting.splice(0)) setImmediate(run);
   });
 }

@@ -1,4 +1,4 @@
-/** Unpredictable randomness of the machine, for identities and for spreading timers. */
+/** This module provides the system's randomness, for identities and for timer jitter. */
 
 import type { Random } from "./prng.ts";
 import { hexOf } from "./bytes.ts";
@@ -12,7 +12,7 @@ export function randomBytes(count: number): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(count));
 }
 
-/** A new identity: 16 hexadecimal digits (64 random bits). */
+/** Returns a new identity of 16 hexadecimal digits (64 random bits). */
 export function randomIdentity(): string {
   return hexOf(randomBytes(8));
 }

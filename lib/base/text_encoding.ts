@@ -1,92 +1,97 @@
 /**
- * PURE. Text from files, pipes and requests of any system. Windows programs put a byte order mark
- * before text: it is no part of the first word. Text in UTF-16, which Windows PowerShell writes with
- * `>`, and in a code page such as Latin-1 is refused by name: read as UTF-8, different letters would
- * become the same.
+ * PURE. This module decodes text from files, pipes and requests of any operating system. It removes
+ * the byte order mark that Windows programs put before text. It refuses UTF-16, which Windows
+ * PowerShell writes with `>`, and code pages such as Latin-1, with an error that names the
+ * encoding. If they were read as UTF-8, different letters would become the same character.
  */
 
 import { concatBytes, EMPTY_BYTES, textOf } from "./bytes.ts";
 import { type ErrorCode, TrilogError } from "./errors.ts";
 
-const UTF8_MARK = [0xef, 0xbb, 0xbf];
-const UTF16_MARKS = [[0xff, 0xfe], [0xfe, 0xff]];
+const UTF8_BOM = [0xef, 0xbb, 0xbf];
+const UTF16_BOMS = [[0xff, 0xfe], [0xfe, 0xff]];
 const NEWLINE = 10;
 
-/** For text of the West; what else there is, its owner knows. */
+/** A conversion hint for Western European text, the most likely case. */
 const CONVERSION = "from Latin-1: iconv -f WINDOWS-1252 -t UTF-8";
 
 /**
- * The text of a whole file without a byte order mark. Throws where it is not UTF-8, with `code`;
- * `name` says in the message what was read.
+ * Returns the text of a whole file without its byte order mark. Throws an error with `code` if it
+ * is not UTF-8. `name` identifies the file in the message.
  */
 export function fileText(bytes: Uint8Array, name: string, code: ErrorCode): string {
-  if (isUtf16(bytes)) throw utf16(name, code);
-  const content = withoutMark(bytes, name, code);
+  if (isUtf16(bytes)) throw utf16Error(name, code);
+  const content = withoutBom(bytes, name, code);
   try {
     return textOf(content);
   } catch (thrown) {
-    const state = `line ${firstWrongLine(content)} is not UTF-8 (${CONVERSION})`;
-    throw new TrilogError(code, `Cannot read ${name}: ${state}`, { cause: thrown });
+    const reason = `line ${firstInvalidLine(content)} is not UTF-8 (${CONVERSION})`;
+    throw new TrilogError(code, `Cannot read ${name}: ${reason}`, { cause: thrown });
   }
 }
 
-/** A whole text whose lines all end with CR alone, with LF in their place; any other as it is. */
+/**
+ * Replaces CR with LF if all lines of the text end with CR alone. Other text is returned unchanged.
+ */
 export function withNewlines(text: string): string {
   return text.endsWith("\r") && !text.includes("\n") ? text.replaceAll("\r", "\n") : text;
 }
 
-/** Whether text is in UTF-16, by its mark or, without one, by its first letters. */
+/** Whether text is UTF-16, judging by its byte order mark or else by its first characters. */
 export function isUtf16(bytes: Uint8Array): boolean {
-  if (UTF16_MARKS.some((mark) => beginsWith(bytes, mark))) return true;
+  if (UTF16_BOMS.some((mark) => beginsWith(bytes, mark))) return true;
   const [a, b, c, d] = bytes;
   return (a > 0 && b === 0 && c > 0 && d === 0) || (a === 0 && b > 0 && c === 0 && d > 0);
 }
 
 /**
- * The chunks of a text without the byte order mark before it. Throws `malformed` for UTF-16. Only
- * the beginning of a mark is held back until the next chunk.
+ * Yields the chunks of a text without its byte order mark. Throws `malformed` for UTF-16. A chunk
+ * is held back only if it could be the start of a byte order mark.
  */
 export async function* textChunks(
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  let begun: Uint8Array | null = EMPTY_BYTES;
+  let prefix: Uint8Array | null = EMPTY_BYTES;
   for await (const chunk of input) {
-    if (begun === null) {
+    if (prefix === null) {
       yield chunk;
       continue;
     }
-    begun = begun.length === 0 ? chunk : concatBytes([begun, chunk]);
-    if (mayBecomeMark(begun)) continue;
-    yield withoutMark(begun, "standard input", "malformed");
-    begun = null;
+    prefix = prefix.length === 0 ? chunk : concatBytes([prefix, chunk]);
+    if (isBomPrefix(prefix)) continue;
+    yield withoutBom(prefix, "standard input", "malformed");
+    prefix = null;
   }
-  if (begun !== null && begun.length > 0) yield begun;
+  if (prefix !== null && prefix.length > 0) yield prefix;
 }
 
-/** The chunks as they are; `notice` is called where they begin like text in UTF-16. */
-export async function* noticingUtf16(
+/** Yields the chunks unchanged, and calls `onDetected` if they start like UTF-16 text. */
+export async function* detectUtf16(
   input: AsyncIterable<Uint8Array>,
-  notice: () => void,
+  onDetected: () => void,
 ): AsyncGenerator<Uint8Array, void, void> {
   let isFirst = true;
   for await (const chunk of input) {
-    if (isFirst && isUtf16(chunk)) notice();
+    if (isFirst && isUtf16(chunk)) onDetected();
     isFirst = false;
     yield chunk;
   }
 }
 
-function withoutMark(bytes: Uint8Array, name: string, code: ErrorCode): Uint8Array {
-  if (UTF16_MARKS.some((mark) => beginsWith(bytes, mark))) throw utf16(name, code);
-  return beginsWith(bytes, UTF8_MARK) ? bytes.subarray(UTF8_MARK.length) : bytes;
+function withoutBom(bytes: Uint8Array, name: string, code: ErrorCode): Uint8Array {
+  if (UTF16_BOMS.some((mark) => beginsWith(bytes, mark))) throw utf16Error(name, code);
+  return beginsWith(bytes, UTF8_BOM) ? bytes.subarray(UTF8_BOM.length) : bytes;
 }
 
-function utf16(name: string, code: ErrorCode): TrilogError {
+function utf16Error(name: string, code: ErrorCode): TrilogError {
   return new TrilogError(code, `Cannot read ${name}: it is UTF-16, and UTF-8 is needed`);
 }
 
-/** From 1. A newline is never part of another character, so halves can be judged by themselves. */
-function firstWrongLine(bytes: Uint8Array): number {
+/**
+ * Returns the number of the first invalid line, counting from 1. A newline byte is never part of
+ * another character, so a binary search can validate each half separately.
+ */
+function firstInvalidLine(bytes: Uint8Array): number {
   let [start, end] = [0, bytes.length];
   for (;;) {
     const half = (start + end) >> 1;
@@ -112,8 +117,8 @@ function beginsWith(bytes: Uint8Array, mark: readonly number[]): boolean {
   return mark.every((byte, at) => bytes[at] === byte);
 }
 
-function mayBecomeMark(bytes: Uint8Array): boolean {
-  return [UTF8_MARK, ...UTF16_MARKS].some((mark) =>
+function isBomPrefix(bytes: Uint8Array): boolean {
+  return [UTF8_BOM, ...UTF16_BOMS].some((mark) =>
     bytes.length < mark.length && bytes.every((byte, at) => byte === mark[at])
   );
 }

@@ -1,23 +1,26 @@
 /**
- * PURE. Points in time as people type them and programs export them: `2026-11-21T08:00:00Z`,
- * `Sat, 21 Nov 2026 08:00:00 GMT`, or milliseconds since 1970. A time that names no zone is one of this
- * machine's zone, with or without hours.
+ * PURE. This module parses timestamps as people type them and programs export them, such as
+ * `2026-11-21T08:00:00Z`, `Sat, 21 Nov 2026 08:00:00 GMT`, or milliseconds since 1970. A date or
+ * time without a time zone is interpreted in this machine's zone.
  *
- * `Date.parse` is not used because it guesses: it reads 31 February as 3 March, `04.03.2026` as 3 April
- * and `job 1` as a day in 2001.
+ * `Date.parse` is not used because it guesses. It reads 31 February as 3 March, `04.03.2026` as 3
+ * April and `job 1` as a day in 2001.
  */
 
 import { limits } from "./limits.ts";
 
-export type ReadTime =
+export type ParsedTime =
   | { readonly timeMs: number }
-  /** Follows the name of what was read, such as "time". */
+  /** An error text that is meant to follow the name of the field, such as "time". */
   | { readonly fault: string };
 
-/** The weekday before a date, and the zone's name that JavaScript puts behind it. */
+/** Matches the weekday before a date, and the zone name that JavaScript appends in parentheses. */
 const DECORATION = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? +| *\([^()]*\)$/gi;
 const CLOCK = /(?:T|,? +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: *([AP])M\b)?/i;
-/** A name, an offset, or both: `PST`, `+01:00`, `GMT+0100`, and Go's `+0100 CET`. */
+/**
+ * Matches a zone name, an offset, or both, such as `PST`, `+01:00`, `GMT+0100`, and Go's `+0100
+ * CET`.
+ */
 const ZONE =
   /^ *(Z|UTC?|GMT|[ECMP][SD]T)?(?: *([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: [A-Z]{2,5})?)?(?= |$)/i;
 const ZONE_AFTER_DATE = /(?<=\d) *(?:Z|UTC?|GMT)$/i;
@@ -27,7 +30,7 @@ const ZONE_HOURS: Readonly<Record<string, number>> = {
   ...{ EDT: -4, CDT: -5, MDT: -6, PDT: -7 },
 };
 
-/** Dates whose order is certain: the year comes first, or the month has a name. */
+/** The unambiguous date formats, in which the year comes first or the month is given by name. */
 const DATES = [
   /^(?<year>[+-]\d{6}|\d{4})[-/.](?<month>\d\d?|[a-z]+)(?:[-/.](?<day>\d\d?))?$/i,
   /^(?:(?<day>\d\d?)[- ]+)?(?<month>[a-z]+)[-., ]+(?<year>\d{4})$/i,
@@ -39,23 +42,28 @@ const MONTHS = [
   ...["july", "august", "september", "october", "november", "december"],
 ];
 
-/** Numbers outside of 1973 to 2286 are no milliseconds: seconds and microseconds lie there. */
-const LEAST_MS = 1e11;
-const MOST_MS = 1e13;
+/**
+ * Only numbers for the years 1973 to 2286 are accepted as milliseconds. Others are probably seconds
+ * or microseconds.
+ */
+const MIN_MS = 1e11;
+const MAX_MS = 1e13;
 
-/** Reads a time from text, or from a number of a JSON text. */
-export function readTime(given: unknown): ReadTime {
-  if (typeof given === "number" || typeof given === "bigint") return fromNumber(Number(given));
-  const text = typeof given === "string" ? given.trim() : "";
+/** Parses a time from a string or a JSON number. */
+export function readTime(input: unknown): ParsedTime {
+  if (typeof input === "number" || typeof input === "bigint") return fromNumber(Number(input));
+  const text = typeof input === "string" ? input.trim() : "";
   if (/^-?\d+$/.test(text)) return fromNumber(Number(text));
-  const shown = JSON.stringify(given) ?? "nothing";
+  const inputText = JSON.stringify(input) ?? "nothing";
   const parsed = parse(text.replace(DECORATION, ""));
-  if (parsed === null) return { fault: `${shown} is not a time such as 2026-11-21T08:00:00Z` };
+  if (parsed === null) return { fault: `${inputText} is not a time such as 2026-11-21T08:00:00Z` };
   const { fields, zoneMs } = parsed;
-  if (!isReal(fields)) return { fault: `${shown} is not on the calendar or the clock` };
+  if (!isValidDateTime(fields)) return { fault: `${inputText} is not a valid date or time of day` };
   const timeMs = zoneMs === null ? localMs(fields) : utcMs(fields) - zoneMs;
-  if (timeMs < 0) return { fault: `${shown} is before 1970` };
-  return timeMs <= limits.timestampMs ? { timeMs } : { fault: `${shown} is after all time` };
+  if (timeMs < 0) return { fault: `${inputText} is before 1970` };
+  return timeMs <= limits.timestampMs
+    ? { timeMs }
+    : { fault: `${inputText} is too far in the future` };
 }
 
 type Fields = readonly [
@@ -68,22 +76,24 @@ type Fields = readonly [
   ms: number,
 ];
 
-/** `zoneMs` is null where the text names no zone. The year may follow the time, as `date` prints it. */
+/**
+ * `zoneMs` is null if the text has no time zone. The year may follow the time, as `date` prints it.
+ */
 function parse(text: string): { readonly fields: Fields; readonly zoneMs: number | null } | null {
   const clock = CLOCK.exec(text);
   if (clock === null) {
     const date = parseDate(text.replace(ZONE_AFTER_DATE, ""));
     return date && { fields: [...date, 0, 0, 0, 0], zoneMs: ZONE_AFTER_DATE.test(text) ? 0 : null };
   }
-  const rest = text.slice(clock.index + clock[0].length);
-  const zone = ZONE.exec(rest);
-  const date = zone && parseDate(text.slice(0, clock.index) + rest.slice(zone[0].length));
+  const afterClock = text.slice(clock.index + clock[0].length);
+  const zone = ZONE.exec(afterClock);
+  const date = zone && parseDate(text.slice(0, clock.index) + afterClock.slice(zone[0].length));
   if (zone === null || date === null) return null;
-  const [, hours, minutes, seconds = "0", fraction = "0", half] = clock;
+  const [, hours, minutes, seconds = "0", fraction = "0", meridiem] = clock;
   const ms = Number(fraction.padEnd(3, "0").slice(0, 3));
   const fields = [
     ...date,
-    hourOf(Number(hours), half),
+    hourOf(Number(hours), meridiem),
     Number(minutes),
     Number(seconds),
     ms,
@@ -104,31 +114,33 @@ function parseDate(text: string): readonly [year: number, month: number, day: nu
   return Number.isNaN(number) ? null : [century + Number(year), number, Number(day)];
 }
 
-/** `half` is the A or P of a twelve-hour clock. NaN: that clock has no such hour. */
-function hourOf(hours: number, half: string | undefined): number {
-  if (half === undefined) return hours;
-  return hours > 12 ? NaN : hours % 12 + (half.toUpperCase() === "P" ? 12 : 0);
+/**
+ * `meridiem` is the A or P of a twelve-hour clock. Returns NaN if the hour is invalid on that clock.
+ */
+function hourOf(hours: number, meridiem: string | undefined): number {
+  if (meridiem === undefined) return hours;
+  return hours > 12 ? NaN : hours % 12 + (meridiem.toUpperCase() === "P" ? 12 : 0);
 }
 
-function fromNumber(number: number): ReadTime {
+function fromNumber(number: number): ParsedTime {
   // Zero is the same time in every unit.
   if (number === 0) return { timeMs: 0 };
-  if (Number.isInteger(number) && number >= LEAST_MS && number < MOST_MS) return { timeMs: number };
-  const finer = number < MOST_MS * 1_000 ? "microseconds" : "nanoseconds";
-  const unit = number < LEAST_MS ? "seconds" : finer;
+  if (Number.isInteger(number) && number >= MIN_MS && number < MAX_MS) return { timeMs: number };
+  const finer = number < MAX_MS * 1_000 ? "microseconds" : "nanoseconds";
+  const unit = number < MIN_MS ? "seconds" : finer;
   const guess = Number.isInteger(number) && number > 0 ? ` (these look like ${unit})` : "";
   return { fault: `${number} is not a time in milliseconds since 1970${guess}` };
 }
 
-/** Whether there is such a day, and such a time on it. */
-function isReal([year, month, day, hour, minute, second, ms]: Fields): boolean {
+/** Whether the date and the time of day exist. */
+function isValidDateTime([year, month, day, hour, minute, second, ms]: Fields): boolean {
   const date = new Date(utcMs([year, month, day, 0, 0, 0, 0]));
   const isDay = date.getUTCMonth() === month && date.getUTCDate() === day;
   const isEndOfDay = hour === 24 && minute + second + ms === 0;
   return isDay && (isEndOfDay || hour < 24 && minute < 60 && second < 60);
 }
 
-/** `Date.UTC` takes the years 0 to 99 for those from 1900 on. */
+/** `Date.UTC` is not used because it maps the years 0 to 99 to 1900 to 1999. */
 function utcMs([year, month, day, ...clock]: Fields): number {
   const date = new Date(0);
   date.setUTCFullYear(year, month, day);

@@ -1,47 +1,48 @@
 /**
- * PURE. Bounds the memory and the time for what is made in one turn of the event loop. Thousands of short
- * requests may arrive together, each for megabytes, and no answer leaves before all are taken in.
+ * PURE. This module limits the memory and time spent on building responses in one turn of the event
+ * loop. Thousands of small requests, each asking for megabytes, may arrive together, and no
+ * response is sent until all of them have been read.
  */
 
-import { type Clock, giveWay, STRETCH_MS } from "./clock.ts";
+import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "./clock.ts";
 
-/** What one turn may make, unless a user of it says otherwise. */
+/** The default number of bytes that one turn may produce. */
 export const TURN_BYTES = 32 * 1024 * 1024;
-/** Thousands of answers that are shorter do no harm. */
+/** Smaller responses are not counted, because even thousands of them are harmless. */
 const SHORT_BYTES = 4 * 1024;
 
 export class TurnBudget {
   private usedBytes = 0;
   private usedMs = 0;
-  /** Of those that wait for room, until the first of them has it. */
-  private pause: Promise<void> | null = null;
+  /** The wait for the event loop that all waiting callers share, until the first caller resumes. */
+  private pendingYield: Promise<void> | null = null;
 
-  /** `mostBytes`: what may be begun below this goes beyond it. */
+  /** `maxBytes` is a soft limit. A response that is started below it may exceed it. */
   constructor(
     private readonly clock: Pick<Clock, "nextTurn">,
-    private readonly mostBytes: number = TURN_BYTES,
+    private readonly maxBytes: number = TURN_BYTES,
   ) {}
 
-  /** Whether there is room for more; if not, {@link room} waits for it. */
-  get isSpent(): boolean {
-    return this.usedBytes > this.mostBytes || this.usedMs >= STRETCH_MS;
+  /** Whether the budget is used up. If it is, {@link waitForCapacity} waits for a new one. */
+  get isExhausted(): boolean {
+    return this.usedBytes > this.maxBytes || this.usedMs >= TIME_SLICE_MS;
   }
 
-  /** Resolves in a turn that has room, in the order of the calls. */
-  async room(): Promise<void> {
-    while (this.isSpent) {
-      const pause = this.pause ??= giveWay(this.clock);
-      await pause;
-      // One after the other: the next one is to see what those before it have taken.
+  /** Resolves in a turn that has budget left. Callers resume in the order of their calls. */
+  async waitForCapacity(): Promise<void> {
+    while (this.isExhausted) {
+      const pendingYield = this.pendingYield ??= yieldToEventLoop(this.clock);
+      await pendingYield;
+      // Callers resume one at a time, so that each sees how much the earlier ones have used.
       await new Promise<void>((resolve) => this.clock.nextTurn(resolve));
-      if (this.pause !== pause) continue;
-      this.pause = null;
+      if (this.pendingYield !== pendingYield) continue;
+      this.pendingYield = null;
       this.renew();
     }
   }
 
-  /** Something was made that takes so many bytes; `spentMs`: where its time counts, too. */
-  take(bytes: number, spentMs = 0): void {
+  /** Charges `bytes` to the budget, and also `spentMs` if the time should count. */
+  charge(bytes: number, spentMs = 0): void {
     const isShort = bytes < SHORT_BYTES;
     if (isShort && spentMs === 0) return;
     if (this.usedBytes === 0 && this.usedMs === 0) this.clock.nextTurn(() => this.renew());
@@ -49,8 +50,11 @@ export class TurnBudget {
     this.usedMs += spentMs;
   }
 
-  /** Those that wait for room come before others that would take it now. */
+  /**
+   * Resets the budget, unless callers are waiting. The waiting callers reset it themselves when
+   * they resume, so that new callers cannot use it up first.
+   */
   private renew(): void {
-    if (this.pause === null) this.usedBytes = this.usedMs = 0;
+    if (this.pendingYield === null) this.usedBytes = this.usedMs = 0;
   }
 }

@@ -1,3 +1,3 @@
-/** The client library under the path that the first release gave it. */
+/** This module re-exports the client library at the path that it had in the first release. */
 
 export * from "../queue/client/mod.ts";

@@ -1,3 +1,3 @@
-/** Raft as a module, under the path that the first release gave it. */
+/** This module re-exports the embedded Raft module at the path that it had in the first release. */
 
 export * from "../consensus/embedded/mod.ts";

@@ -1,8 +1,11 @@
-/** A broker with all that its port serves, Kafka's protocol included. */
+/**
+ * This module starts a broker and registers everything that its port serves, including Kafka's
+ * protocol.
+ */
 
 import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
-import { openingOf } from "../consensus/multiraft/process.ts";
-import { replayAhead } from "../consensus/storage/identity.ts";
+import { directoryOptionsOf } from "../consensus/multiraft/process.ts";
+import { replayBeforeOpen } from "../consensus/storage/identity.ts";
 import { Broker, type BrokerOptions } from "../queue/broker/broker.ts";
 import { requireKnownState } from "../queue/broker/replica_start.ts";
 import { KafkaGateway } from "../queue/kafka/gateway.ts";
@@ -10,18 +13,24 @@ import type { KafkaHost } from "../queue/kafka/host.ts";
 import { PartitionMachine } from "../queue/partition/machine.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 
-/** Time for a look at the managers' log. */
-const VIEW_MS = 3_000;
+/** The timeout for reading the state of the managers' log. */
+const VIEW_TIMEOUT_MS = 3_000;
 
-/** May come before {@link startBroker}, whose first step takes long after a kill with thousands of logs. */
+/**
+ * Replays the broker's journal. {@link startBroker} does this too if necessary, but the replay is
+ * slow after a crash with thousands of logs, so callers may run it in advance.
+ */
 export function prepareBroker(
   options: Pick<BrokerOptions, "disk" | "name" | "newIdentity" | "maxLevel">,
 ): Promise<void> {
-  return replayAhead(options.disk, openingOf({ ...options, requireKnownState }, "broker"));
+  return replayBeforeOpen(
+    options.disk,
+    directoryOptionsOf({ ...options, requireKnownState }, "broker"),
+  );
 }
 
-/** What its port serves beside the broker's own methods. */
-export type KafkaSettings = Pick<KafkaHost, "makesTopics" | "logDirectory" | "newRequestId">;
+/** The settings of the Kafka gateway. */
+export type KafkaSettings = Pick<KafkaHost, "autoCreatesTopics" | "logDirectory" | "newRequestId">;
 
 export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
   const broker = Broker.start(options);
@@ -31,22 +40,22 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       ...options,
       addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
       managers: broker.queue.managers,
-      // What is stored here proves a level, also while no manager answers.
+      // The data directory's feature level is a lower bound even while no manager responds.
       level: () => Math.max(broker.level, directory.level),
-      levelHeard: broker.registering ?? Promise.resolve(),
+      levelReceived: broker.registering ?? Promise.resolve(),
       freeBytes: () => options.disk.freeBytes(),
       managersLog: () => {
         const request = { group: MANAGERS_GROUP, after: 0 };
-        return broker.queue.managers.request(raftViewMethod, request, VIEW_MS);
+        return broker.queue.managers.request(raftViewMethod, request, VIEW_TIMEOUT_MS);
       },
       queue: broker.queue,
       groups: broker.queue.groups,
       clusterId: () => directory.cluster,
-      topicOf: (groupId) => broker.topicOf(groupId),
-      served: (topic, partition) => broker.served(topic, partition),
-      leaveFirstLevel: (partition) => broker.leaveFirstLevel(partition),
+      topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
+      served: (topic, partition) => broker.servedReplica(topic, partition),
+      upgradeFromLevel1: (partition) => broker.leaveFirstLevel(partition),
       hasConnection: (replicaId) => peers.hasConnection(replicaId),
-      allows: (principal, right, topic) => broker.access.allows(principal, right, topic),
+      allows: (principal, permission, topic) => broker.access.allows(principal, permission, topic),
     }),
   );
   serveRaftView(broker.process, (group, kind, data, index) => {

@@ -1,4 +1,7 @@
-/** The HTTP API and the pages of a queue cluster: a client of the whole cluster in one of its servers. */
+/**
+ * This module builds the HTTP API and the dashboard of a queue cluster. They run inside a server as
+ * a client of the whole cluster.
+ */
 
 import { clientToken, tokenCredential } from "../consensus/net/keys.ts";
 import { LoginAttempts } from "../consensus/net/login_attempts.ts";
@@ -8,30 +11,33 @@ import { Client } from "../queue/client/client.ts";
 import { Managers } from "../queue/client/managers.ts";
 import { Admission } from "../queue/http/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
-import type { HttpAnswer, HttpRequest } from "../queue/http/message.ts";
+import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
 import { metadataMethod, metricsMethod } from "../queue/protocol/mod.ts";
-import { dashboardRoutes } from "../tools/dashboard/mod.ts";
+import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
 
 export interface ClusterApiOptions {
   readonly process: ServerProcess;
-  /** The users, as the process has them. */
+  /** The process's view of the users and their permissions. */
   readonly access: Access;
-  /** Addresses of managers, as they are known at the start. */
+  /** The managers' addresses as known at startup. */
   readonly managers: readonly string[];
-  /** See `Observation`; by default whether any manager answers. */
+  /**
+   * The readiness check (see `Observation`). The default checks that the managers answer a
+   * linearizable read.
+   */
   readonly ready?: (deadlineMs: number) => Promise<void>;
-  /** See `Observation`. */
+  /** Whether this server's broker has registered with the managers (see `Observation`). */
   readonly isRegistered?: () => boolean;
-  /** An address of its own, beside that of the process. */
+  /** A separate address for HTTP, in addition to the process's own. */
   readonly listen?: string | undefined;
-  /** Names under which browsers reach it, beside those of the managers. */
+  /** Additional host names under which browsers reach the server. */
   readonly hostNames: readonly string[];
   /** Whether the dashboard may change anything. */
   readonly operations: boolean;
 }
 
-/** Any linearizable read serves as a probe; this one has a short answer. */
+/** The readiness probe. Any linearizable read would do, and this one has a short response. */
 const PROBE = { topics: [], consistency: "linearizable" } as const;
 
 export class ClusterApi {
@@ -53,8 +59,8 @@ export class ClusterApi {
     this.api = newApi(this.client, options, name);
   }
 
-  /** Answers a request; never rejects. */
-  handle(request: HttpRequest): Promise<HttpAnswer> {
+  /** Handles a request. Never rejects. */
+  handle(request: HttpRequest): Promise<HttpResponse> {
     return this.api.handle(request);
   }
 
@@ -66,8 +72,8 @@ export class ClusterApi {
 function newApi(client: Client, options: ClusterApiOptions, name: string): HttpApi {
   const { process, access, managers, listen, hostNames, operations } = options;
   const { token, logger, clock, random, openToClients = token === "" } = process.options;
-  // It asks as a server of the cluster: it says for whom.
-  const asServer = new Managers(process.caller, clock, random, managers);
+  // This client authenticates as a server of the cluster and states on whose behalf it acts.
+  const managersClient = new Managers(process.caller, clock, random, managers);
   const admission = new Admission({
     token: openToClients ? "" : clientToken(token),
     access,
@@ -76,7 +82,7 @@ function newApi(client: Client, options: ClusterApiOptions, name: string): HttpA
   const addresses = [process.address, process.bound, ...managers, ...listen ? [listen] : []];
   return new HttpApi({
     queue: client,
-    managers: asServer,
+    managers: managersClient,
     logger,
     admission,
     hostNames: new Set([...addresses.map(hostOf), ...hostNames.map((name) => name.toLowerCase())]),
@@ -91,7 +97,7 @@ function newApi(client: Client, options: ClusterApiOptions, name: string): HttpA
     observation: {
       name,
       ready: options.ready ?? (async (deadlineMs) => {
-        await asServer.request(metadataMethod, PROBE, deadlineMs);
+        await managersClient.request(metadataMethod, PROBE, deadlineMs);
       }),
       isRegistered: options.isRegistered,
       metrics: async (address, deadlineMs) => {
@@ -102,7 +108,7 @@ function newApi(client: Client, options: ClusterApiOptions, name: string): HttpA
   });
 }
 
-/** Name or address in `host:port`, in lower case. */
+/** Returns the host of `host:port` in lower case. */
 export function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(":")).toLowerCase();
 }

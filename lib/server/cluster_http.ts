@@ -1,21 +1,21 @@
 /**
- * Where a server offers the HTTP API and the pages: at an address of their own, or on the port that it
- * has for everything.
+ * This module serves the HTTP API and the dashboard on a separate address, on the server's shared
+ * port, or on both.
  */
 
 import { systemClock } from "../base/system_clock.ts";
 import { HttpServer } from "../queue/http/system_server.ts";
-import { HttpDoor } from "../queue/http/system_stream.ts";
+import { HttpAdapter } from "../queue/http/system_stream.ts";
 import { ClusterApi, type ClusterApiOptions } from "./cluster_api.ts";
 import { HttpService, type ServedCertificate, stopHttp } from "./http_service.ts";
 
 export interface HttpSettings
   extends Pick<ClusterApiOptions, "listen" | "hostNames" | "operations"> {
-  /** Whether they are on the process's port, too. */
+  /** Whether HTTP is also served on the process's main port. */
   readonly isShared: boolean;
-  /** Most open connections. */
+  /** The maximum number of open connections. */
   readonly maxConnections: number;
-  /** Null: the process speaks plain TCP. */
+  /** The TLS certificate, or null for plain TCP. */
   readonly tls: ServedCertificate | null;
 }
 
@@ -33,9 +33,9 @@ export class ClusterHttp {
       ? null
       : new HttpService({ ...options, listen, logger, onFatal }, handle);
     this.shared = isShared
-      ? HttpServer.behind({ clock: systemClock, handle, maxConnections })
+      ? HttpServer.withoutListener({ clock: systemClock, handle, maxConnections })
       : null;
-    if (this.shared !== null) process.mux.register(new HttpDoor(this.shared));
+    if (this.shared !== null) process.mux.register(new HttpAdapter(this.shared));
   }
 
   async stop(): Promise<void> {

@@ -1,9 +1,10 @@
 /**
- * The other cores of a server: brokers in processes of their own. Each has a port, a directory, an
- * identity and a journal, and is started again alone. They end with the server, however that ends.
+ * This module lets a server use additional CPU cores by running one broker process for each. Each
+ * such broker has its own port, directory, identity and journal, and is restarted independently.
+ * All of them exit when the server does, for any reason.
  */
 
-import { join } from "node:path";
+import { join } from "@std/path";
 import { Backoff } from "../base/backoff.ts";
 import { type Clock, sleep } from "../base/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
@@ -18,33 +19,33 @@ import {
   drainBrokerMethod,
   removeBrokerMethod,
 } from "../queue/protocol/mod.ts";
-import { Child, type ChildSpec } from "../tools/cli/children.ts";
-import { exists } from "../tools/cli/deno_text_file.ts";
+import { Child, type ChildSpec } from "../terminal/children.ts";
+import { exists } from "../terminal/deno_text_file.ts";
 
-/** The port of the next core is this much higher. */
-const PORTS_APART = 100;
+/** The distance between the ports of consecutive cores. */
+const PORT_SPACING = 100;
 const HIGHEST_PORT = 65_535;
-const PAUSES = { firstMs: 500, longestMs: 30_000 };
-/** Time to hand leaderships over. */
-const STOP_MS = 5_000;
-const REQUEST_MS = 5_000;
-const LOOK_MS = 1_000;
+const RESTART_BACKOFF = { firstMs: 500, longestMs: 30_000 };
+/** The time that a broker gets to transfer its leaderships when it stops. */
+const STOP_TIMEOUT_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 export interface CoresOptions {
-  /** Processes of the server, this one included. */
+  /** The number of processes of the server, including this one. */
   readonly count: number;
-  /** Directory of the server. */
+  /** The server's data directory. */
   readonly data: string;
   /** The server's name. */
   readonly name: string;
-  /** Where it listens, and what others dial. */
+  /** The server's bind address and advertised address. */
   readonly listen: string;
   readonly advertise: string;
-  /** Its `--public` and `--public-listen`. */
+  /** The server's `--public` and `--public-listen` addresses. */
   readonly publicAddress?: string | undefined;
   readonly publicListen?: string | undefined;
-  /** Further words for the brokers' command lines. */
-  readonly words: readonly string[];
+  /** Additional arguments for the brokers' command lines. */
+  readonly extraArguments: readonly string[];
   readonly managers: Managers;
   readonly newRequestId: () => string;
   readonly clock: Clock;
@@ -52,41 +53,51 @@ export interface CoresOptions {
   readonly logger: Logger;
 }
 
-/** Throws `usage` where there are not enough ports. */
+/** Throws `usage` if the cores' ports would exceed the highest port number. */
 export function checkPorts(listen: string, count: number): void {
-  if (parseAddress(listen).port + (count - 1) * PORTS_APART <= HIGHEST_PORT) return;
-  const state = `the ports of --cores ${count} are ${PORTS_APART} apart, from ${listen} on`;
-  throw new TrilogError("usage", `Cannot run trilog server: ${state}: that is too high`);
+  if (parseAddress(listen).port + (count - 1) * PORT_SPACING <= HIGHEST_PORT) return;
+  const reason = `the ports of --cores ${count} start at ${listen} and are ${PORT_SPACING} apart`;
+  throw new TrilogError(
+    "usage",
+    `Cannot run trilog server: ${reason}, so the last port number is too high`,
+  );
 }
 
 export class Cores {
-  /** By number: the server's own broker is the first. */
+  /** The child processes by core number. Core 1 is the server's own broker. */
   private readonly children = new Map<number, Child>();
-  private readonly left = new Set<number>();
+  private readonly removed = new Set<number>();
   private stopping = false;
 
   constructor(private readonly options: CoresOptions) {}
 
-  /** Starts all of them; of those that an earlier start had more, each is emptied and forgotten. */
+  /**
+   * Starts the brokers. Surplus brokers from an earlier start with more cores are "drained" (their
+   * replicas move to other brokers) and then removed.
+   */
   start(): void {
     const { count, data } = this.options;
     for (let number = 2; number <= count; number += 1) {
       void this.run(number);
-      if (exists(this.markOf(number))) void this.untilDone(number, () => this.isInUse(number));
+      if (exists(this.markerPathOf(number))) {
+        void this.retryUntilDone(number, () => this.cancelDrain(number));
+      }
     }
     for (const number of storedCores(data).filter((number) => number > count)) {
-      Deno.writeTextFileSync(this.markOf(number), "");
-      void this.untilDone(number, () => this.hasLeft(number));
+      Deno.writeTextFileSync(this.markerPathOf(number), "");
+      void this.retryUntilDone(number, () => this.advanceRemoval(number));
     }
   }
 
   async stop(): Promise<void> {
     this.stopping = true;
     const { clock } = this.options;
-    await Promise.all([...this.children.values()].map((child) => child.stop(clock, STOP_MS)));
+    await Promise.all(
+      [...this.children.values()].map((child) => child.stop(clock, STOP_TIMEOUT_MS)),
+    );
   }
 
-  /** Has them read their certificates again. */
+  /** Makes the brokers reload their certificates. */
   reload(): void {
     for (const child of this.children.values()) child.signal("SIGHUP");
   }
@@ -99,13 +110,13 @@ export class Cores {
     return join(this.options.data, `broker-${number}`);
   }
 
-  /** There while it is being emptied because there are to be fewer cores. */
-  private markOf(number: number): string {
+  /** Returns the path of the marker file that exists while a surplus broker is being drained. */
+  private markerPathOf(number: number): string {
     return `${this.directoryOf(number)}.leaving`;
   }
 
   private specOf(number: number): ChildSpec {
-    const { name, listen, advertise, publicAddress, publicListen, words } = this.options;
+    const { name, listen, advertise, publicAddress, publicListen, extraArguments } = this.options;
     const siblings = [...coreAddresses(this.options)].map((pair) => pair.join("="));
     const id = this.nameOf(number);
     const flags = {
@@ -119,104 +130,127 @@ export class Cores {
       managers: advertise,
       data: this.directoryOf(number),
     };
-    const own = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    return { id, words: ["broker", ...own, ...words], logFile: null, endsWithUs: true };
+    const coreArguments = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    return {
+      id,
+      words: ["broker", ...coreArguments, ...extraArguments],
+      logFile: null,
+      exitsWithParent: true,
+    };
   }
 
-  /** Runs one until the server stops, or the broker has left the cluster. */
+  /** Runs and restarts one broker until the server stops or the broker has left the cluster. */
   private async run(number: number): Promise<void> {
     const { clock, random, logger } = this.options;
-    const pauses = new Backoff(random, PAUSES);
-    while (!this.stopping && !this.left.has(number)) {
+    const backoff = new Backoff(random, RESTART_BACKOFF);
+    while (!this.stopping && !this.removed.has(number)) {
       const child = new Child(this.specOf(number));
       this.children.set(number, child);
-      // Its own words say why it does not listen.
-      child.listening().then(() => pauses.reset(), () => {});
+      // If the broker fails to listen, it logs the reason itself.
+      child.listening().then(() => backoff.reset(), () => {});
       const { code, signal } = await child.ended;
-      const pauseMs = pauses.next();
-      // Ctrl-C ends them all at once, and this process hears of it a moment later.
-      await sleep(clock, pauseMs);
-      if (this.stopping || this.left.has(number)) return;
-      logger.warn("a broker of this server has ended, and is started again", {
+      const delayMs = backoff.next();
+      // Ctrl-C ends all processes at once, but this process may receive the signal slightly later.
+      await sleep(clock, delayMs);
+      if (this.stopping || this.removed.has(number)) return;
+      logger.warn("a broker of this server has exited and is being restarted", {
         broker: this.nameOf(number),
         reason: signal ?? `status ${code}`,
       });
     }
   }
 
-  /** Tries `step` until it is true; then the mark of a drain that was begun here goes. */
-  private async untilDone(number: number, step: () => Promise<boolean>): Promise<void> {
+  /** Retries `step` until it returns true, and then removes the broker's marker file. */
+  private async retryUntilDone(number: number, step: () => Promise<boolean>): Promise<void> {
     const { clock, logger } = this.options;
-    let reported = "";
+    let lastLoggedReason = "";
     while (!this.stopping) {
       try {
-        if (await step()) return Deno.removeSync(this.markOf(number));
+        if (await step()) return Deno.removeSync(this.markerPathOf(number));
       } catch (thrown) {
         const { message: reason } = toTrilogError(thrown);
         const broker = this.nameOf(number);
-        if (reason !== reported) logger.warn("a broker cannot be emptied yet", { broker, reason });
-        reported = reason;
+        if (reason !== lastLoggedReason) {
+          logger.warn("a broker cannot be drained yet", { broker, reason });
+        }
+        lastLoggedReason = reason;
       }
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, CHECK_INTERVAL_MS);
     }
   }
 
-  /** Ends a drain that was begun when there were to be fewer cores. */
-  private async isInUse(number: number): Promise<boolean> {
+  /**
+   * Cancels a drain from an earlier start with fewer cores. Returns whether the broker is
+   * registered.
+   */
+  private async cancelDrain(number: number): Promise<boolean> {
     const broker = await this.statusOf(number);
     if (broker?.draining === true) await this.drain(number, false);
     return broker !== undefined;
   }
 
-  /** The cluster forgets it as soon as it holds nothing, and then its directory goes. */
-  private async hasLeft(number: number): Promise<boolean> {
+  /**
+   * Advances the removal of a surplus broker, and returns whether it is complete. The broker is
+   * drained, then removed from the cluster, and then its directory is deleted.
+   */
+  private async advanceRemoval(number: number): Promise<boolean> {
     const { clock, managers, newRequestId } = this.options;
     const broker = await this.statusOf(number);
     if (broker !== undefined) {
       if (!broker.draining) await this.drain(number, true);
-      if (broker.held > 0 || !broker.draining) {
+      // `held` is the number of replicas whose data the broker may still have.
+      if (
+        broker.held > 0 || !broker.draining
+      ) {
         if (!this.children.has(number)) void this.run(number);
         return false;
       }
-      // It has to run until then: the managers wait for it to delete its former replicas.
+      // The broker had to keep running until now, because the managers wait for it to delete its
+      // replicas.
       const request = { requestId: newRequestId(), broker: broker.id };
-      await managers.request(removeBrokerMethod, request, REQUEST_MS);
+      await managers.request(removeBrokerMethod, request, REQUEST_TIMEOUT_MS);
     }
-    this.left.add(number);
-    await this.children.get(number)?.stop(clock, STOP_MS);
-    this.forget(number);
+    this.removed.add(number);
+    await this.children.get(number)?.stop(clock, STOP_TIMEOUT_MS);
+    this.removeDirectory(number);
     return true;
   }
 
   private async drain(number: number, draining: boolean): Promise<void> {
     const { managers, newRequestId } = this.options;
     const request = { requestId: newRequestId(), broker: this.nameOf(number), draining };
-    await managers.request(drainBrokerMethod, request, REQUEST_MS);
+    await managers.request(drainBrokerMethod, request, REQUEST_TIMEOUT_MS);
   }
 
   private async statusOf(number: number): Promise<BrokerStatus | undefined> {
     const request = { consistency: "linearizable" } as const;
     const { managers } = this.options;
-    const { brokers } = await managers.request(clusterStatusMethod, request, REQUEST_MS);
+    const { brokers } = await managers.request(clusterStatusMethod, request, REQUEST_TIMEOUT_MS);
     return brokers.find(({ id }) => id === this.nameOf(number));
   }
 
-  /** The cluster does not admit its identity any more. What was set aside is kept for people. */
-  private forget(number: number): void {
+  /**
+   * Deletes the directory of a removed broker. If it contains set-aside data, it is renamed instead
+   * and kept for inspection.
+   */
+  private removeDirectory(number: number): void {
     const { logger, newRequestId } = this.options;
     const directory = this.directoryOf(number);
-    const kept = [directory, join(directory, GROUPS_DIRECTORY)].filter(exists)
+    const setAsideNames = [directory, join(directory, GROUPS_DIRECTORY)].filter(exists)
       .flatMap((path) => [...Deno.readDirSync(path)]).map(({ name }) => name)
       .filter((name) => name.startsWith(SET_ASIDE_DIRECTORY) || /^\d+$/.test(name));
-    if (kept.length === 0) Deno.removeSync(directory, { recursive: true });
+    if (setAsideNames.length === 0) Deno.removeSync(directory, { recursive: true });
     else Deno.renameSync(directory, `${directory}.${newRequestId().slice(0, 8)}`);
-    logger.info("a broker of this server was emptied, and has left", {
+    logger.info("a broker of this server was drained and has left the cluster", {
       broker: this.nameOf(number),
     });
   }
 }
 
-/** Where each process of a server listens, by its advertised address; also those being emptied. */
+/**
+ * Maps the advertised address of each process of a server to its bind address, including brokers
+ * that are being drained.
+ */
 export function coreAddresses(
   { count, data, listen, advertise }: Pick<CoresOptions, "count" | "data" | "listen" | "advertise">,
 ): Map<string, string> {
@@ -226,15 +260,15 @@ export function coreAddresses(
   );
 }
 
-/** The numbers of the cores that have a directory. */
+/** Returns the numbers of the cores that have a directory. */
 function storedCores(data: string): number[] {
   if (!exists(data)) return [];
   return [...Deno.readDirSync(data)].map(({ name }) => /^broker-(\d+)$/.exec(name)?.[1])
     .filter((number) => number !== undefined).map(Number);
 }
 
-/** Port 0 picks one for each. */
+/** Returns the address of a core. With port 0, every core gets a free port. */
 function addressOf(first: string, number: number): string {
   const { hostname, port } = parseAddress(first);
-  return formatAddress({ hostname, port: port === 0 ? 0 : port + (number - 1) * PORTS_APART });
+  return formatAddress({ hostname, port: port === 0 ? 0 : port + (number - 1) * PORT_SPACING });
 }

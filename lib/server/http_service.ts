@@ -1,42 +1,42 @@
-/** The HTTP address of a server's process, from its start to its end. */
+/** This module starts and stops a server's separate HTTP listener. */
 
 import { toTrilogError } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
 import { systemClock } from "../base/system_clock.ts";
 import type { Certificate } from "../consensus/net/tls.ts";
-import type { HttpAnswer, HttpRequest } from "../queue/http/message.ts";
+import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
 import { HttpServer } from "../queue/http/system_server.ts";
 import { hostOf } from "./cluster_api.ts";
 
-/** A server's certificate, which may be read again while it runs. */
+/** A server's certificate, which can be reloaded while the server runs. */
 export interface ServedCertificate {
   readonly certificate: Certificate;
-  /** Calls `use` with each certificate that takes the place of the first. */
+  /** Calls `use` with each replacement certificate. */
   onRenewal(use: (certificate: Certificate) => void): void;
 }
 
 export interface HttpServiceOptions {
-  /** `host:port`; port 0 picks one. */
+  /** The `host:port` to bind. Port 0 selects a free port. */
   readonly listen: string;
-  /** Null: plain HTTP. */
+  /** The TLS certificate, or null for plain HTTP. */
   readonly tls: ServedCertificate | null;
-  /** Most open connections. */
+  /** The maximum number of open connections. */
   readonly maxConnections: number;
   readonly logger: Logger;
-  /** Called where the port cannot be bound. */
+  /** Called if the port cannot be bound. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Time for requests under way when the server stops. */
+/** The time that requests in flight get to finish when the server stops. */
 const STOP_GRACE_MS = 2_000;
 
 export class HttpService {
   private readonly listening: Promise<HttpServer | null>;
 
-  /** `handle` answers a request and never rejects. */
+  /** `handle` handles a request and must never reject. */
   constructor(
     private readonly options: HttpServiceOptions,
-    handle: (request: HttpRequest) => Promise<HttpAnswer>,
+    handle: (request: HttpRequest) => Promise<HttpResponse>,
   ) {
     this.listening = this.listen(handle);
   }
@@ -47,7 +47,7 @@ export class HttpService {
   }
 
   private async listen(
-    handle: (request: HttpRequest) => Promise<HttpAnswer>,
+    handle: (request: HttpRequest) => Promise<HttpResponse>,
   ): Promise<HttpServer | null> {
     const { listen, logger, maxConnections, tls, onFatal } = this.options;
     try {
@@ -56,7 +56,7 @@ export class HttpService {
       const certificate = tls?.certificate;
       const options = { host, port, clock: systemClock, handle, maxConnections, certificate };
       const server = await HttpServer.listen(options);
-      tls?.onRenewal((certificate) => server.renew(certificate));
+      tls?.onRenewal((certificate) => server.renewCertificate(certificate));
       logger.info("serving HTTP", { address: server.address });
       return server;
     } catch (thrown) {
@@ -66,7 +66,7 @@ export class HttpService {
   }
 }
 
-/** Ends a server; requests under way get a moment. */
+/** Stops an HTTP server after a short grace period for requests in flight. */
 export async function stopHttp(server: HttpServer): Promise<void> {
   const timer = systemClock.after(STOP_GRACE_MS, () => server.closeNow());
   await server.close();

@@ -1,12 +1,12 @@
 /**
- * A manager and a broker in one process, behind one port that also speaks Kafka's protocol and HTTP.
- * Each has a directory, an identity and its own part of the code: what rots in one leaves the other as it
- * is. To the rest of the cluster they are a manager and a broker at the same address.
+ * This module runs a manager and a broker in one process, behind one port that also serves Kafka's
+ * protocol and HTTP. Each has its own directory and identity, so corruption in one does not affect
+ * the other. The rest of the cluster sees a manager and a broker at the same address.
  */
 
 import type { Timer } from "../base/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
-import { type Histogram, mergeFamilies, type MetricFamily, summed } from "../base/metrics.ts";
+import { type Histogram, mergeFamilies, type MetricFamily, sumByLabels } from "../base/metrics.ts";
 import { every } from "../base/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import { isWildcard } from "../consensus/net/address.ts";
@@ -23,35 +23,41 @@ import { metricsMethod } from "../queue/protocol/mod.ts";
 import { type KafkaSettings, startBroker } from "./broker.ts";
 import type { ClusterApiOptions } from "./cluster_api.ts";
 import { type ManagerSettings, startManager } from "./manager.ts";
-import { keepAlone, requireAlone } from "./wildcard_server.ts";
+import { refuseOtherServers, requireAlone } from "./wildcard_server.ts";
 
 interface ServedDisk {
   readonly disk: Disk;
   readonly syncTimes: Histogram;
 }
 
-/** What the HTTP API has of its server. */
+/** The parts of a server that the HTTP API uses. */
 export type HttpHost = Required<
   Pick<ClusterApiOptions, "process" | "access" | "managers" | "ready" | "isRegistered">
 >;
 
 export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"> {
   readonly disks: { readonly manager: ServedDisk; readonly broker: ServedDisk };
-  /** Servers of the cluster to join; with this one among them, all of these found it. */
+  /**
+   * The servers of the cluster to join. If the list includes this server, all of them bootstrap the
+   * cluster together.
+   */
   readonly join: readonly string[];
   readonly manager: ManagerSettings;
-  /** Of the manager's log, where they are not the usual ones. */
+  /** Overrides the default sizes of the manager's log. */
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
     & Pick<BrokerOptions, "publicAddress">
     & KafkaSettings;
-  /** Has the port serve HTTP. The runtime reads requests on the real clock, the simulator on its own. */
+  /**
+   * Starts serving HTTP on the port. It is injected because the simulator must handle requests on
+   * its own clock.
+   */
   readonly openHttp: (host: HttpHost) => { stop(): Promise<void> };
 }
 
 export interface StartedServer {
-  /** Address really bound. */
+  /** The bound address. */
   readonly address: string;
   readonly node: Node;
   readonly metadata: MetadataMachine;
@@ -59,7 +65,7 @@ export interface StartedServer {
   stop(): Promise<void>;
 }
 
-/** The name of a server that was given none. */
+/** Derives the default name of a server from its address. */
 export function nameOfAddress(address: string): string {
   return address.replaceAll(/[^a-zA-Z0-9._-]+/g, "-").replace(/^-/, "");
 }
@@ -68,31 +74,32 @@ export function startServer(options: ServerOptions): StartedServer {
   const { disks, join, manager: settings, broker: brokerSettings, ...common } = options;
   const access = new Access(false);
   const peers = join.map((address) => ({ name: nameOfAddress(address), address }));
-  const mayFound = !hasLostItsManager(options);
-  const growth = { replaceAfterMs: settings.upkeep.replaceAfterMs, mayFound };
-  const own = { ...common, ...disks.manager, peers, growth };
-  const manager = startManager(own, settings, access, options.managerSizes);
+  const mayBootstrap = !hasLostItsManager(options);
+  const growth = { replaceAfterMs: settings.maintenance.replaceAfterMs, mayBootstrap };
+  const managerSide = { ...common, ...disks.manager, peers, growth };
+  const manager = startManager(managerSide, settings, access, options.managerSizes);
   const { node } = manager;
   const { process } = node;
-  // By its own manager alone the broker registers once that belongs to the cluster.
+  // The broker knows only the manager of its own server, so the broker registers once that manager
+  // belongs to the cluster.
   const managers = [process.address];
   let broker: Broker;
   try {
     if (isWildcard(process.address)) {
       requireAlone(node, options.name);
-      keepAlone(node, options.name);
+      refuseOtherServers(node, options.name);
     }
-    const started = { ...common, ...brokerSettings, ...disks.broker };
-    broker = startBroker({ ...started, neighbour: process, access, managers });
+    const brokerOptions = { ...common, ...brokerSettings, ...disks.broker };
+    broker = startBroker({ ...brokerOptions, neighbour: process, access, managers });
   } catch (thrown) {
     void manager.stop();
     throw thrown;
   }
-  serveBoth(process.rpc, broker.process.rpc);
+  mergeSharedMethods(process.rpc, broker.process.rpc);
   const { ready } = manager;
   const isRegistered = () => broker.registering === null;
   const http = options.openHttp({ process, access, managers, ready, isRegistered });
-  const advice = adviseToJoin(node, options);
+  const adviceTimer = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);
   return {
@@ -101,7 +108,7 @@ export function startServer(options: ServerOptions): StartedServer {
     metadata: manager.machine,
     broker,
     async stop() {
-      advice.cancel();
+      adviceTimer.cancel();
       await http.stop();
       await broker.stop();
       await manager.stop();
@@ -109,75 +116,88 @@ export function startServer(options: ServerOptions): StartedServer {
   };
 }
 
-/** Throws where the server would found another cluster than that of its broker. */
+/**
+ * Returns whether the broker has data of a cluster but the manager has none. Throws in that case if
+ * there is no `--join`, because the server would bootstrap a different cluster.
+ */
 function hasLostItsManager({ disks, join, name }: ServerOptions): boolean {
   const cluster = readIdentity(disks.broker.disk)?.cluster ?? null;
   const isLost = cluster !== null && (readIdentity(disks.manager.disk)?.cluster ?? null) === null;
   if (!isLost || join.length > 0) return isLost;
-  const state = `its broker has data of cluster ${cluster}, and its manager has none: it has to ` +
-    "--join another server of that cluster";
-  throw new TrilogError("invalid_argument", `Cannot start ${name}: ${state}`);
+  const reason =
+    `its broker has data of cluster ${cluster}, but its manager has none. Use --join with ` +
+    "another server of that cluster";
+  throw new TrilogError("invalid_argument", `Cannot start ${name}: ${reason}`);
 }
 
-/** What is counted for the machine or the program, not for one of the two. */
-const SHARED_COUNTS = ["trilog_build_info", "trilog_disk_free_bytes"];
+/** The metrics that describe the machine or the program and are therefore reported only once. */
+const SHARED_METRICS = ["trilog_build_info", "trilog_disk_free_bytes"];
 
-/** Methods that managers and brokers both have are answered for both. */
-function serveBoth(own: RpcServer, other: RpcServer): void {
+/** Combines the methods that both the manager and the broker serve. */
+function mergeSharedMethods(managerSide: RpcServer, brokerSide: RpcServer): void {
   const principal = { kind: "peer" } as const;
-  const ofBoth = (name: string) => [own, other].map((rpc) => rpc.handler(name, principal));
-  const [managerView, brokerView] = ofBoth(raftViewMethod.name);
-  own.handle(
+  const handlersOf = (name: string) =>
+    [managerSide, brokerSide].map((rpc) => rpc.handler(name, principal));
+  const [managerView, brokerView] = handlersOf(raftViewMethod.name);
+  managerSide.handle(
     raftViewMethod.name,
     async (params, call) => await managerView(params, call) ?? await brokerView(params, call),
   );
-  const counts = ofBoth(metricsMethod.name);
-  own.handle(metricsMethod.name, async (params, call: Call) => {
+  const metricsHandlers = handlersOf(metricsMethod.name);
+  managerSide.handle(metricsMethod.name, async (params, call: Call) => {
     const [first, second] = await Promise.all(
-      counts.map(async (count) =>
-        metricsMethod.answer.decode(await count(params, call), metricsMethod.name).families
+      metricsHandlers.map(async (handler) =>
+        metricsMethod.answer.decode(await handler(params, call), metricsMethod.name).families
       ),
     );
-    const rest = second.filter(({ name }) => !SHARED_COUNTS.includes(name));
-    const families: MetricFamily[] = mergeFamilies([...first, ...rest]).map(summed);
+    const brokerFamilies = second.filter(({ name }) => !SHARED_METRICS.includes(name));
+    const families: MetricFamily[] = mergeFamilies([...first, ...brokerFamilies]).map(sumByLabels);
     return metricsMethod.answer.encode({ families });
   });
 }
 
-const LOOK_MS = 1_000;
-/** Each server of `--join` is asked only once, during the start, when this process is at its busiest. */
-const HELLO_MS = 15_000;
+const CHECK_INTERVAL_MS = 1_000;
+/**
+ * The timeout for contacting a `--join` server. It is long because each is contacted only once,
+ * during the busy startup.
+ */
+const HELLO_TIMEOUT_MS = 15_000;
 
 /**
- * A server that was started alone founds a cluster on an empty disk. Once there are others, its command
- * line has to name them.
+ * Logs a warning when other servers join a server that was started without `--join`. If that server
+ * later lost its disk, it would bootstrap a new cluster.
  */
 function adviseToJoin(node: Node, { join, logger, clock }: ServerOptions): Timer {
-  const timer = every(clock, LOOK_MS, () => {
+  const timer = every(clock, CHECK_INTERVAL_MS, () => {
     const nodes = Object.values(node.replica?.raft.membership.nodes ?? {});
     const others = nodes.filter(({ address }) => address !== node.process.address);
     if (join.length > 0) return timer.cancel();
     if (others.length === 0) return;
     timer.cancel();
-    logger.warn("from now on start this server with --join: alone it would found another cluster", {
-      join: others.map(({ address }) => address).sort().join(","),
-    });
+    logger.warn(
+      "from now on start this server with --join; without it, an empty server would " +
+        "bootstrap another cluster",
+      {
+        join: others.map(({ address }) => address).sort().join(","),
+      },
+    );
   });
   return timer;
 }
 
-/** A server that is a cluster of its own already cannot join another one. */
+/** Fails the server if it has bootstrapped its own cluster and `--join` names a different one. */
 async function refuseOtherCluster(node: Node, options: ServerOptions): Promise<void> {
   const { process, replica } = node;
   if (replica === null || Object.keys(replica.raft.membership.nodes).length > 1) return;
   for (const address of options.join.filter((address) => address !== process.address)) {
     try {
-      await process.caller.call(address, HELLO_METHOD, null, { deadlineMs: HELLO_MS });
+      await process.caller.call(address, HELLO_METHOD, null, { deadlineMs: HELLO_TIMEOUT_MS });
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "wrong_cluster") continue;
-      const state =
-        "this server has founded a cluster of its own; with an empty --data it can join";
-      const message = `Cannot join the cluster of ${address}: ${state}`;
+      const reason =
+        "this server has already bootstrapped its own cluster; start it with an empty " +
+        "--data directory to join";
+      const message = `Cannot join the cluster of ${address}: ${reason}`;
       return options.onFatal(new TrilogError("wrong_cluster", message, { cause: thrown }));
     }
   }

@@ -1,6 +1,7 @@
 /**
- * A server that listens on a wildcard and advertises no address. Clients find it, but other servers
- * could not dial it, so it must stay alone until it is restarted with `--advertise`.
+ * This module handles a server that listens on a wildcard address and advertises none. Clients can
+ * reach it, but other servers could not dial it, so it must stay alone until it is restarted with
+ * `--advertise`.
  */
 
 import { TrilogError } from "../base/errors.ts";
@@ -10,12 +11,12 @@ import { JOIN_METHOD } from "../consensus/node/protocol.ts";
 import { registerBrokerMethod } from "../queue/protocol/mod.ts";
 
 /** Refuses servers that want to join, and brokers other than the server's own. */
-export function keepAlone(node: Node, name: string): void {
+export function refuseOtherServers(node: Node, name: string): void {
   const { rpc, address } = node.process;
-  const refusal = (who: string) => {
-    const state = `${name} listens on ${address} and advertises no address. ` +
+  const refusal = (applicant: string) => {
+    const reason = `${name} listens on ${address} and advertises no address. ` +
       `Restart ${name} with --advertise HOST:PORT`;
-    return new TrilogError("invalid_argument", `Cannot add ${who} to the cluster: ${state}`);
+    return new TrilogError("invalid_argument", `Cannot add ${applicant} to the cluster: ${reason}`);
   };
   rpc.handle(JOIN_METHOD, (_, { caller }) => {
     throw refusal(caller.name);
@@ -28,10 +29,13 @@ export function keepAlone(node: Node, name: string): void {
   }, "peers");
 }
 
-/** Throws `usage` where the server's data say that it has other servers, which have to dial it. */
+/**
+ * Throws `usage` if the server's data shows that its cluster has other servers, because they would
+ * be unable to dial this server.
+ */
 export function requireAlone(node: Node, name: string): void {
   if (Object.keys(node.replica?.raft.membership.nodes ?? {}).length <= 1) return;
-  const state = `the other servers of its cluster cannot dial ${node.process.address}. ` +
+  const reason = `the other servers of its cluster cannot dial ${node.process.address}. ` +
     "Give --advertise HOST:PORT";
-  throw new TrilogError("usage", `Cannot start ${name}: ${state}`);
+  throw new TrilogError("usage", `Cannot start ${name}: ${reason}`);
 }

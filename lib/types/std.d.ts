@@ -1,8 +1,6 @@
 /**
- * Types of the parts of `@std/*` that the tests use; what ships uses none. The npm package that
- * carries them (`deno-std`, a copy that is not by their makers) has no types. Where jsr.io can be
- * reached, take the official packages: in `imports` of deno.json write `"@std/assert":
- * "jsr:@std/assert@1"`, and so on for each `@std/*`, and leave this file out of `types`.
+ * This file declares the types of the `@std/*` modules that trilog uses, because their npm build
+ * (`deno-std`) has none. DESIGN.md explains how to switch to the packages on JSR.
  */
 
 declare module "@std/assert" {
@@ -42,6 +40,14 @@ declare module "@std/assert" {
   export function fail(msg?: string): never;
 }
 
+declare module "@std/assert/assert" {
+  export function assert(expr: unknown, msg?: string): asserts expr;
+}
+
+declare module "@std/assert/assertion-error" {
+  export class AssertionError extends Error {}
+}
+
 declare module "@std/cli/parse-args" {
   export interface ParseOptions {
     readonly boolean?: readonly string[];
@@ -58,6 +64,17 @@ declare module "@std/cli/parse-args" {
     args: readonly string[],
     options?: ParseOptions,
   ): { _: (string | number)[]; "--"?: string[]; [key: string]: unknown };
+}
+
+declare module "@std/data-structures/binary-heap" {
+  export class BinaryHeap<T> {
+    constructor(compare: (left: T, right: T) => number);
+    get length(): number;
+    peek(): T | undefined;
+    pop(): T | undefined;
+    push(...values: T[]): number;
+    clear(): void;
+  }
 }
 
 declare module "@std/fs" {
@@ -109,6 +126,10 @@ declare module "@std/msgpack" {
   export function decode(bytes: Uint8Array): ValueType;
 }
 
+declare module "@std/msgpack/encode" {
+  export { encode, type ValueType } from "@std/msgpack";
+}
+
 declare module "@std/path" {
   export function join(...paths: string[]): string;
   export function resolve(...paths: string[]): string;
@@ -124,4 +145,9 @@ declare module "@std/path" {
 
 declare module "@std/streams" {
   export function toArrayBuffer(stream: ReadableStream<Uint8Array>): Promise<ArrayBuffer>;
+  export class TextLineStream extends TransformStream<string, string> {}
+}
+
+declare module "@std/text/levenshtein-distance" {
+  export function levenshteinDistance(left: string, right: string): number;
 }

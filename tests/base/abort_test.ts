@@ -1,7 +1,9 @@
+/** These tests check waiting for a promise with an abort signal. */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { unlessAborted } from "../../lib/base/abort.ts";
 
-Deno.test("work ends as it would without a signal, or in null when the signal comes first", async () => {
+Deno.test("the result is that of the promise, or null if the signal aborts first", async () => {
   const controller = new AbortController();
   const { signal } = controller;
   assertEquals(await unlessAborted(Promise.resolve(5), signal), 5);
@@ -14,7 +16,7 @@ Deno.test("work ends as it would without a signal, or in null when the signal co
   assertEquals(await unlessAborted(Promise.reject(new Error("not looked at")), signal), null);
 });
 
-Deno.test("however often work is waited for, the signal keeps no listener", async () => {
+Deno.test("repeated waits leave no listener on the signal", async () => {
   const { signal } = new AbortController();
   let listeners = 0;
   const { addEventListener: add, removeEventListener: remove } = signal;

@@ -1,12 +1,18 @@
+/**
+ * These tests check the small utilities in lib/base, such as bytes, names, errors, randomness,
+ * logging and the clock.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { assert as invariant, InvariantError } from "../../lib/base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
+import { assert as invariant } from "../../lib/base/assert.ts";
 import {
+  allocateTemporary,
   concatBytes,
-  copyBriefly,
+  copyTemporary,
   displayText,
   equalBytes,
   hexOf,
-  newBytesBriefly,
   textOf,
   utf8,
 } from "../../lib/base/bytes.ts";
@@ -20,8 +26,8 @@ import {
 import { isValidName } from "../../lib/base/limits.ts";
 import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { giveWay, sleep } from "../../lib/base/clock.ts";
-import { CostlyAnswers } from "../../lib/base/costly_answers.ts";
+import { sleep, yieldToEventLoop } from "../../lib/base/clock.ts";
+import { ResponseThrottle } from "../../lib/base/response_throttle.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
 import { TurnBudget } from "../../lib/base/turn_budget.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
@@ -37,14 +43,17 @@ Deno.test("bytes are joined, compared and shown", () => {
   assertEquals(displayText(new Uint8Array([0x61, 0xff])), "a\ufffd");
 });
 
-Deno.test("bytes that share a buffer are zeros at first and never each other's", () => {
-  // More of them than one buffer holds, one that is too large for it among them.
-  const all = Array.from({ length: 100 }, (_, at) => newBytesBriefly(at === 50 ? 100_000 : 1_000));
+Deno.test("arrays from a shared slab start as zeros and never overlap", () => {
+  // Allocate more than one slab holds, including one array that is too large for a slab.
+  const all = Array.from(
+    { length: 100 },
+    (_, at) => allocateTemporary(at === 50 ? 100_000 : 1_000),
+  );
   all.forEach((bytes, at) => {
     assert(bytes.every((byte) => byte === 0));
     bytes.fill(at + 1);
   });
-  const copies = all.map(copyBriefly);
+  const copies = all.map(copyTemporary);
   all.forEach((bytes) => bytes.fill(0));
   copies.forEach((copy, at) => assert(copy.every((byte) => byte === at + 1)));
   assertEquals(copies.map(({ length }) => length), all.map(({ length }) => length));
@@ -63,7 +72,7 @@ Deno.test("an error keeps its code, retryable bit and leader over the wire", () 
   assertEquals([copy.retryable, copy.leader], [true, leader]);
 });
 
-Deno.test("a server's own closed client ends its loops, and not those of its callers", () => {
+Deno.test("a closed client stops the server's own retries, but not those of its callers", () => {
   const own = new ClientClosedError("s1:1");
   const told = new TrilogError("unavailable", "Cannot read", { retryable: false, cause: own });
   const refusal = new TrilogError("unavailable", "Cannot move", { retryable: false });
@@ -83,10 +92,10 @@ Deno.test("certain failures and unknown outcomes are distinguished", () => {
 
 Deno.test("a broken invariant throws", () => {
   invariant(true, "holds");
-  assertThrows(() => invariant(false, "does not"), InvariantError, "does not");
+  assertThrows(() => invariant(false, "does not"), AssertionError, "does not");
 });
 
-Deno.test("equal seeds give equal numbers, forks are independent, and all of it is spread evenly", () => {
+Deno.test("equal seeds give equal numbers, forks are independent, and numbers are evenly distributed", () => {
   const [one, other] = [new Prng(42), new Prng(42)];
   for (let at = 0; at < 100; at += 1) assertEquals(one.nextUint32(), other.nextUint32());
   assert(new Prng(1).nextUint32() !== new Prng(2).nextUint32());
@@ -102,7 +111,7 @@ Deno.test("equal seeds give equal numbers, forks are independent, and all of it 
   }
 });
 
-Deno.test("the log has a level, a form, and fields of its own", () => {
+Deno.test("a logger has a severity, a format and its own fields", () => {
   const lines: string[] = [];
   const clock = { ...systemClock, wallMs: () => 0 };
   const logger = (level: LogLevel, format: "text" | "json") =>
@@ -123,7 +132,7 @@ Deno.test("identities are sixteen hexadecimal digits and differ", () => {
   assert(/^[0-9a-f]{16}$/.test(one) && one !== other);
 });
 
-Deno.test("the machine's clock runs timers, cancels them, and takes turns", async () => {
+Deno.test("the system clock runs and cancels timers, and schedules event-loop turns", async () => {
   const clock = systemClock;
   const before = clock.monotonicMs();
   let cancelled = false;
@@ -138,7 +147,10 @@ Deno.test("the machine's clock runs timers, cancels them, and takes turns", asyn
   assert(clock.wallMs() > 1e12);
 });
 
-/** Pieces of work, of three tasks that `pause` after each, until the network's input is taken in. */
+/**
+ * Counts the slices of work that three tasks, which call `pause` after each slice, run before
+ * network input is read.
+ */
 async function piecesBeforeInput(pause: () => Promise<void>): Promise<number> {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const client = await Deno.connect({ port: listener.addr.port });
@@ -161,34 +173,34 @@ async function piecesBeforeInput(pause: () => Promise<void>): Promise<number> {
   return pieces;
 }
 
-Deno.test("input of the network is taken in between the pieces of a long work", async () => {
-  const pieces = await piecesBeforeInput(() => giveWay(systemClock));
+Deno.test("network input is read between the slices of a long task", async () => {
+  const pieces = await piecesBeforeInput(() => yieldToEventLoop(systemClock));
   assert(pieces < 40, `${pieces} pieces`);
 });
 
-Deno.test("input of the network is taken in while many wait for memory", async () => {
+Deno.test("network input is read while many callers wait for the turn budget", async () => {
   const budget = new TurnBudget(systemClock, 10_000);
   const pieces = await piecesBeforeInput(async () => {
-    budget.take(10_001);
-    await budget.room();
+    budget.charge(10_001);
+    await budget.waitForCapacity();
   });
   assert(pieces < 40, `${pieces} pieces`);
 });
 
-Deno.test("input of the network is taken in every ten milliseconds while many answers are made", async () => {
+Deno.test("network input is read every ten milliseconds while many responses are built", async () => {
   let nowMs = 0;
   const pauses: boolean[] = [];
   const nextTurn = (run: () => void, withInput = false) => {
     pauses.push(withInput);
     queueMicrotask(run);
   };
-  const costly = new CostlyAnswers({ monotonicMs: () => nowMs, nextTurn });
-  const answers = Array.from({ length: 6 }, () => costly.turn().then(() => nowMs += 5));
+  const costly = new ResponseThrottle({ monotonicMs: () => nowMs, nextTurn });
+  const answers = Array.from({ length: 6 }, () => costly.acquire().then(() => nowMs += 5));
   await Promise.all(answers);
   assertEquals(pauses, [false, true, false, false, true, false, false, true, false]);
 });
 
-Deno.test("memory of a turn goes to those that have waited for it first, and to no more", async () => {
+Deno.test("the turn budget goes to waiting callers first and is not exceeded", async () => {
   const budget = new TurnBudget(systemClock, 10_000);
   const taken: { readonly name: number; readonly turn: number }[] = [];
   let turn = 0;
@@ -197,8 +209,8 @@ Deno.test("memory of a turn goes to those that have waited for it first, and to 
     if (taken.length < 6) systemClock.nextTurn(count);
   };
   const ask = async (name: number) => {
-    if (budget.isSpent) await budget.room();
-    budget.take(6_000);
+    if (budget.isExhausted) await budget.waitForCapacity();
+    budget.charge(6_000);
     taken.push({ name, turn });
   };
   count();

@@ -1,10 +1,12 @@
+/** These tests check the pool of large buffers. */
+
 import { assert, assertEquals } from "@std/assert";
 import { acquireBytes, releaseBuffer } from "../../lib/base/buffer_pool.ts";
 import { FrameEncoder } from "../../lib/consensus/net/frame.ts";
 
 const MIB = 1024 * 1024;
 
-Deno.test("a released buffer serves the next of about its length, and only one", () => {
+Deno.test("a released buffer is reused once for a request of similar length", () => {
   const first = acquireBytes(5 * MIB - 10);
   releaseBuffer(first.subarray(7, 9));
   releaseBuffer(first);
@@ -13,13 +15,13 @@ Deno.test("a released buffer serves the next of about its length, and only one",
   assertEquals(others.map(({ length }) => length), [MIB, 5 * MIB, 5 * MIB]);
 });
 
-Deno.test("the pool takes no buffer that it has not given out", () => {
+Deno.test("the pool ignores buffers that it did not allocate", () => {
   const own = new Uint8Array(6 * MIB);
   releaseBuffer(own);
   assert(acquireBytes(6 * MIB).buffer !== own.buffer);
 });
 
-Deno.test("the pool keeps 32 MiB at most, and the newest buffers", () => {
+Deno.test("the pool keeps at most 32 MiB of the newest buffers", () => {
   const before = Array.from({ length: 6 }, () => acquireBytes(8 * MIB));
   before.forEach(releaseBuffer);
   const after = new Set(before.map(() => acquireBytes(8 * MIB).buffer));

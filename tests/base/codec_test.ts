@@ -1,3 +1,5 @@
+/** These tests check the typed codecs for MessagePack values. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import {
   binary,
@@ -23,7 +25,7 @@ const sample = record({
 });
 const packed: readonly Packable[] = ["a", 7, "safe", [new Uint8Array([1]), null], true];
 
-Deno.test("a record travels as an array of its fields and returns equal", () => {
+Deno.test("a record is encoded as an array of its fields and decodes to an equal value", () => {
   const value = {
     id: "a",
     size: 7,
@@ -41,7 +43,7 @@ Deno.test("binary fields are views into the received bytes", () => {
   assertEquals(part?.buffer, bytes.buffer);
 });
 
-Deno.test("whatever is not exactly the described shape is malformed and names the field", () => {
+Deno.test("a value of the wrong shape is malformed, and the error names the field", () => {
   const cases: [Packable, string][] = [
     [null, "sample"],
     [{ id: "a" }, "sample"],

@@ -1,6 +1,8 @@
+/** This helper provides a clock whose timers fire immediately. */
+
 import type { Clock, Timer } from "../../lib/base/clock.ts";
 
-/** Time passes only where code waits for it, and at once; or where a test adds to it. */
+/** A clock that advances only when code waits for a timer, or when a test changes `nowMs`. */
 export class EagerClock implements Clock {
   nowMs = 500;
   readonly monotonicMs = () => this.nowMs;
@@ -9,7 +11,7 @@ export class EagerClock implements Clock {
 
   after(delayMs: number, run: () => void): Timer {
     this.nowMs += delayMs;
-    // Work that is done already comes first.
+    // Let already resolved promises run first.
     queueMicrotask(() => queueMicrotask(run));
     return { cancel: () => {} };
   }

@@ -1,7 +1,9 @@
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { exactNumber, jsonText, notJson, parseJson } from "../../lib/base/json.ts";
+/** These tests check JSON parsing with exact integers, and the explanations of invalid JSON. */
 
-Deno.test("whole numbers of any size are exact, and go out as they came", () => {
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { describeInvalidJson, exactNumber, jsonText, parseJson } from "../../lib/base/json.ts";
+
+Deno.test("integers of any size are parsed and serialized exactly", () => {
   const text = '{"id":1448231907301539841,"list":[9007199254740991,-9007199254740993,1.5,"1e5"]}';
   assertEquals(parseJson(text), {
     id: 1448231907301539841n,
@@ -10,18 +12,18 @@ Deno.test("whole numbers of any size are exact, and go out as they came", () => 
   assertEquals(jsonText(parseJson(text)), text);
 });
 
-Deno.test("a number is as large as its digits and its exponent say", () => {
+Deno.test("a number is parsed exactly from its digits and exponent", () => {
   assertEquals(exactNumber("1e3"), 1_000);
   assertEquals(exactNumber("1e23"), 10n ** 23n);
   assertEquals(exactNumber("-12.50e20"), -1250n * 10n ** 18n);
   assertEquals(exactNumber("9007199254740993.0"), 9007199254740993n);
-  // Not whole: the nearest double, as ever.
+  // A non-integer becomes the nearest double.
   assertEquals(exactNumber("9007199254740993.5"), 9007199254740994);
   assertThrows(() => parseJson("[1e999]"), SyntaxError, "too large");
   assertThrows(() => parseJson("[1e3"), SyntaxError);
 });
 
-Deno.test("what is not JSON is named by its cause, which no text within it is", () => {
+Deno.test("invalid JSON is explained by its cause, ignoring the content of strings", () => {
   const causes: readonly (readonly [text: string, cause: string])[] = [
     ["```json", "Markdown"],
     ['// orders\n{"a":1}', "comment"],
@@ -38,7 +40,7 @@ Deno.test("what is not JSON is named by its cause, which no text within it is", 
   ];
   for (const [text, cause] of causes) {
     assertThrows(() => parseJson(text), SyntaxError);
-    assertStringIncludes(notJson(text), cause);
+    assertStringIncludes(describeInvalidJson(text), cause);
   }
-  assertEquals(notJson(String.raw`{"a":"it's \" # NaN,}" 1`), "not JSON");
+  assertEquals(describeInvalidJson(String.raw`{"a":"it's \" # NaN,}" 1`), "not JSON");
 });

@@ -1,12 +1,14 @@
+/** These tests check histograms, the merging of metrics and the Prometheus text format. */
+
 import { assertEquals } from "@std/assert";
 import {
   Histogram,
   histogramSamples,
-  labelled,
   LATENCY_BOUNDS_SECONDS,
   mergeFamilies,
   prometheusText,
-  single,
+  singleSampleFamily,
+  withLabel,
 } from "../../lib/base/metrics.ts";
 
 Deno.test("a histogram's buckets are cumulative and include their bound", () => {
@@ -24,8 +26,12 @@ Deno.test("a histogram's buckets are cumulative and include their bound", () => 
 
 Deno.test("families of several servers are merged, each under one name", () => {
   const of = (server: string, value: number) =>
-    labelled(single("gauge", "x", "An x.", value), "server", server);
-  const merged = mergeFamilies([of("a", 1), single("counter", "y", "A y.", 3), of("b", 2)]);
+    withLabel(singleSampleFamily("gauge", "x", "An x.", value), "server", server);
+  const merged = mergeFamilies([
+    of("a", 1),
+    singleSampleFamily("counter", "y", "A y.", 3),
+    of("b", 2),
+  ]);
   assertEquals(
     prometheusText(merged),
     "# HELP x An x.\n# TYPE x gauge\n" + 'x{server="a"} 1\nx{server="b"} 2\n' +
@@ -34,7 +40,7 @@ Deno.test("families of several servers are merged, each under one name", () => {
 });
 
 Deno.test("labels and help are escaped", () => {
-  const family = labelled(single("gauge", "x", "a\\b\nc", 1), "name", 'say "a\\b"\n');
+  const family = withLabel(singleSampleFamily("gauge", "x", "a\\b\nc", 1), "name", 'say "a\\b"\n');
   assertEquals(
     prometheusText([family]),
     '# HELP x a\\\\b\\nc\n# TYPE x gauge\nx{name="say \\"a\\\\b\\"\\n"} 1\n',

@@ -1,10 +1,22 @@
+/**
+ * These tests check the MessagePack encoder and decoder against other implementations and invalid
+ * input.
+ */
+
 import { encode as libraryEncode } from "@msgpack/msgpack";
 import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { pack, type Packable, packBriefly, packShared, unpack } from "../../lib/base/msgpack.ts";
+import {
+  pack,
+  type Packable,
+  packFast,
+  packShared,
+  packTemporary,
+  unpack,
+} from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { throwsWith } from "../refusals.ts";
 
@@ -20,7 +32,7 @@ function refuses(bytes: Uint8Array | number[], state: string, maxValues?: number
   throwsWith("malformed", () => unpack(new Uint8Array(bytes), maxValues), state);
 }
 
-/** What a case of the suite decodes to here, or undefined where it must be refused. */
+/** Returns the expected value of a test suite case, or undefined if it must be refused. */
 function expectedOf(test: Case): Packable | undefined {
   if ("timestamp" in test || "ext" in test) return undefined;
   if ("binary" in test) return bytesOf(test.binary as string);
@@ -79,7 +91,7 @@ const NUMBERS = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 
   .flatMap((n) => [n, -n - 1 < -(2 ** 53) ? -n : -n - 1])
   .concat([-32, -33, -128, -129, -32_768, -32_769, 0.5, -1e300]);
 
-Deno.test("what is packed is unpacked as it was", () => {
+Deno.test("values survive a round trip", () => {
   for (const value of [...SAMPLES, ...NUMBERS]) assertEquals(unpack(pack(value)), value);
 });
 
@@ -103,15 +115,27 @@ Deno.test("values are packed byte for byte as by the library of earlier releases
   const numbers = [-0, -(2 ** 31), 2 ** 32 + 2 ** 31, 2 ** 53, -(2 ** 53), NaN, Infinity];
   for (const value of [...SAMPLES, ...NUMBERS, ...edges, ...numbers]) {
     assertEquals(pack(value).toHex(), libraryEncode(value).toHex());
+    assertEquals(packFast(value).toHex(), libraryEncode(value).toHex());
   }
 });
 
-Deno.test("what is packed briefly stays whole, wherever a buffer ends", () => {
+Deno.test("both encoders write undefined as null, and refuse the same nesting depth", () => {
+  const nested = (depth: number): Packable => depth === 1 ? 0 : [nested(depth - 1)];
+  const withGaps = [undefined, { a: undefined, b: [2 ** 40, -(2 ** 40)] }] as unknown as Packable;
+  assertEquals(pack(withGaps), packFast(withGaps));
+  assertEquals(unpack(pack(withGaps)), [null, { a: null, b: [2 ** 40, -(2 ** 40)] }]);
+  assertEquals(pack(nested(limits.nestingDepth)), packFast(nested(limits.nestingDepth)));
+  for (const encoder of [pack, packFast]) {
+    assertThrows(() => encoder(nested(limits.nestingDepth + 1)), RangeError);
+  }
+});
+
+Deno.test("values encoded into the shared temporary buffer stay intact across buffer boundaries", () => {
   const values = Array.from(
     { length: 20_000 },
     (_, at) => [at, "x".repeat(at % 40), { "\u00e9": -at * 2 ** 20 }, new Uint8Array(at % 7)],
   );
-  const all = values.map(packBriefly);
+  const all = values.map(packTemporary);
   assertEquals(all.findIndex((bytes, at) => bytes.toHex() !== pack(values[at]).toHex()), -1);
 });
 
@@ -143,7 +167,7 @@ Deno.test("truncated values, leftovers and unknown types are refused", () => {
   }
 });
 
-Deno.test("text that is not UTF-8, and map keys that are no plain names, are refused", () => {
+Deno.test("invalid UTF-8 and invalid map keys are refused", () => {
   refuses([0xa1, 0xff], "not UTF-8");
   refuses([0xa2, 0xc0, 0x80], "not UTF-8");
   refuses([0xa3, 0xed, 0xa0, 0x80], "not UTF-8");
@@ -160,7 +184,7 @@ Deno.test("nesting is allowed to the limit and refused beyond it", () => {
   refuses([...Array(20).fill([0x81, 0xa1, 0x61]).flat(), 0xc0], "nested too deeply");
 });
 
-Deno.test("a length that is only claimed costs nothing", () => {
+Deno.test("a declared length without data allocates nothing", () => {
   for (const type of [0xc6, 0xdb, 0xdd, 0xdf]) refuses([type, 255, 255, 255, 255, 0], "beyond");
   const claim = [0xdd, 0, 0, 0x7f, 0xff];
   const levels = new Uint8Array(40_000);

@@ -1,11 +1,14 @@
-/** Every sequence of outcomes up to a length, against a model that is a plain loop over a list. */
+/**
+ * These tests compare the retry loop with a simple model, for every sequence of outcomes up to a
+ * fixed length.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { gaveUp, Retry, within } from "../../lib/base/retry.ts";
+import { retriesExhaustedError, Retry, withTimeout } from "../../lib/base/retry.ts";
 import { EagerClock } from "./eager_clock.ts";
 
-/** What an attempt comes to; all but `answer` are failures. */
+/** The possible outcomes of an attempt. All but `answer` are failures. */
 const outcomes = {
   answer: null,
   retryable: new TrilogError("not_leader", "Cannot write: not the leader"),
@@ -60,7 +63,7 @@ async function run(
   }, (error) => error.retryable ? pauseMs : null);
   const error = ending.kind === "answered" ? null : ending.error;
   const last = attempts === 0 ? null : kinds.find((kind) => outcomes[kind] === error)!;
-  if (ending.kind === "answered") assertEquals(ending.answer, attempts);
+  if (ending.kind === "answered") assertEquals(ending.response, attempts);
   return { kind: ending.kind, attempts, mayHaveHappened: retry.mayHaveHappened, last };
 }
 
@@ -72,7 +75,7 @@ function* sequences(length: number): Generator<readonly Outcome[]> {
   }
 }
 
-Deno.test("a request ends as the model says after every sequence of outcomes", async () => {
+Deno.test("a request ends as the model predicts for every sequence of outcomes", async () => {
   const seen = new Set<string>();
   for (const sequence of sequences(LENGTH)) {
     for (const pauseMs of [0, 20, 90, Infinity]) {
@@ -87,28 +90,32 @@ Deno.test("a request ends as the model says after every sequence of outcomes", a
   assertEquals(seen.size, 6, "each end is met with and without doubt");
 });
 
-Deno.test("a failure that only the attempt sees counts as well", async () => {
+Deno.test("a failure that the attempt records itself also makes the outcome unknown", async () => {
   const clock = new EagerClock();
   const retry = new Retry(clock, clock.monotonicMs() + TIME_MS);
   await retry.run(() => {
-    retry.note(outcomes.doubtful);
+    retry.recordFailure(outcomes.doubtful);
     return Promise.reject(outcomes.retryable);
   }, () => Infinity);
   assertEquals(retry.mayHaveHappened, true);
 });
 
-Deno.test("an end without an answer names the state and whether the outcome is known", () => {
-  const certain = gaveUp(outcomes.retryable, false);
-  const doubtful = gaveUp(outcomes.retryable, true);
+Deno.test("a timeout error gives the reason and whether the outcome is known", () => {
+  const certain = retriesExhaustedError(outcomes.retryable, false);
+  const doubtful = retriesExhaustedError(outcomes.retryable, true);
   assertEquals(certain.code, "unavailable");
   assertEquals(certain.message, "Cannot complete request in time: not the leader");
   assertEquals(doubtful.code, "outcome_unknown");
   assertEquals(doubtful.message, "Cannot determine the outcome of request: not the leader");
 });
 
-Deno.test("work that takes longer than its time is left", async () => {
+Deno.test("work that exceeds its timeout is abandoned", async () => {
   const late = () => new TrilogError("deadline_exceeded", "Cannot wait: too long");
   const clock = new EagerClock();
-  await assertRejects(() => within(clock, 5, new Promise(() => {}), late), TrilogError, "too long");
-  assertEquals(await within(clock, 5, Promise.resolve("done"), late), "done");
+  await assertRejects(
+    () => withTimeout(clock, 5, new Promise(() => {}), late),
+    TrilogError,
+    "too long",
+  );
+  assertEquals(await withTimeout(clock, 5, Promise.resolve("done"), late), "done");
 });

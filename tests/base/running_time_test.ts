@@ -1,4 +1,4 @@
-/** Running time leaves out the pauses of a process. */
+/** This test checks that running time excludes process pauses. */
 
 import { assertEquals } from "@std/assert";
 import { RunningTime } from "../../lib/base/running_time.ts";

@@ -1,13 +1,7 @@
-import { assertEquals } from "@std/assert";
-import { editDistance, nearestWord, suggestion } from "../../lib/base/suggest.ts";
+/** These tests check the suggestions for misspelled words. */
 
-Deno.test("the edit distance counts insertions, deletions and replacements", () => {
-  assertEquals(editDistance("", ""), 0);
-  assertEquals(editDistance("abc", "abc"), 0);
-  assertEquals(editDistance("", "abc"), 3);
-  assertEquals(editDistance("kitten", "sitting"), 3);
-  assertEquals(editDistance("flaw", "lawn"), 2);
-});
+import { assertEquals } from "@std/assert";
+import { nearestWord, suggestion } from "../../lib/base/suggest.ts";
 
 Deno.test("the nearest word is suggested, and none when all are far", () => {
   const known = ["produce", "consume", "cluster", "topic"];
@@ -23,7 +17,7 @@ Deno.test("the nearest word is suggested, and none when all are far", () => {
   assertEquals(nearestWord("", known), null);
 });
 
-Deno.test("a suggestion ends an error message, or adds nothing to it", () => {
+Deno.test("a suggestion is a suffix for an error message, or empty", () => {
   assertEquals(suggestion("topc", ["topic"]), "; did you mean topic?");
   assertEquals(suggestion("quux", ["topic"]), "");
 });

@@ -1,10 +1,12 @@
+/** These tests check the timers that the system clock aligns to shared ticks. */
+
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../lib/base/clock.ts";
 import { systemClock as clock } from "../../lib/base/system_clock.ts";
 
 const shared = (run: () => void) => clock.after(clock.sharedDelay!(100), run);
 
-Deno.test("timers of a shared moment all run, but those that are cancelled, also by each other", async () => {
+Deno.test("all timers of a shared tick run unless they are cancelled, including by each other", async () => {
   const ran: string[] = [];
   const twice = () => ran.push("twice");
   shared(() => ran.push("alone")).cancel();
@@ -20,7 +22,7 @@ Deno.test("timers of a shared moment all run, but those that are cancelled, also
   assertEquals(ran.sort(), ["rival", "twice"]);
 });
 
-Deno.test("a timer that is due at a shared moment, years from now, does not run at once", async () => {
+Deno.test("a timer that is due at a shared tick years from now does not run at once", async () => {
   let hasRun = false;
   const timer = clock.after(clock.sharedDelay!(1e11), () => hasRun = true);
   await sleep(clock, 20);

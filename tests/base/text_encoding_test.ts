@@ -1,3 +1,5 @@
+/** These tests check the handling of byte order marks, UTF-16 and other encodings in input text. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
@@ -12,7 +14,7 @@ async function textOfChunks(input: Uint8Array, size: number): Promise<Uint8Array
   return concatBytes(await Array.fromAsync(textChunks(ReadableStream.from(chunks))));
 }
 
-Deno.test("a byte order mark before a text is no part of it, wherever chunks are cut", async () => {
+Deno.test("a byte order mark is removed, wherever the chunks are split", async () => {
   for (const size of [1, 2, 3, 4, 100]) {
     assertEquals(await textOfChunks(concatBytes([MARK, utf8("a\n")]), size), utf8("a\n"));
     for (const text of ["", "a", "\n", "a\u{feff}b"]) {
@@ -34,7 +36,7 @@ Deno.test("a first line is not held back until more comes", async () => {
   assertEquals(await chunks.next(), { value: undefined, done: true });
 });
 
-Deno.test("UTF-16 is refused by name", async () => {
+Deno.test("UTF-16 is refused with an error that names it", async () => {
   for (const mark of [[0xff, 0xfe], [0xfe, 0xff]]) {
     const bytes = new Uint8Array([...mark, 0x61, 0]);
     const state = "it is UTF-16, and UTF-8 is needed";
@@ -45,7 +47,7 @@ Deno.test("UTF-16 is refused by name", async () => {
   }
 });
 
-Deno.test("text in a code page is refused by the line, whatever its letters would become", () => {
+Deno.test("text in a code page is refused with the line number", () => {
   const latin1 = new Uint8Array([...utf8("user\n"), 0x53, 0x63, 0x68, 0x6c, 0xfc, 0x73, 10, 0xe9]);
   assertThrows(
     () => fileText(latin1, "f", "usage"),
@@ -63,7 +65,7 @@ Deno.test("attack: two million empty lines before a wrong byte", () => {
   }
 });
 
-Deno.test("UTF-16 is known without a mark, too; bytes with few zeros are not taken for it", () => {
+Deno.test("UTF-16 is detected without a byte order mark, but a few zeros are not mistaken for it", () => {
   assertEquals(isUtf16(new Uint8Array([0x61, 0, 0x62, 0])), true);
   assertEquals(isUtf16(new Uint8Array([0, 0x61, 0, 0x62])), true);
   for (const bytes of [[], [0x61], [0x61, 0], [0, 0, 0, 0], [0x61, 0, 0x62, 0x63]]) {

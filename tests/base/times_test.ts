@@ -1,6 +1,8 @@
+/** These tests check the parsing of timestamps. */
+
 import { assertEquals, assertMatch } from "@std/assert";
 import { readTime } from "../../lib/base/times.ts";
-import { variable } from "../surroundings.ts";
+import { stubEnv } from "../surroundings.ts";
 
 function msOf(given: unknown): number {
   const read = readTime(given);
@@ -13,7 +15,7 @@ function faultOf(given: unknown): string {
   return "fault" in read ? read.fault : `no fault: ${new Date(read.timeMs).toISOString()}`;
 }
 
-Deno.test("times read as exports write them", () => {
+Deno.test("common export formats are parsed", () => {
   const wanted = Date.UTC(2026, 10, 21, 8, 0, 0, 250);
   const texts = [
     "2026-11-21T08:00:00.250Z",
@@ -32,7 +34,7 @@ Deno.test("times read as exports write them", () => {
 });
 
 Deno.test("unambiguous notations are read as earlier releases read them, by Date.parse", () => {
-  using _ = variable("TZ", "Pacific/Auckland");
+  using _ = stubEnv("TZ", "Pacific/Auckland");
   const texts = [
     "Wed, 04 Mar 2026 08:00:00 GMT",
     "Wed, 4 Mar 2026 08:00 -0330",
@@ -60,19 +62,19 @@ Deno.test("unambiguous notations are read as earlier releases read them, by Date
   assertEquals(msOf(0), 0);
 });
 
-Deno.test("a day begins at midnight in the machine's zone, as its hours do", () => {
+Deno.test("a date without a zone starts at local midnight", () => {
   {
-    using _ = variable("TZ", "Pacific/Auckland");
+    using _ = stubEnv("TZ", "Pacific/Auckland");
     const midnight = Date.UTC(2026, 10, 20, 11);
     assertEquals(msOf("2026-11-21"), midnight);
     assertEquals(msOf("2026-11-21T00:00"), midnight);
     assertEquals(msOf("2026-11-21T00:00Z"), Date.UTC(2026, 10, 21));
   }
-  using _ = variable("TZ", "UTC");
+  using _ = stubEnv("TZ", "UTC");
   assertEquals(msOf("2026-11-21"), Date.UTC(2026, 10, 21));
 });
 
-Deno.test("what is on no calendar is refused, as are other notations", () => {
+Deno.test("impossible dates and unsupported formats are refused", () => {
   const unreal = [
     "2026-02-31",
     "2026-02-29",
@@ -83,7 +85,7 @@ Deno.test("what is on no calendar is refused, as are other notations", () => {
     "Nov 21, 2026 13:00 PM",
   ];
   for (const text of unreal) {
-    assertEquals(faultOf(text), `"${text}" is not on the calendar or the clock`);
+    assertEquals(faultOf(text), `"${text}" is not a valid date or time of day`);
   }
   assertEquals(msOf("2028-02-29T00:00Z"), Date.UTC(2028, 1, 29));
   for (
@@ -104,7 +106,7 @@ Deno.test("what is on no calendar is refused, as are other notations", () => {
   assertMatch(faultOf(true), /^true is not a time/);
 });
 
-Deno.test("numbers in another unit than milliseconds are refused by its name", () => {
+Deno.test("numbers that are not milliseconds are refused, and the error names the likely unit", () => {
   const nowMs = Date.UTC(2026, 10, 21);
   assertMatch(faultOf(nowMs / 1_000), /look like seconds/);
   assertMatch(faultOf(String(nowMs / 1_000)), /look like seconds/);

@@ -1,3 +1,5 @@
+/** These tests check the escaping of untrusted text. */
+
 import { assertEquals } from "@std/assert";
 import { createLogger } from "../../lib/base/logger.ts";
 import { printable, visible } from "../../lib/base/visible.ts";
@@ -14,7 +16,7 @@ Deno.test("attack: escape sequences of others reach the terminal and the log", (
   assertEquals(lines, [`1970-01-01T00:00:00.000Z info  it says ${shown} name=x\\u{1b}[0m`]);
 });
 
-Deno.test("a stranger's words are shown as letters, and what is invisible as its number", () => {
+Deno.test("untrusted text keeps its letters, and invisible characters are shown as code points", () => {
   assertEquals(visible('Zo\u00eb 5\u20ac "\u6f22" \\'), '"Zo\u00eb 5\u20ac \\"\u6f22\\" \\\\"');
   assertEquals(
     visible("a\u00a0b\u200bc\u202e\u001b\ufffd"),

@@ -1,9 +1,11 @@
+/** These tests check periodic tasks and waiting for changes. */
+
 import { assertEquals } from "@std/assert";
-import { Changes } from "../../lib/base/changes.ts";
+import { ChangeNotifier } from "../../lib/base/change_notifier.ts";
 import { every, whileNeeded } from "../../lib/base/periodic.ts";
 import { VirtualClock } from "../virtual_time.ts";
 
-Deno.test("repeated work runs after each interval until it is cancelled, also from inside", async () => {
+Deno.test("a periodic task runs after each interval until it is cancelled, also from within itself", async () => {
   const clock = new VirtualClock();
   const runs: number[] = [];
   let intervalMs = 10;
@@ -16,32 +18,32 @@ Deno.test("repeated work runs after each interval until it is cancelled, also fr
   assertEquals(runs, [10, 30, 50]);
 });
 
-Deno.test("work rests while nothing needs it, goes on at once when it is hastened, and ends", async () => {
+Deno.test("an idle periodic task runs rarely, resumes when rescheduled, and can be cancelled", async () => {
   const clock = new VirtualClock();
   let isNeeded = true;
-  const looks: number[] = [];
+  const checks: number[] = [];
   const timer = every(clock, whileNeeded(100, () => isNeeded), () => {
-    looks.push(Math.floor(clock.nowMs));
-    // It is due already: this changes nothing.
-    timer.hasten();
-    isNeeded = looks.length < 2;
+    checks.push(Math.floor(clock.nowMs));
+    // The task is already scheduled, so this changes nothing.
+    timer.reschedule();
+    isNeeded = checks.length < 2;
   });
   await clock.runTo(1_050);
-  assertEquals(looks, [100, 200]);
+  assertEquals(checks, [100, 200]);
   isNeeded = true;
-  timer.hasten();
-  timer.hasten();
+  timer.reschedule();
+  timer.reschedule();
   await clock.runTo(1_200);
-  assertEquals(looks, [100, 200, 1_150]);
+  assertEquals(checks, [100, 200, 1_150]);
   timer.cancel();
-  timer.hasten();
+  timer.reschedule();
   await clock.runTo(200_000);
-  assertEquals(looks.length, 3);
+  assertEquals(checks.length, 3);
 });
 
-Deno.test("a caller waits for a change that meets its condition, its time or its signal", async () => {
+Deno.test("a wait ends when its condition is met, it times out, or its signal aborts", async () => {
   const clock = new VirtualClock();
-  const changes = new Changes(clock);
+  const changes = new ChangeNotifier(clock);
   const ended: string[] = [];
   let value = 0;
   const abort = new AbortController();

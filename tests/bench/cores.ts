@@ -1,11 +1,11 @@
 /**
- * `deno task bench:cores`: the same load on one server with one broker process and with two, in turn.
- * Writes a table of docs/figures.md, in a minute.
+ * This benchmark (`deno task bench:cores`) runs the same load alternately on a server with one
+ * broker process and on a server with two. It writes a table in docs/figures.md and takes a minute.
  */
 
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import { figuresOf, inTurn, median, report, whole } from "./figures.ts";
+import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 import { withServerMicros } from "./processor_time.ts";
 
 const CORES = [1, 2];
@@ -13,7 +13,7 @@ const ROUNDS = 3;
 const MESSAGES = 2_000_000;
 const LOAD = ["produce", "--partitions", "8", "--in-flight", "10000", "--messages", `${MESSAGES}`];
 
-/** Gives what measures the server once. */
+/** Starts a server and returns a function that takes one measurement of it. */
 async function serverWith(harness: Harness, cores: number) {
   const servers = new Servers(harness);
   const { pid } = await servers.started(1, "--cores", String(cores));
@@ -24,7 +24,7 @@ async function serverWith(harness: Harness, cores: number) {
   const children = Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
   return () =>
     withServerMicros([pid, ...children.map(Number)], async () => ({
-      ...await figuresOf(harness, [...LOAD, "--bootstrap", servers.cluster.bootstrap]),
+      ...await runBench(harness, [...LOAD, "--bootstrap", servers.cluster.bootstrap]),
       operations: MESSAGES,
     }));
 }
@@ -32,11 +32,11 @@ async function serverWith(harness: Harness, cores: number) {
 if (import.meta.main) {
   await withHarness(async (harness) => {
     const servers = await Promise.all(CORES.map((cores) => serverWith(harness, cores)));
-    // The first round warms up.
-    const found = await inTurn(1 + ROUNDS, servers, (measure) => measure());
-    const rows = found.map(([, ...rounds], at) => [
+    // The first round is a warm-up and is discarded.
+    const results = await measureInterleaved(1 + ROUNDS, servers, (measure) => measure());
+    const rows = results.map(([, ...rounds], at) => [
       CORES[at],
-      whole(median(rounds.map((one) => one.messagesPerSecond))),
+      formatInteger(median(rounds.map((one) => one.messagesPerSecond))),
       median(rounds.map((one) => one.serverMicros)).toFixed(2),
     ]);
     const titles = ["`--cores`", "messages/s", "server's us a message"];

@@ -1,12 +1,13 @@
 /**
- * `deno run -A tests/bench/crowd.ts`: a consumer group that grows to 500 members on 500 partitions.
- * Writes a table of docs/figures.md; takes two minutes on a quiet machine.
+ * This benchmark (`deno run -A tests/bench/crowd.ts`) measures a consumer group that grows to 500
+ * members on 500 partitions. It writes a table in docs/figures.md and takes two minutes on an idle
+ * machine.
  */
 
 import { Client, type Consumer } from "../../lib/queue/client/mod.ts";
 import { eventually, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import type { Sending } from "./crowd_sender.ts";
+import type { SenderOptions } from "./crowd_sender.ts";
 import { report } from "./figures.ts";
 
 const TITLES = ["members", "they join", "settled after the last", "longest produce", "elections"];
@@ -14,19 +15,19 @@ const PARTITIONS = 500;
 const TOPIC = "crowd";
 const SETTLED_MS = 60_000;
 
-/** How many members there are after a stage, and the time between two that join. */
+/** A stage of growth, with the group size at its end and the interval between two joins. */
 interface Stage {
   readonly size: number;
   readonly everyMs: number;
 }
 
-/** The first group grows in stages, the second one at once. */
+/** The first group grows in stages. All members of the second group join at once. */
 const GROUPS: readonly (readonly Stage[])[] = [
   [100, 200, 300, 400, 500].map((size) => ({ size, everyMs: 20 })),
   [{ size: 500, everyMs: 0 }],
 ];
 
-/** A consumer with a connection of its own, as each process has. */
+/** A consumer that has its own connection, as it would in a separate process. */
 class Member {
   readonly client: Client;
   readonly consumer: Consumer;
@@ -49,18 +50,18 @@ class Member {
   }
 }
 
-/** One producer beside the members. */
+/** A producer that runs while the members join. */
 class Sender {
   private readonly worker = new Worker(new URL("crowd_sender.ts", import.meta.url), {
     type: "module",
   });
 
   constructor(bootstrap: string) {
-    const sending: Sending = { bootstrap, topic: TOPIC, partitions: PARTITIONS };
+    const sending: SenderOptions = { bootstrap, topic: TOPIC, partitions: PARTITIONS };
     this.worker.postMessage(sending);
   }
 
-  /** Milliseconds of the slowest message since the last call. */
+  /** Returns the highest produce latency since the last call, in milliseconds. */
   longestMs(): Promise<number> {
     return new Promise((resolve) => {
       this.worker.onmessage = ({ data }: MessageEvent<number>) => resolve(data);
@@ -73,7 +74,7 @@ class Sender {
   }
 }
 
-/** Whether each partition has one member, and each member its share. */
+/** Returns whether each partition is assigned to one member and the assignment is balanced. */
 function isSettled(members: readonly Member[]): boolean {
   const shares = members.map(({ consumer }) => consumer.assigned.length);
   const least = Math.floor(PARTITIONS / members.length);
@@ -89,7 +90,7 @@ if (import.meta.main) {
     const elections = () =>
       cluster.servers.flatMap(({ process }) => process.lines("stderr"))
         .filter((line) => line.includes("became leader")).length;
-    // Until all partitions are founded and their leaders are spread.
+    // Wait until all partitions are bootstrapped and their leaders are balanced.
     for (let before = 0; before < PARTITIONS || before < elections();) {
       before = elections();
       await sleep(5_000);

@@ -1,13 +1,16 @@
 /**
- * Sends one message after the other, to one partition after the other. A worker: the many members of
- * `crowd.ts` share an event loop, which is not to count in the times of messages.
+ * This worker sends messages one at a time to the partitions in round-robin order. It runs in its
+ * own thread because the consumers of `crowd.ts` share one event loop, whose delays must not be
+ * included in the measured latency.
  */
 
 import { Client } from "../../lib/queue/client/mod.ts";
 import { nowMs, sleep } from "../e2e/harness.ts";
 
-/** What the worker is started with, and asked by any later message. */
-export interface Sending {
+/**
+ * The first message to the worker, which starts it. Any later message requests the highest latency.
+ */
+export interface SenderOptions {
   readonly bootstrap: string;
   readonly topic: string;
   readonly partitions: number;
@@ -18,7 +21,7 @@ const PAUSE_MS = 5;
 const worker = globalThis as unknown as Worker;
 let longestMs = 0;
 
-async function send({ bootstrap, topic, partitions }: Sending): Promise<never> {
+async function send({ bootstrap, topic, partitions }: SenderOptions): Promise<never> {
   const producer = Client.unconnected({ bootstrap: bootstrap.split(",") }).producer();
   for (let sent = 0;; sent += 1) {
     const startMs = nowMs();
@@ -28,7 +31,7 @@ async function send({ bootstrap, topic, partitions }: Sending): Promise<never> {
   }
 }
 
-worker.onmessage = ({ data }: MessageEvent<Sending | null>) => {
+worker.onmessage = ({ data }: MessageEvent<SenderOptions | null>) => {
   if (data !== null) return void send(data);
   worker.postMessage(longestMs);
   longestMs = 0;

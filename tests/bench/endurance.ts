@@ -1,9 +1,10 @@
 /**
- * `deno task bench:endurance`: memory of each process under a full load of ten minutes, many idle
- * partitions, and the time until much data is served again after kills and lost disks. Writes two
- * tables of docs/figures.md. Takes a quarter of an hour and 10 GB of disk.
+ * This benchmark (`deno task bench:endurance`) measures the memory of each process during ten
+ * minutes of full load, the cost of many idle partitions, and the time to serve a large data set
+ * again after crashes and disk losses. It writes two tables in docs/figures.md. It takes 15 minutes
+ * and needs 10 GB of disk space.
  *
- *     --minutes N    how long the load lasts (default 10)
+ *     --minutes N    the duration of the load (default 10)
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -12,30 +13,32 @@ import { join } from "@std/path";
 import { eventually, type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { KvCluster } from "../e2e/kv_cluster.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { figuresOf, report, whole } from "./figures.ts";
-import { load, silently } from "./load.ts";
+import { formatInteger, report, runBench } from "./figures.ts";
+import { load, startWithoutOutput } from "./load.ts";
 import { memoryMiB, percentOfCore, pidsOf } from "./processor_time.ts";
 
 const MIB = 1024 * 1024;
-/** What is read again after a kill: 1 GB of messages, 400 MiB of values. */
+/** The data that is reloaded after a crash is 1 GB of messages and 400 MiB of values. */
 const MESSAGES = 1_000_000;
 const MESSAGE_BYTES = 1_000;
 const VALUES = 800;
 const VALUE_BYTES = MIB / 2;
-/** These fill the log until a checkpoint is due, which is when it is half as large as the state. */
+/** These writes fill the log to half the size of the state, which triggers a checkpoint. */
 const WRITES = 20_000;
 const WRITE_BYTES = 16 * 1024;
-const LEVEL_MS = 300_000;
+const CATCH_UP_MS = 300_000;
 const IDLE_PARTITIONS = 1_000;
 const IDLE_MS = 20_000;
 
-/** Memory of each server, a column a look, while a producer and a consumer are at work. */
+/**
+ * Reports the memory of each server, one column per sample, while a producer and a consumer run.
+ */
 async function memoryUnderLoad(harness: Harness, minutes: number): Promise<void> {
-  const looks = [0, 1, 4, 10].filter((minute) => minute < minutes).concat(minutes);
+  const sampleMinutes = [0, 1, 4, 10].filter((minute) => minute < minutes).concat(minutes);
   const cluster = await QueueCluster.started(harness);
-  await cluster.done(["topic", "create", "load", "--retention-bytes", "256MiB"]);
+  await cluster.runOk(["topic", "create", "load", "--retention-bytes", "256MiB"]);
   const words = ["consume", "load", "--follow", "--group", "readers", "--on-behind", "earliest"];
-  const consumer = silently(harness, ...words, "--bootstrap", cluster.bootstrap);
+  const consumer = startWithoutOutput(harness, ...words, "--bootstrap", cluster.bootstrap);
   const processes = [
     ...cluster.servers.map(({ id, process }) => ({ name: id, pid: process.pid })),
     { name: "consumer", pid: consumer.pid },
@@ -45,24 +48,24 @@ async function memoryUnderLoad(harness: Harness, minutes: number): Promise<void>
   const startMs = nowMs();
   const isOver = () => nowMs() - startMs > minutes * 60_000;
   const sending = load(cluster.bootstrap, "load", 100, isOver);
-  for (const minute of looks) {
+  for (const minute of sampleMinutes) {
     await sleep(Math.max(0, startMs + minute * 60_000 - nowMs()));
     processes.forEach(({ pid }, at) => rows[at].push(memoryMiB(pid)));
     console.error(`${minute} min: ${rows.map((row) => `${row[0]} ${row.at(-1)}`).join(", ")}`);
   }
   console.error(`${await sending} messages`);
-  const titles = ["MiB after", ...looks.map((minute) => `${minute} min`)];
+  const titles = ["MiB after", ...sampleMinutes.map((minute) => `${minute} min`)];
   await report("memory", titles, rows);
 }
 
-/** Seconds that something takes. */
+/** Returns the number of seconds until the promise resolves. */
 async function secondsOf(done: Promise<unknown>): Promise<string> {
   const startMs = nowMs();
   await done;
   return `${((nowMs() - startMs) / 1_000).toFixed(1)} s`;
 }
 
-/** Bytes of all files in a directory of a server that runs. */
+/** Returns the total size of the files in a directory of a running server. */
 function bytesIn(directory: string): number {
   let sum = 0;
   for (const { path, isFile } of walkSync(directory)) {
@@ -71,7 +74,10 @@ function bytesIn(directory: string): number {
   return sum;
 }
 
-/** Brokers with a gigabyte each: all killed at once, and one with an empty disk under load. */
+/**
+ * Measures the recovery of brokers that hold 1 GB each. First all brokers are killed at once, and
+ * then one broker restarts with an empty disk under load.
+ */
 async function queueRestarts(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
   const cluster = await QueueCluster.started(harness);
@@ -96,38 +102,41 @@ async function queueRestarts(harness: Harness): Promise<string[][]> {
     if (bytesIn(data) < MESSAGES * MESSAGE_BYTES) return null;
     const [{ state, voters }] = (await cluster.status()).partitions;
     return (state === "ok" && voters.includes(follower.id)) || null;
-  }, LEVEL_MS);
+  }, CATCH_UP_MS);
   const caughtUp = await secondsOf(level.finally(() => isLevel = true));
   await sending;
   rows.push(["one of them has lost its disk: it has all again, under full load", caughtUp]);
   return rows;
 }
 
-/** Small writes while the nodes write checkpoints of all that they hold. */
-async function writesBesideCheckpoints(cluster: KvCluster, harness: Harness): Promise<string[][]> {
+/** Measures small writes while the nodes write checkpoints of their whole state. */
+async function writesDuringCheckpoints(cluster: KvCluster, harness: Harness): Promise<string[][]> {
   const elections = () =>
     cluster.names.flatMap((name) => cluster.logLines(name, "became leader")).length;
   const before = elections();
   const load = ["--size", String(WRITE_BYTES), "--messages", String(WRITES)];
-  const { setMaxMs } = await figuresOf(harness, ["kv", "--connect", cluster.addresses(), ...load]);
+  const { setMaxMs } = await runBench(harness, ["kv", "--connect", cluster.addresses(), ...load]);
   const memory = Math.max(...cluster.names.map((name) => memoryMiB(cluster.process(name).pid)));
   const what = "a store of 400 MiB that writes checkpoints";
   return [
-    [`${what}: slowest of ${whole(WRITES)} writes`, `${setMaxMs} ms`],
+    [`${what}: slowest of ${formatInteger(WRITES)} writes`, `${setMaxMs} ms`],
     [`${what}: elections`, String(elections() - before)],
     [`${what}: memory of a node`, `${memory} MiB`],
   ];
 }
 
-/** Nodes of the store with 400 MiB each: all killed at once, and one with an empty disk. */
+/**
+ * Measures the recovery of key-value nodes that hold 400 MiB each. First all nodes are killed at
+ * once, and then one node restarts with an empty disk.
+ */
 async function storeRestarts(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
   const cluster = await KvCluster.start(harness, 3);
   const { names } = cluster;
   for (let at = 0; at < VALUES; at += 1) {
-    await cluster.done(names, "set", `key-${at}`, "v".repeat(VALUE_BYTES));
+    await cluster.sendOk(names, "set", `key-${at}`, "v".repeat(VALUE_BYTES));
   }
-  rows.push(...await writesBesideCheckpoints(cluster, harness));
+  rows.push(...await writesDuringCheckpoints(cluster, harness));
   await cluster.kill(...names);
   const restart = async () => {
     await cluster.restart(...names);
@@ -140,23 +149,23 @@ async function storeRestarts(harness: Harness): Promise<string[][]> {
   const [follower] = cluster.others(leader);
   await cluster.kill(follower);
   Deno.removeSync(cluster.node(follower).data, { recursive: true });
-  const level = secondsOf(cluster.restart(follower).then(() => cluster.level()));
+  const level = secondsOf(cluster.restart(follower).then(() => cluster.waitUntilCaughtUp()));
   rows.push(["one of them has lost its disk: it has all again", await level]);
   return rows;
 }
 
-/** What partitions cost that are not used. */
+/** Measures the cost of idle partitions. */
 async function idlePartitions(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
   const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("idle", IDLE_PARTITIONS);
   await cluster.allOk();
-  // Groups come to rest some seconds after their founding.
+  // Raft groups become idle a few seconds after they are bootstrapped.
   await sleep(IDLE_MS);
   const pids = pidsOf(cluster.brokers);
   const share = await percentOfCore(pids, IDLE_MS) / pids.length;
   const memory = Math.max(...pids.map((pid) => memoryMiB(pid)));
-  const what = `a broker with ${whole(IDLE_PARTITIONS)} idle partitions`;
+  const what = `a broker with ${formatInteger(IDLE_PARTITIONS)} idle partitions`;
   rows.push([`${what}: processor time`, `${share.toFixed(1)} % of a core`]);
   rows.push([`${what}: memory`, `${memory} MiB`]);
   return rows;

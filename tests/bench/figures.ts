@@ -1,21 +1,21 @@
-/** How figures are measured in rounds, and written into docs/figures.md. */
+/** This module runs measurements in rounds and writes the results into docs/figures.md. */
 
 import { join } from "@std/path";
 import type { Harness } from "../e2e/harness.ts";
 import { markdownTable, writeReadmeTable } from "../readme_table.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
-/** A measurement may take this long on a busy machine. */
-const PATIENCE_MS = 600_000;
+/** The time limit for one measurement, which allows for a busy machine. */
+const TIMEOUT_MS = 600_000;
 
-/** Runs `trilog bench` with these words and gives the figures of its JSON object. */
-export async function figuresOf(
+/** Runs `trilog bench` with these arguments and returns the results from its JSON output. */
+export async function runBench(
   harness: Harness,
   words: readonly string[],
 ): Promise<Record<string, number>> {
   const process = harness.start("bench", ...words, "--json");
   await process.endInput();
-  const code = await process.status(PATIENCE_MS);
+  const code = await process.status(TIMEOUT_MS);
   if (code === 0) return JSON.parse(process.text("stdout"));
   throw new Error(`trilog bench ${words[0]} ended with ${code}: ${process.text("stderr")}`);
 }
@@ -24,8 +24,8 @@ export function median(values: readonly number[]): number {
   return values.toSorted((left, right) => left - right)[values.length >> 1];
 }
 
-/** For each subject what `measure` gave in each round; the subjects take turns. */
-export async function inTurn<Subject, Value>(
+/** Measures the subjects alternately, and returns each subject's result for each round. */
+export async function measureInterleaved<Subject, Value>(
   rounds: number,
   subjects: readonly Subject[],
   measure: (subject: Subject) => Promise<Value>,
@@ -37,11 +37,11 @@ export async function inTurn<Subject, Value>(
   return values;
 }
 
-export function whole(value: number): string {
+export function formatInteger(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
 
-/** Prints a table, and puts it between the marks of its name; `mark` null: only prints it. */
+/** Prints a table and writes it between the markers named `mark`, unless `mark` is null. */
 export async function report(mark: string | null, ...cells: Parameters<typeof markdownTable>) {
   const table = markdownTable(...cells);
   console.log(table);

@@ -1,12 +1,13 @@
 /**
- * `deno task bench:growth`: how the rate, the times and the processor time of a message change with
- * the load and the cluster. Writes a table of docs/figures.md; takes some minutes on a quiet machine.
+ * This benchmark (`deno task bench:growth`) measures how throughput, latency and CPU time per
+ * message change with the load and the cluster size. It writes a table in docs/figures.md and takes
+ * several minutes on an idle machine.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { withHarness } from "../e2e/harness.ts";
-import { figuresOf, report, whole } from "./figures.ts";
+import { formatInteger, report, runBench } from "./figures.ts";
 import { type Cost, CostMeter, pidsOf } from "./processor_time.ts";
 
 const TITLES = [
@@ -21,14 +22,14 @@ const TITLES = [
 
 interface Load {
   readonly title: string;
-  /** Words of `trilog bench`. */
+  /** The arguments of `trilog bench`. */
   readonly args: readonly string[];
-  /** Messages: about three seconds of work on two cores. */
+  /** The number of messages, chosen to take about three seconds on two cores. */
   readonly count: number;
 }
 
-/** Bytes under way in the loads of large messages. */
-const MOST_UNDER_WAY = 16 * 1024 * 1024;
+/** The maximum number of bytes in flight in the loads with large messages. */
+const MAX_IN_FLIGHT_BYTES = 16 * 1024 * 1024;
 const KIB = 1024;
 
 const produce = (title: string, args: readonly string[], count: number): Load => ({
@@ -41,7 +42,7 @@ const partitions = (partitions: number, count: number) =>
 const inFlight = (messages: number, count: number) =>
   produce(`${messages} in flight`, ["--in-flight", String(messages)], count);
 const size = (title: string, bytes: number, count: number) => {
-  const messages = Math.min(1_000, Math.floor(MOST_UNDER_WAY / bytes));
+  const messages = Math.min(1_000, Math.floor(MAX_IN_FLIGHT_BYTES / bytes));
   const args = ["--size", String(bytes), "--in-flight", String(messages)];
   return produce(`${title}, ${messages} in flight`, args, count);
 };
@@ -67,34 +68,36 @@ const LOADS: readonly Load[] = [
   readers(500, 200_000),
 ];
 
-/** Loads of clusters with more brokers; three have the same load above. */
+/**
+ * The loads for clusters of five and seven brokers. `LOADS` has the same load for three brokers.
+ */
 const LARGER: readonly (Load & { readonly brokers: number })[] = [5, 7].map((brokers) => {
   return { ...partitions(8, 400_000), title: `8 partitions, ${brokers} brokers`, brokers };
 });
 
-/** `trilog bench` sends so many messages before it measures. */
+/** Returns the number of messages that `trilog bench` sends before it starts to measure. */
 function warmUp(count: number): number {
   return Math.min(count, 50_000);
 }
 
-/** Two digits at least, and no digits that mean nothing. */
-function short(value: number): string {
-  return value < 10 ? value.toFixed(1) : whole(value);
+/** Formats a number with one decimal place if it is below 10, and as an integer otherwise. */
+function formatNumber(value: number): string {
+  return value < 10 ? value.toFixed(1) : formatInteger(value);
 }
 
-/** Rate and times as a row shows them. */
-function figuresShown(figures: Readonly<Record<string, number>>): string[] {
+/** Formats throughput and latencies for a table row. */
+function formatFigures(figures: Readonly<Record<string, number>>): string[] {
   const { messagesPerSecond, p50Ms, p99Ms } = figures;
-  const times = [p50Ms, p99Ms].map((ms) => ms === undefined ? "-" : short(ms));
-  return [short(messagesPerSecond), ...times];
+  const times = [p50Ms, p99Ms].map((ms) => ms === undefined ? "-" : formatNumber(ms));
+  return [formatNumber(messagesPerSecond), ...times];
 }
 
-/** Too little work to be told from what time itself costs is no figure. */
-function costShown({ client, leader, follower }: Cost): string[] {
-  return [client, leader, follower].map((micros) => micros > 0 ? short(micros) : "-");
+/** Formats CPU costs. A cost that cannot be distinguished from idle CPU usage is shown as "-". */
+function formatCost({ client, leader, follower }: Cost): string[] {
+  return [client, leader, follower].map((micros) => micros > 0 ? formatNumber(micros) : "-");
 }
 
-/** Measures the loads one after the other on a cluster of their own. */
+/** Measures the loads one after the other on a new cluster. */
 async function measure(brokers: number, loads: readonly Load[]): Promise<string[][]> {
   const rows: string[][] = [];
   if (loads.length === 0) return rows;
@@ -105,14 +108,15 @@ async function measure(brokers: number, loads: readonly Load[]): Promise<string[
     for (const load of loads) {
       const run = (count: number) => {
         const words = [...load.args, "--messages", String(count), "--bootstrap", cluster.bootstrap];
-        return figuresOf(harness, words);
+        return runBench(harness, words);
       };
-      // What consumers read is written by the same command: its costs would be those of both.
+      // The same command also produces the messages that it consumes, so its CPU cost would include
+      // both.
       if (load.args[0] === "consume") {
-        rows.push([load.title, ...figuresShown(await run(load.count)), "-", "-", "-"]);
+        rows.push([load.title, ...formatFigures(await run(load.count)), "-", "-", "-"]);
       } else {
         const { result, cost } = await meter.costOfEach(load.count, warmUp, run);
-        rows.push([load.title, ...figuresShown(result), ...costShown(cost)]);
+        rows.push([load.title, ...formatFigures(result), ...formatCost(cost)]);
       }
       console.error(rows[rows.length - 1].join(" | "));
     }

@@ -1,4 +1,7 @@
-/** trilog and RabbitMQ as queues of jobs: 100 workers with 10 jobs each, which finish them one by one. */
+/**
+ * This module runs trilog and RabbitMQ as job queues behind one interface. There are 100 workers,
+ * each of which prefetches 10 jobs and completes them one at a time.
+ */
 
 import { join } from "@std/path";
 import { Client, type Job } from "../../lib/queue/client/mod.ts";
@@ -12,23 +15,28 @@ import { pidsOf } from "./processor_time.ts";
 export interface JobQueue {
   readonly pids: readonly number[];
   fill(count: number): Promise<unknown>;
-  /** Gives the milliseconds from the first job to the last. */
+  /** Completes `count` jobs and returns the milliseconds from the first job to the last. */
   finish(count: number): Promise<number>;
-  /** Sends jobs one by one; gives the milliseconds until each one's worker says `done`, and until that is kept. */
-  follow(count: number): Promise<{ readonly said: number[]; readonly kept?: number[] }>;
-  /** Workers get each job, and put it off. */
-  putOff?(count: number): Promise<unknown>;
+  /**
+   * Sends jobs one at a time. Returns, for each job, the milliseconds until its worker calls `done`
+   * and until that acknowledgement is committed.
+   */
+  measureLatency(
+    count: number,
+  ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
+  /** Has the workers receive each job and delay it. */
+  delayJobs?(count: number): Promise<unknown>;
 }
 
-// peers/go/jobs/main.go has the same, and as many in flight as load.ts.
+// These values match peers/go/jobs/main.go, and the number of jobs in flight matches load.ts.
 const WORKERS = 100;
 const PREFETCH = 10;
 const JOB_BYTES = 100;
 const SINGLE_EVERY_MS = 5;
 
 const TOPIC = "jobs";
-const PUT_OFF_MS = 3_600_000;
-const LONGEST_MS = 600_000;
+const JOB_DELAY_MS = 3_600_000;
+const TIMEOUT_MS = 600_000;
 
 export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
   const program = join(harness.temporaryDirectory(), "jobs");
@@ -41,58 +49,69 @@ export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
     pids: pids(),
     fill: (count) => run("fill", count),
     finish: (count) => run("finish", count),
-    follow: async (count) => ({ said: await run("follow", count) }),
+    measureLatency: async (count) => ({ acknowledged: await run("follow", count) }),
   };
 }
 
 export async function trilogJobs(harness: Harness): Promise<JobQueue> {
   const cluster = await QueueCluster.started(harness);
-  await cluster.done(["topic", "create", TOPIC]);
+  await cluster.runOk(["topic", "create", TOPIC]);
   const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
   harness.defer(() => client.close());
   return {
     pids: pidsOf(cluster.servers),
     fill: (count) => load(cluster.bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count),
-    finish: (count) => sayOfAll(client, count, (job) => job.done()),
-    follow: (count) => follow(client, count),
-    putOff: (count) => sayOfAll(client, count, (job) => job.release({ in: PUT_OFF_MS })),
+    finish: (count) => acknowledgeAll(client, count, (job) => job.done()),
+    measureLatency: (count) => measureLatency(client, count),
+    delayJobs: (count) => acknowledgeAll(client, count, (job) => job.release({ in: JOB_DELAY_MS })),
   };
 }
 
-/** Workers that say something of each job; resolves when so many words are kept, and they have left. */
-async function hire(client: Client, count: number, say: (job: Job) => Promise<unknown>) {
+/**
+ * Runs workers that acknowledge each job with the given function. Resolves when `count`
+ * acknowledgements are committed and the workers have left the group.
+ */
+async function runWorkers(
+  client: Client,
+  count: number,
+  acknowledge: (job: Job) => Promise<unknown>,
+) {
   let left = count;
   const workers = Array.from({ length: WORKERS }, () => {
     const worker = client.work(TOPIC, { group: "workers", prefetch: PREFETCH });
     const run = async () => {
       for (let job = await worker.next(); job !== null; job = await worker.next()) {
-        void say(job).then(() => left -= 1);
+        void acknowledge(job).then(() => left -= 1);
       }
     };
     void run();
     return worker;
   });
-  await eventually("a word of all jobs", () => left <= 0 || null, LONGEST_MS);
+  await eventually("a word of all jobs", () => left <= 0 || null, TIMEOUT_MS);
   await Promise.all(workers.map((worker) => worker.stop()));
 }
 
-async function sayOfAll(client: Client, count: number, say: (job: Job) => Promise<void>) {
+async function acknowledgeAll(
+  client: Client,
+  count: number,
+  acknowledge: (job: Job) => Promise<void>,
+) {
   let firstMs = 0;
   let lastMs = 0;
-  await hire(client, count, (job) => {
+  await runWorkers(client, count, (job) => {
     firstMs ||= nowMs();
-    return say(job).then(() => lastMs = nowMs());
+    return acknowledge(job).then(() => lastMs = nowMs());
   });
   return lastMs - firstMs;
 }
 
-async function follow(client: Client, count: number) {
-  const [sentMs, said, kept]: number[][] = [[], [], []];
-  const working = hire(client, count, (job) => {
+async function measureLatency(client: Client, count: number) {
+  const [sentMs, acknowledged, committed]: number[][] = [[], [], []];
+  const working = runWorkers(client, count, (job) => {
     const number = Number(job.text());
     const answer = job.done();
-    said[number] = nowMs() - sentMs[number];
-    return answer.then(() => kept[number] = nowMs() - sentMs[number]);
+    acknowledged[number] = nowMs() - sentMs[number];
+    return answer.then(() => committed[number] = nowMs() - sentMs[number]);
   });
   await sleep(2_000);
   const producer = client.producer();
@@ -103,5 +122,5 @@ async function follow(client: Client, count: number) {
   }
   await working;
   await producer.stop();
-  return { said, kept };
+  return { acknowledged, committed };
 }

@@ -1,11 +1,11 @@
-/** A producer and a consumer that work as fast as they can. */
+/** This module runs a producer and a consumer at full speed. */
 
 import { Client } from "../../lib/queue/client/mod.ts";
-import type { Harness, Running } from "../e2e/harness.ts";
+import type { Harness, RunningProcess } from "../e2e/harness.ts";
 
 const IN_FLIGHT = 1_000;
 
-/** Sends messages, so many at a time, until `ended`; resolves with their number. */
+/** Sends messages, with a fixed number in flight, until `ended` returns true. Returns the count. */
 export async function load(
   bootstrap: string,
   topic: string,
@@ -27,7 +27,7 @@ export async function load(
   return sent;
 }
 
-/** Starts `trilog`, and drops what it prints. */
-export function silently(harness: Harness, ...words: string[]): Running {
+/** Starts `trilog` and discards its standard output. */
+export function startWithoutOutput(harness: Harness, ...words: string[]): RunningProcess {
   return harness.startCommand("sh", "-c", 'exec "$0" "$@" > /dev/null', harness.binary, ...words);
 }

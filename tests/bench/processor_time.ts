@@ -1,47 +1,50 @@
 /**
- * Processor time that one operation costs the client and each server, from Linux's /proc. Unlike
- * rates, these figures hardly change while other programs keep the machine busy; and their sum says
- * what rate a number of cores allows.
+ * This module measures the CPU time that one operation costs the client and each server, using
+ * Linux's /proc. Unlike throughput, CPU time hardly changes when other programs keep the machine
+ * busy. The sum of the costs determines the throughput that a given number of cores allows.
  */
 
 import { nowMs, sleep } from "../e2e/harness.ts";
 import type { Server } from "../e2e/queue_cluster.ts";
 
-/** Processor time is counted in ticks, of which a second has 100: a constant of the interface. */
+/** Linux reports CPU time in ticks. The interface fixes the rate at 100 ticks per second. */
 const TICK_MICROS = 10_000;
 
 const IDLE_MS = 3_000;
 
-/** Microseconds of processor time. */
+/** CPU times in microseconds. */
 export interface Cost {
   readonly client: number;
-  /** The server that worked most: the leader, where one partition is written. */
+  /** The time of the busiest server, which is the leader if only one partition is written. */
   readonly leader: number;
-  /** Each other server, on average. */
+  /** The average time of the other servers. */
   readonly follower: number;
 }
 
-/** Times in /proc/PID/stat: of the process itself, and of its children that have ended. */
+/** Returns the CPU times of a process and of its terminated children, from /proc/PID/stat. */
 function processorMicros(pid: number | "self") {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  // The name before the last parenthesis may hold spaces; utime is the 14th field.
+  // The process name, which ends at the last parenthesis, may contain spaces. utime is field 14.
   const ticks = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(11, 15).map(Number);
   return { own: (ticks[0] + ticks[1]) * TICK_MICROS, ended: (ticks[2] + ticks[3]) * TICK_MICROS };
 }
 
-/** Processor time of these processes so far; unlike durations it holds on a busy machine. */
+/**
+ * Returns the total CPU time of these processes. Unlike wall time, it is reliable on a busy
+ * machine.
+ */
 export function spentMicros(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
 }
 
-/** Percent of a core that these processes take together, over the time of a look. */
-export async function percentOfCore(pids: readonly number[], lookMs: number): Promise<number> {
+/** Returns the percentage of a core that these processes use together during a sampling period. */
+export async function percentOfCore(pids: readonly number[], sampleMs: number): Promise<number> {
   const [before, startMs] = [spentMicros(pids), nowMs()];
-  await sleep(lookMs);
+  await sleep(sampleMs);
   return (spentMicros(pids) - before) / (nowMs() - startMs) / 10;
 }
 
-/** MiB of memory that processes have in use together (resident). */
+/** Returns the total resident memory of these processes in MiB. */
 export function memoryMiB(...pids: readonly number[]): number {
   const kibibytesOf = (pid: number) =>
     Number(/^VmRSS:\s+(\d+) kB$/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]);
@@ -52,14 +55,16 @@ export function pidsOf(servers: readonly Server[]): number[] {
   return servers.map(({ process }) => process.pid);
 }
 
-/** Servers of one kind, by their process ids, and what they cost while nothing happens. */
+/** Measures the CPU cost of operations on servers of one kind, excluding their idle CPU usage. */
 export class CostMeter {
-  /** Microseconds of processor time that one server takes in a millisecond without work. */
+  /** The microseconds of CPU time that one idle server uses per millisecond. */
   private idleShare = 0;
 
   constructor(private readonly servers: readonly number[]) {}
 
-  /** Measures the idle servers for some seconds: what time itself costs is not the operations'. */
+  /**
+   * Measures the idle servers for a few seconds, so that their idle usage can be subtracted later.
+   */
   async calibrate(): Promise<void> {
     const startMs = nowMs();
     const { cost } = await this.spentBy(() => sleep(IDLE_MS));
@@ -67,9 +72,9 @@ export class CostMeter {
   }
 
   /**
-   * Runs a load of `count` operations, and before that one of a single operation. What that one
-   * costs (the start of the client, a topic that is made and deleted) is not the operations', either.
-   * `warmUp`: how many more operations a load of so many has.
+   * Runs a load of a single operation and then a load of `count` operations. The first run measures
+   * the fixed cost (starting the client, creating and deleting a topic), which is subtracted.
+   * `warmUp` returns the number of warm-up operations that a load of a given size adds.
    */
   async costOfEach<T>(
     count: number,
@@ -86,7 +91,7 @@ export class CostMeter {
     };
   }
 
-  /** What a command costs in all, which ends within `run`. */
+  /** Returns the total cost of a command that starts and exits within `run`. */
   private async spentBy<T>(run: () => Promise<T>): Promise<{ result: T; cost: Cost }> {
     const read = () => this.servers.map((pid) => processorMicros(pid).own);
     const startMs = nowMs();
@@ -102,7 +107,7 @@ export class CostMeter {
   }
 }
 
-/** The figures of a load, and `serverMicros`: processor time of all servers for each of its `operations`. */
+/** Returns the results of a load plus `serverMicros`, the CPU time of all servers per operation. */
 export async function withServerMicros(
   servers: readonly number[],
   load: () => Promise<Readonly<Record<string, number>>>,

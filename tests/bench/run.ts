@@ -1,16 +1,17 @@
 /**
- * `deno task bench`: the first table of docs/figures.md, measured here and now on the single file. Every
- * figure is the median of several rounds; what is compared comes from the same run.
+ * This benchmark (`deno task bench`) measures the compiled binary and writes the first table of
+ * docs/figures.md. Every result is the median of several rounds, and results that are compared come
+ * from the same run.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { withHarness } from "../e2e/harness.ts";
-import { figuresOf, inTurn, median, report, whole } from "./figures.ts";
+import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 
 const RATE = "messagesPerSecond";
 
-/** The words of `trilog bench`, and the field of its result. */
+/** Each row has a title, the arguments of `trilog bench`, and the result field to report. */
 const ROWS: readonly (readonly [name: string, words: string, field: string])[] = [
   ["produce, 100 B, 1,000 in flight, 1 partition", "produce", RATE],
   ["produce, 100 B, 10,000 in flight, 1 partition", "produce --in-flight 10000", RATE],
@@ -27,11 +28,11 @@ if (import.meta.main) {
     const { bootstrap } = await QueueCluster.started(harness);
     const loads = [...new Set(ROWS.map(([, words]) => words))];
     const run = (words: string) =>
-      figuresOf(harness, [...words.split(" "), "--bootstrap", bootstrap]);
-    const results = await inTurn(Number(rounds), loads, run);
+      runBench(harness, [...words.split(" "), "--bootstrap", bootstrap]);
+    const results = await measureInterleaved(Number(rounds), loads, run);
     const rows = ROWS.map(([name, words, field]) => {
       const value = median(results[loads.indexOf(words)].map((result) => result[field]));
-      return [name, field === RATE ? `${whole(value)}/s` : `${value} ms`];
+      return [name, field === RATE ? `${formatInteger(value)}/s` : `${value} ms`];
     });
     await report(null, [`measured here, median of ${rounds} rounds`, ""], rows);
   });

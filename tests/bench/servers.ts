@@ -1,21 +1,24 @@
 /**
- * `deno task bench:servers`: one and three `trilog server` processes beside three managers and three
- * brokers, all on this machine at the same time. Writes a table of docs/figures.md, in three minutes.
+ * This benchmark (`deno task bench:servers`) compares one and three `trilog server` processes with
+ * a cluster of three managers and three brokers. All run on this machine at the same time. It
+ * writes a table in docs/figures.md and takes three minutes.
  *
- *     --rounds N    how often each figure is measured; the median counts (default 3)
+ *     --rounds N    the number of measurements, of which the median is used (default 3)
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { Servers } from "../e2e/servers.ts";
-import { figuresOf, inTurn, median, report, whole } from "./figures.ts";
+import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 import { memoryMiB, percentOfCore, pidsOf } from "./processor_time.ts";
 
 const IDLE_MS = 5_000;
 const MEMORY_SECONDS = 30;
 
-/** Milliseconds from the start of a server on an empty disk until it takes topics. */
+/**
+ * Returns the milliseconds from the start of a server on an empty disk until topics can be created.
+ */
 async function startMs(harness: Harness, rounds: number): Promise<number> {
   const times: number[] = [];
   for (let round = 0; round < 2 * rounds + 1; round += 1) {
@@ -27,14 +30,16 @@ async function startMs(harness: Harness, rounds: number): Promise<number> {
   return median(times);
 }
 
-/** The most memory that processes have for a while: it rises and falls with their garbage. */
-async function mostMiB(pids: readonly number[]): Promise<number> {
-  let most = 0;
+/**
+ * Returns the peak memory of the processes over a period, because garbage collection makes it vary.
+ */
+async function peakMiB(pids: readonly number[]): Promise<number> {
+  let peak = 0;
   for (let second = 0; second < MEMORY_SECONDS; second += 1) {
-    most = Math.max(most, memoryMiB(...pids));
+    peak = Math.max(peak, memoryMiB(...pids));
     await sleep(1_000);
   }
-  return most;
+  return peak;
 }
 
 async function measure(harness: Harness, rounds: number): Promise<(string | number)[][]> {
@@ -45,23 +50,23 @@ async function measure(harness: Harness, rounds: number): Promise<(string | numb
   const all = ["--join", three.addresses.join(",")];
   const servers = [1, 2, 3].map((number) => three.start(number, ...all));
   const apart = await QueueCluster.started(harness);
-  await three.grown(3, 3);
+  await three.waitForSize(3, 3);
   const clusters = [
     { pids: [alone.pid], bootstrap: one.cluster.bootstrap },
     { pids: servers.map(({ pid }) => pid), bootstrap: three.addresses.join(",") },
     { pids: pidsOf(apart.servers), bootstrap: apart.bootstrap },
   ];
   const medians = async (measure: (cluster: typeof clusters[0]) => Promise<number>) =>
-    (await inTurn(rounds, clusters, measure)).map(median);
+    (await measureInterleaved(rounds, clusters, measure)).map(median);
   await sleep(IDLE_MS);
   const idle = await medians(({ pids }) => percentOfCore(pids, IDLE_MS));
-  const memory = await Promise.all(clusters.map(({ pids }) => mostMiB(pids)));
+  const memory = await Promise.all(clusters.map(({ pids }) => peakMiB(pids)));
   const bench = (field: string, ...words: string[]) =>
     medians(async ({ bootstrap }) =>
-      (await figuresOf(harness, [...words, "--bootstrap", bootstrap]))[field]
+      (await runBench(harness, [...words, "--bootstrap", bootstrap]))[field]
     );
   const rates = async (...flags: string[]) =>
-    (await bench("messagesPerSecond", "produce", ...flags)).map(whole);
+    (await bench("messagesPerSecond", "produce", ...flags)).map(formatInteger);
   return [
     ["ready after the start", `${(ready / 1_000).toFixed(2)} s`, "", ""],
     ["memory at rest, MiB", ...memory],

@@ -1,11 +1,11 @@
 /**
- * `deno task bench:work`: the jobs of a work group on three managers and three brokers, then the same
- * on three nodes of RabbitMQ. Writes a table of docs/figures.md; without RabbitMQ or Go, or with
- * `--alone`, it only prints trilog's figures.
+ * This benchmark (`deno task bench:work`) runs the jobs of a work group on three managers and three
+ * brokers, and then the same jobs on three RabbitMQ nodes. It writes a table in docs/figures.md. If
+ * RabbitMQ or Go is missing, or with `--alone`, it only prints trilog's results.
  */
 
 import { nowMs, sleep, withHarness } from "../e2e/harness.ts";
-import { report, whole } from "./figures.ts";
+import { formatInteger, report } from "./figures.ts";
 import { type JobQueue, rabbitJobs, trilogJobs } from "./job_queues.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
 import { memoryMiB } from "./processor_time.ts";
@@ -14,8 +14,10 @@ const WARMING_JOBS = 10_000;
 const FINISHED_JOBS = 100_000;
 const SINGLE_JOBS = 2_000;
 const WAITING_JOBS = 1_000_000;
-/** Time for servers to give memory back that only the load has needed: V8 begins after 8 s. */
-const REST_MS = 20_000;
+/**
+ * The time for servers to release memory after the load. V8 starts to release it after 8 seconds.
+ */
+const SETTLE_MS = 20_000;
 
 const TITLES = {
   perSecond: "jobs finished a second",
@@ -35,7 +37,7 @@ function spread(times: readonly number[]): string {
 
 async function measure(queue: JobQueue): Promise<Figures> {
   const restingMiB = async () => {
-    await sleep(REST_MS);
+    await sleep(SETTLE_MS);
     return memoryMiB(...queue.pids);
   };
   const perSecond = async (count: number) => {
@@ -43,21 +45,21 @@ async function measure(queue: JobQueue): Promise<Figures> {
     return count / await queue.finish(count) * 1_000;
   };
   await perSecond(WARMING_JOBS);
-  const figures: Figures = { perSecond: whole(await perSecond(FINISHED_JOBS)) };
-  const { said, kept } = await queue.follow(SINGLE_JOBS);
-  figures.said = spread(said);
-  if (kept !== undefined) figures.kept = spread(kept);
+  const figures: Figures = { perSecond: formatInteger(await perSecond(FINISHED_JOBS)) };
+  const { acknowledged, committed } = await queue.measureLatency(SINGLE_JOBS);
+  figures.said = spread(acknowledged);
+  if (committed !== undefined) figures.kept = spread(committed);
   console.error(figures);
   const before = await restingMiB();
   const startMs = nowMs();
   await queue.fill(WAITING_JOBS);
-  figures.fillSeconds = whole((nowMs() - startMs) / 1_000);
+  figures.fillSeconds = formatInteger((nowMs() - startMs) / 1_000);
   const waiting = await restingMiB();
-  figures.before = whole(before);
-  figures.waiting = whole(waiting - before);
-  if (queue.putOff === undefined) return figures;
-  await queue.putOff(WAITING_JOBS);
-  return { ...figures, putOff: whole(await restingMiB() - waiting) };
+  figures.before = formatInteger(before);
+  figures.waiting = formatInteger(waiting - before);
+  if (queue.delayJobs === undefined) return figures;
+  await queue.delayJobs(WAITING_JOBS);
+  return { ...figures, putOff: formatInteger(await restingMiB() - waiting) };
 }
 
 if (import.meta.main) {

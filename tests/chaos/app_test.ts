@@ -1,16 +1,18 @@
-/** `trilog chaos --app` on two programs: one forgets what it did, and one keeps it. */
+/**
+ * This test runs `trilog chaos --app` on two consumer programs, of which only one is idempotent.
+ */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { portBlock, withHarness } from "../e2e/harness.ts";
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
-Deno.test("a program that is killed before it acknowledges does things twice, unless it notes them", async () => {
+Deno.test("a program that is killed before it acknowledges repeats its work, unless it records what it has done", async () => {
   await withHarness(async (harness) => {
     const directory = harness.temporaryDirectory();
     const charge = 'read -r order; echo "charged $order"; sleep 0.2';
-    // The kill comes before it notes the next one.
+    // The program is killed before it records the next order.
     const careful =
       `read -r order; sleep 0.2; mkdir "${directory}/$order" 2>/dev/null && echo "charged $order"; exit 0`;
     const results = [];
@@ -21,7 +23,7 @@ Deno.test("a program that is killed before it acknowledges does things twice, un
         `${harness.binary} work $TRILOG_TOPIC --group $TRILOG_GROUP --lease 2s -- sh ${file}`;
       const words = ["--orders", "20", "--seed", "2", "--base-port", String(portBlock())];
       const process = harness.start("chaos", "--app", worker, ...words);
-      const code = await process.status(PATIENCE_MS);
+      const code = await process.status(TIMEOUT_MS);
       console.log(process.text("stderr"));
       results.push([code, process.text("stdout")] as const);
     }

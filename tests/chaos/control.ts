@@ -1,20 +1,26 @@
-/** Control builds: the tree with a small mistake in it, which a run must catch. */
+/**
+ * This module creates control builds. A control build is a copy of the sources with a small
+ * deliberate bug, which a chaos run must detect.
+ */
 
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-/** As `tests/mutants` has them. */
+/** A change to the sources, in the format that `tests/mutants` uses. */
 export interface Change {
-  /** From the root of the repository. */
+  /** The path of the file, relative to the repository root. */
   readonly file: string;
-  /** Text that the file contains exactly once. */
+  /** The text to replace, which must occur exactly once in the file. */
   readonly find: string;
   readonly put: string;
 }
 
-/** Copies the sources into `directory`, changes them, and gives a command that runs the copy. */
+/**
+ * Copies the sources into `directory`, applies the change, and returns a command that runs the
+ * copy.
+ */
 export function controlBuild(directory: string, { file, find, put }: Change): string {
   for (const item of ["lib", "cmd", "main.ts", "deno.json", "deno.lock"]) {
     copySync(join(ROOT, item), join(directory, item));
@@ -26,7 +32,7 @@ export function controlBuild(directory: string, { file, find, put }: Change): st
   return sourcesCommand(directory, directory);
 }
 
-/** A command in `directory` that runs the sources in `root`, with every right. */
+/** Writes a command into `directory` that runs the sources in `root` with all permissions. */
 export function sourcesCommand(directory: string, root: string = ROOT): string {
   const command = join(directory, "trilog");
   const run = `exec "${Deno.execPath()}" run --quiet -A --no-check "${join(root, "main.ts")}"`;

@@ -1,4 +1,7 @@
-/** `trilog chaos` as a user runs it, and that it catches a build that loses money. */
+/**
+ * These tests run `trilog chaos` as a user would, and check that it detects a build that loses
+ * money.
+ */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -6,8 +9,8 @@ import { join } from "@std/path";
 import { type Harness, portBlock, withHarness } from "../e2e/harness.ts";
 import { controlBuild, sourcesCommand } from "./control.ts";
 
-/** Longer than any run here. */
-const PATIENCE_MS = 180_000;
+/** The time limit, which is longer than any run in this file. */
+const TIMEOUT_MS = 180_000;
 
 async function chaos(harness: Harness, ...words: string[]) {
   const directory = harness.temporaryDirectory();
@@ -15,20 +18,20 @@ async function chaos(harness: Harness, ...words: string[]) {
   const common = ["--base-port", String(portBlock()), "--html", page];
   const process = harness.start("chaos", ...words, ...common);
   await process.endInput();
-  const code = await process.status(PATIENCE_MS);
+  const code = await process.status(TIMEOUT_MS);
   const [stdout, stderr] = [process.text("stdout"), process.text("stderr")];
   console.log(stderr + stdout);
   return { code, stdout, stderr, html: existsSync(page) ? Deno.readTextFileSync(page) : "" };
 }
 
-Deno.test("one command breaks a bank and shows that the money is conserved", async () => {
+Deno.test("one command injects faults into a bank and shows that the money is conserved", async () => {
   await withHarness(async (harness) => {
     const words = ["--duration", "6s", "--chaos", "kill,one-way,clock", "--seed", "1"];
     const { code, stdout, stderr, html } = await chaos(harness, ...words);
     assertEquals(code, 0);
     assertMatch(stdout, /^KEPT: the money is conserved: [\d,]+ transfers, .*kills?/);
     assertMatch(stdout, /the history is linearizable/);
-    assertMatch(stderr, /clock is left out: the single file may start no compiler/);
+    assertMatch(stderr, /clock is skipped: the trilog binary is not permitted to run a compiler/);
     assert(html.includes("The money is conserved"), "the page shows the verdict");
   });
 });
@@ -38,7 +41,7 @@ Deno.test("Ctrl-C stops all servers and leaves no files", async () => {
     const [port, directory] = [portBlock(), harness.temporaryDirectory()];
     const words = ["chaos", "--seed", "1", "--base-port", String(port)];
     const process = harness.startCommand("env", `TMPDIR=${directory}`, harness.binary, ...words);
-    await process.line("stderr", /^ +\d+\.\d s /, { patienceMs: PATIENCE_MS });
+    await process.line("stderr", /^ +\d+\.\d s /, { timeoutMs: TIMEOUT_MS });
     process.signal("SIGINT");
     assertEquals([await process.status(), process.text("stdout")], [130, ""]);
     Deno.listen({ hostname: "127.0.0.1", port }).close();
@@ -46,7 +49,7 @@ Deno.test("Ctrl-C stops all servers and leaves no files", async () => {
   });
 });
 
-Deno.test("disks that fail and power losses are survived", async () => {
+Deno.test("the cluster survives disk failures and power losses", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-sources-" });
   try {
     await withHarness(async (harness) => {
@@ -75,11 +78,11 @@ Deno.test("a build that acknowledges without a sync is caught by a power loss", 
         return result;
       };
       let result = await run(1);
-      if (result.stderr.includes("power is left out")) return;
-      const losses = /(not linearizable|Cannot find the money|.* there is no account p\d)/;
+      if (result.stderr.includes("power is skipped")) return;
+      const losses = /(not linearizable|Cannot reconcile the accounts|.* there is no account p\d)/;
       const caught = new RegExp(`^BROKEN: the bank broke: ${losses.source}`);
-      // A segment that has just been closed is synced all the same: then nothing was lost. And a
-      // run on a busy machine may be too slow to count.
+      // Try several seeds. Nothing is lost if a segment has just been closed, because closing syncs
+      // it, and a run on a busy machine may be too slow to be conclusive.
       for (let seed = 2; !caught.test(result.stdout) && seed <= 4; seed += 1) {
         result = await run(seed);
       }

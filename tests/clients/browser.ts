@@ -1,50 +1,50 @@
-/** A real browser on the pages of trilog. */
+/** This module opens trilog's pages in a real browser. */
 
 import { assertEquals } from "@std/assert";
 import axe, { type AxeResults } from "axe-core";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
-import { PATIENCE_MS } from "../e2e/harness.ts";
+import { TIMEOUT_MS } from "../e2e/harness.ts";
 
-/** By how much a page is wider than its window. */
-export const OVERHANG =
+/** An expression for the number of pixels by which a page is wider than its window. */
+export const HORIZONTAL_OVERFLOW =
   "document.documentElement.scrollWidth - document.documentElement.clientWidth";
 
-/** A browser that is closed by `await using`. */
+/** Launches a browser, which `await using` closes. */
 export function launch(path: string): Promise<Browser> {
-  // Chromium's own sandbox does not start for root, as in containers.
+  // Chromium's sandbox does not start for the root user, which is common in containers.
   const args = Deno.uid() === 0 ? ["--no-sandbox"] : [];
   return chromium.launch({ executablePath: path, args });
 }
 
-/** Collects what a page complains about: errors, and what its policy forbade. */
-export function complaintsOf(page: Page): readonly string[] {
-  const complaints: string[] = [];
-  page.on("pageerror", (error) => complaints.push(error.message));
+/** Collects the errors of a page, including violations of its content security policy. */
+export function collectErrors(page: Page): readonly string[] {
+  const pageErrors: string[] = [];
+  page.on("pageerror", (error) => pageErrors.push(error.message));
   page.on("console", (message) => {
-    if (message.type() === "error" || message.type() === "warning") complaints.push(message.text());
+    if (message.type() === "error" || message.type() === "warning") pageErrors.push(message.text());
   });
-  return complaints;
+  return pageErrors;
 }
 
 export async function openPage(context: BrowserContext, url: string) {
   const page = await context.newPage();
-  page.setDefaultTimeout(2 * PATIENCE_MS);
-  const errors = complaintsOf(page);
+  page.setDefaultTimeout(2 * TIMEOUT_MS);
+  const errors = collectErrors(page);
   await page.goto(url);
   return { page, errors };
 }
 
-/** A live page may be dimmed for a moment, when its news are late. */
-const LOOKS = 3;
+/** The number of attempts. A live page may be dimmed briefly when its updates are late. */
+const MAX_ATTEMPTS = 3;
 
-/** Fails with the serious findings of axe-core: contrast, names, roles, keyboard. */
+/** Fails if axe-core finds serious problems with contrast, names, roles or keyboard access. */
 export async function assertAccessible(page: Page, what: string): Promise<void> {
-  // Colours that fade have no contrast to speak of.
+  // Disable animations, because colours have too little contrast while they fade.
   await page.emulateMedia({ reducedMotion: "reduce" });
-  // As scripts of the debugger, which the page's own policy does not concern.
+  // Scripts that the debugger evaluates are exempt from the page's content security policy.
   await page.evaluate(axe.source);
   let findings = await seriousFindings(page);
-  for (let look = 1; look < LOOKS && findings.length > 0; look += 1) {
+  for (let attempt = 1; attempt < MAX_ATTEMPTS && findings.length > 0; attempt += 1) {
     await page.waitForSelector("main.lost", { state: "detached" });
     findings = await seriousFindings(page);
   }

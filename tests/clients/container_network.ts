@@ -1,12 +1,17 @@
 /**
- * A host with containers, as Docker builds them: a bridge, a network namespace with a veth pair for
- * each container, and published ports by destination NAT. The host is a namespace, too, so nothing
- * leads out of it.
+ * This module builds a container network as Docker does. It has a bridge, a network namespace with
+ * a veth pair for each container, and ports that are published by destination NAT. The host is also
+ * a namespace, so no traffic can leave the test.
  */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { type Finished, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
+import {
+  type Harness,
+  type ProcessResult,
+  type RunningProcess,
+  skippedIf,
+} from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const BRIDGE = "ip link add br0 type bridge && ip link add v0 type veth peer name v1";
@@ -17,21 +22,24 @@ const nsenter = findProgram("nsenter");
 const canBridge = findProgram("ip with bridges", ["unshare"], ["-n", "sh", "-c", BRIDGE]);
 const canMap = findProgram("nft with NAT", ["unshare"], ["-n", "nft", NAT]);
 
-/** Declares tests that are skipped where namespaces or one of these programs are missing. */
+/** Declares tests that are skipped if namespaces or one of these programs are unavailable. */
 export function withContainers(...programs: readonly (string | null)[]) {
   return skippedIf([unshare, nsenter, canBridge, canMap, ...programs].includes(null));
 }
 
 const GATEWAY = "172.30.0.1";
 
-/** Names come from the file $1 alone. */
+/** A script that sets up a namespace in which host names resolve only from the file $1. */
 const NAMESPACE = `
 echo 'hosts: files' > "$1.order" && mount --bind "$1.order" /etc/nsswitch.conf || exit
 mount --bind "$1" /etc/hosts && ip link set lo up || exit
 echo up; exec cat
 `;
 
-/** Containers see a connection to a published port of the host's loopback come from the gateway. */
+/**
+ * A script that sets up the host. Inside a container, a connection to a port that is published on
+ * the host's loopback interface appears to come from the gateway.
+ */
 const HOST = `
 ip link add br0 type bridge && ip address add ${GATEWAY}/24 dev br0 && ip link set br0 up &&
 echo 1 > /proc/sys/net/ipv4/conf/br0/route_localnet &&
@@ -42,31 +50,31 @@ nft 'add table ip ports
 `;
 
 export class Namespace {
-  private readonly holder: Running;
+  private readonly holder: RunningProcess;
 
-  /** `hosts`: the content of its /etc/hosts. */
+  /** `hosts` is the content of the namespace's /etc/hosts. */
   constructor(private readonly harness: Harness, hosts: string) {
     const file = join(harness.temporaryDirectory(), "hosts");
     Deno.writeTextFileSync(file, `127.0.0.1 localhost\n${hosts}`);
     this.holder = harness.startCommand(unshare!, "-m", "-n", "sh", "-c", NAMESPACE, "sh", file);
   }
 
-  /** Resolves with the id of its process when it can be entered. */
+  /** Waits until the namespace can be entered, and returns the id of its process. */
   async ready(): Promise<number> {
     await this.holder.line("stdout", /^up$/);
     return this.holder.pid;
   }
 
-  start(...words: readonly string[]): Running {
+  start(...words: readonly string[]): RunningProcess {
     return this.harness.startCommand(nsenter!, ...this.entering(words));
   }
 
-  run(words: readonly string[], input = ""): Promise<Finished> {
+  run(words: readonly string[], input = ""): Promise<ProcessResult> {
     return this.harness.runWith(nsenter!, this.entering(words), input);
   }
 
-  /** The standard output of a program that must succeed. */
-  async done(words: readonly string[], input = ""): Promise<string> {
+  /** Runs a program that must succeed, and returns its standard output. */
+  async runOk(words: readonly string[], input = ""): Promise<string> {
     const { code, stdout, stderr } = await this.run(words, input);
     assertEquals(code, 0, `${words.join(" ")}: ${stderr}${stdout}`);
     return stdout;
@@ -84,28 +92,28 @@ export class ContainerNetwork {
     private readonly names: readonly string[],
   ) {}
 
-  /** Containers find each other by their names. The host does not know them. */
+  /** Starts the containers. They can resolve each other's names, but the host cannot. */
   static async start(harness: Harness, names: readonly string[]): Promise<ContainerNetwork> {
     const host = new Namespace(harness, "127.0.0.1 queue.example.test\n");
     await host.ready();
-    await host.done(["sh", "-c", HOST]);
+    await host.runOk(["sh", "-c", HOST]);
     const hosts = names.map((name, at) => `${addressOf(at)} ${name}\n`).join("");
     const containers = names.map(() => new Namespace(harness, hosts));
     for (const [at, container] of containers.entries()) {
       const pair = `ip link add v${at} type veth peer name eth0 netns ${await container.ready()}`;
-      await host.done(["sh", "-c", `${pair} && ip link set v${at} master br0 up`]);
+      await host.runOk(["sh", "-c", `${pair} && ip link set v${at} master br0 up`]);
       const link = `ip address add ${addressOf(at)}/24 dev eth0 && ip link set eth0 up`;
-      await container.done(["sh", "-c", `${link} && ip route add default via ${GATEWAY}`]);
+      await container.runOk(["sh", "-c", `${link} && ip route add default via ${GATEWAY}`]);
     }
     const byName = Object.fromEntries(names.map((name, at) => [name, containers[at]]));
     return new ContainerNetwork(host, byName, names);
   }
 
-  /** As `docker run -p 127.0.0.1:OUTER:INNER`. */
+  /** Publishes a port, like `docker run -p 127.0.0.1:OUTER:INNER`. */
   async publish(name: string, outer: number, inner: number): Promise<void> {
     const to = `${addressOf(this.names.indexOf(name))}:${inner}`;
     const rule = `ip daddr 127.0.0.1 tcp dport ${outer} dnat to ${to}`;
-    await this.host.done(["nft", `add rule ip ports published ${rule}`]);
+    await this.host.runOk(["nft", `add rule ip ports published ${rule}`]);
   }
 }
 

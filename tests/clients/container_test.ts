@@ -1,6 +1,7 @@
 /**
- * The single file under the conditions of containers, which namespaces of the kernel give without an
- * engine: another user, a root that cannot be written, temporary files that cannot be run, process 1.
+ * These tests run the binary under the conditions of a container, using kernel namespaces instead
+ * of a container engine. It runs as another user and as process 1, with a read-only root and a
+ * temporary directory that does not allow execution.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
@@ -10,7 +11,7 @@ import {
   eventually,
   type Harness,
   ROOT,
-  type Running,
+  type RunningProcess,
   skippedIf,
 } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
@@ -21,7 +22,10 @@ const tini = findProgram("tini");
 const withInit = skippedIf(unshare === null || tini === null);
 const USER = 1_234;
 
-/** Makes the root that $1 names as a container's; runs the words after it there, as process 1. */
+/**
+ * A script that turns the directory $1 into a container's root and runs the remaining arguments
+ * there as process 1.
+ */
 const CONTAINER = `
 root=$1; shift
 mount --rbind / "$root/root" && mount -o remount,ro,bind "$root/root" || exit
@@ -34,14 +38,14 @@ exec env -i PATH=/usr/bin:/bin XDG_CACHE_HOME="$root/lib" XDG_STATE_HOME="$root/
   "$(command -v chroot || echo /usr/sbin/chroot)" --userspec=${USER}:${USER} "$root/root" "$@"
 `;
 
-/** Sends a signal to process 1 of the namespace that `unshare` has made, if that still runs. */
-function signalChild({ pid, exited }: Running, signal: Deno.Signal): void {
+/** Sends a signal to process 1 of the namespace that `unshare` created, if it is still running. */
+function signalChild({ pid, exited }: RunningProcess, signal: Deno.Signal): void {
   if (exited) return;
   const children = Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`);
   for (const child of children.split(" ").filter(Boolean)) Deno.kill(Number(child), signal);
 }
 
-/** The file as the Containerfile installs it, in a directory that tests may call the root's. */
+/** Installs the binary as the Containerfile does, in a directory that tests can use as the root. */
 async function installed(harness: Harness): Promise<{ root: string; trilog: string }> {
   const root = harness.temporaryDirectory();
   const trilog = join(root, "trilog");
@@ -55,7 +59,7 @@ async function installed(harness: Harness): Promise<{ root: string; trilog: stri
   return { root, trilog };
 }
 
-inContainer.test("any user runs the container on a read-only root, and SIGTERM ends its process 1", async (harness) => {
+inContainer.test("any user can run the container on a read-only root, and SIGTERM stops its process 1", async (harness) => {
   const { root, trilog } = await installed(harness);
   const stops: (() => void)[] = [];
   using _ = { [Symbol.dispose]: () => stops.forEach((stop) => stop()) };
@@ -90,9 +94,9 @@ withInit.test("the image's entry point reaps the orphans of jobs, and passes SIG
   );
   const { text } = await server.line("stderr", /^listening on /);
   const bootstrap = ["--bootstrap", text.slice("listening on ".length)];
-  await eventually("a topic", () => harness.done(["topic", "create", "jobs", ...bootstrap]));
-  await harness.done(["produce", "jobs", ...bootstrap], "one\n");
-  // The job leaves an orphan, and waits until that has been reaped. A zombie would stay in /proc.
+  await eventually("a topic", () => harness.runOk(["topic", "create", "jobs", ...bootstrap]));
+  await harness.runOk(["produce", "jobs", ...bootstrap], "one\n");
+  // The job leaves an orphan process and waits until it is reaped. A zombie would stay in /proc.
   const job = "orphan=$(sleep 0.1 >/dev/null & echo $!); " +
     "while [ -e /proc/$orphan ]; do sleep 0.1; done; echo reaped";
   const worker = harness.startCommand(
@@ -106,7 +110,7 @@ withInit.test("the image's entry point reaps the orphans of jobs, and passes SIG
   assertEquals(await worker.status(), 143, worker.text("stderr"));
 });
 
-inContainer.test("where programs may not run nothing is unpacked, and another directory is taken", async (harness) => {
+inContainer.test("a directory that does not allow execution is skipped, and the binary unpacks into another", async (harness) => {
   const root = harness.temporaryDirectory();
   const home = join(root, "home");
   Deno.mkdirSync(home);

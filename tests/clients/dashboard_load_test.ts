@@ -1,7 +1,7 @@
 /**
- * The dashboard of a cluster with 1,000 partitions that all get messages. The servers' answers are
- * made here and cross the real codecs. The test prints what the page costs the browser and the
- * manager, and fails only where the page does not show all of it.
+ * This test opens the dashboard of a cluster with 1,000 partitions that all receive messages. The
+ * servers' responses are generated here and pass through the real codecs. The test prints the load
+ * that the page puts on the browser and the manager, and fails only if the page is incomplete.
  */
 
 import { assertEquals } from "@std/assert";
@@ -22,7 +22,7 @@ import {
   type Method,
   metricsMethod,
 } from "../../lib/queue/protocol/mod.ts";
-import { dashboardRoutes } from "../../lib/tools/dashboard/mod.ts";
+import { dashboardRoutes } from "../../lib/monitor/dashboard/mod.ts";
 import { sleep } from "../e2e/harness.ts";
 import { processorMs } from "../processor_time.ts";
 import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
@@ -30,12 +30,12 @@ import { launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
 
 const PARTITIONS = 1_000;
-const LOOK_MS = 10_000;
+const OBSERVE_MS = 10_000;
 const BROKERS = ["b1", "b2", "b3"];
-/** What a broker counts for each partition that it leads. */
+/** The number of metric series that a broker reports for each partition that it leads. */
 const SERIES = 6;
 
-/** Answers of servers whose partitions all get messages. */
+/** Simulates the responses of servers whose partitions all receive messages. */
 class BusyCluster implements Caller {
   private messages = 0;
 
@@ -54,7 +54,7 @@ class BusyCluster implements Caller {
       partition({
         topic: "many",
         partition: at,
-        groupId: `p/1/${at}`,
+        raftGroupId: `p/1/${at}`,
         leader: `r-${BROKERS[at % BROKERS.length]}`,
         endOffset: this.messages + at,
       }));
@@ -101,7 +101,7 @@ async function serveDashboard() {
   return await HttpServer.listen({ host: "127.0.0.1", port: 0, clock: systemClock, handle });
 }
 
-/** Tasks that keep the page from answering for more than 50 ms. */
+/** A script that records the longest task that blocks the page for more than 50 ms. */
 const WATCH_TASKS = `globalThis.longest = 0;
   new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) longest = Math.max(longest, duration);
@@ -110,9 +110,10 @@ const WATCH_TASKS = `globalThis.longest = 0;
 const path = findChromium();
 
 Deno.test({
-  name: "1,000 partitions are shown, and the page answers while all of them get messages",
+  name: "1,000 partitions are shown, and the page stays responsive while all of them receive " +
+    "messages",
   ignore: path === null,
-  // The clock of the feed goes on for a while after the last page.
+  // The timer of the update feed keeps running for a while after the last page closes.
   sanitizeOps: false,
   sanitizeResources: false,
   fn: async () => {
@@ -135,9 +136,9 @@ Deno.test({
         await page.goto(`${url}#/${view}`);
         await sleep(1_000);
         const [before, beforeMs] = [await scriptMs(), processorMs()];
-        await sleep(LOOK_MS);
-        const manager = ((processorMs() - beforeMs) / LOOK_MS * 100).toFixed(1);
-        const scripts = ((await scriptMs() - before) / LOOK_MS * 100).toFixed(1);
+        await sleep(OBSERVE_MS);
+        const manager = ((processorMs() - beforeMs) / OBSERVE_MS * 100).toFixed(1);
+        const scripts = ((await scriptMs() - before) / OBSERVE_MS * 100).toFixed(1);
         const longest = await page.evaluate("Math.round(longest)");
         console.log(
           `${view || "overview"}: scripts take ${scripts} % of a core, the longest task ` +
@@ -146,7 +147,7 @@ Deno.test({
       }
       await page.click("text=Topics");
       await page.waitForSelector("h1:text('Topics')", { state: "attached" });
-      // There are no messages behind these partitions.
+      // The simulated partitions contain no messages, so requests for messages fail.
       assertEquals(errors.filter((error) => !error.includes("400 (Bad Request)")), []);
     } finally {
       server.closeNow();

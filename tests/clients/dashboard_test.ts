@@ -1,11 +1,11 @@
-/** The dashboard in a real browser, on a real cluster. */
+/** These tests open the dashboard of a real cluster in a real browser. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { assertAccessible, launch, openPage, OVERHANG } from "./browser.ts";
+import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
-import { eventually, nowMs, PATIENCE_MS, skippedIf } from "../e2e/harness.ts";
-import { ask } from "../e2e/http_client.ts";
+import { eventually, nowMs, skippedIf, TIMEOUT_MS } from "../e2e/harness.ts";
+import { sendRequest } from "../e2e/http_client.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 
 const path = findChromium();
@@ -23,12 +23,12 @@ const VIEWS = [
   "servers/b1",
 ];
 
-inBrowser.test("every view, in both themes and a narrow window, is without errors and accessible", async (harness) => {
+inBrowser.test("every view is accessible and free of errors, in both themes and in a narrow window", async (harness) => {
   const managerFlags = ["--dashboard-operations"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
   await cluster.createTopic("logs", 4);
-  await cluster.done(["produce", "logs", "--partition", "0"], numberedLines(0, 500).join("\n"));
-  await cluster.done(["consume", "logs", "--group", "billing", "--max", "100"]);
+  await cluster.runOk(["produce", "logs", "--partition", "0"], numberedLines(0, 500).join("\n"));
+  await cluster.runOk(["consume", "logs", "--group", "billing", "--max", "100"]);
   const work = ["work", "logs", "--group", "mail", "--max", "1"];
   await harness.run([...work, "--bootstrap", cluster.bootstrap, "--", "true"]);
   const { http } = cluster.managers[0];
@@ -46,7 +46,7 @@ inBrowser.test("every view, in both themes and a narrow window, is without error
       }
       const what = `${view} in ${colorScheme}`;
       await assertAccessible(page, what);
-      const overhang = await page.evaluate(OVERHANG);
+      const overhang = await page.evaluate(HORIZONTAL_OVERFLOW);
       assertEquals([errors, overhang], [[], 0], what);
       await page.close();
     }
@@ -56,8 +56,8 @@ inBrowser.test("every view, in both themes and a narrow window, is without error
   const { page } = await openPage(context, `http://${http}/#/topics/logs/0`);
   await page.waitForSelector(".messages pre");
   assert((await page.textContent(".messages pre"))!.startsWith("line "));
-  // Only the last entries are shown, and each new leader has written one meanwhile.
-  await cluster.done(["produce", "logs", "--partition", "0"], "the last\n");
+  // The page shows only the last entries, and each new leader has appended one in the meantime.
+  await cluster.runOk(["produce", "logs", "--partition", "0"], "the last\n");
   await page.goto(`http://${http}/#/raft/logs/0`);
   await page.waitForSelector(".node.leader");
   await page.waitForSelector(".entries:has-text('1 message at offset 500')");
@@ -74,7 +74,7 @@ inBrowser.test("every view, in both themes and a narrow window, is without error
   const transfer = await page.textContent(`${lead} .plan`);
   assert(transfer!.includes("trilog cluster move logs/0 --to b2,"), transfer!);
   await page.click(`${lead} .plan button.main`);
-  assert((await page.textContent(`${lead} .note.done`))!.includes("b2 is to lead logs/0"));
+  assert((await page.textContent(`${lead} .note.done`))!.includes("b2 will lead logs/0"));
   const reset = "section:has-text('Reset a group')";
   await page.selectOption(`${reset} select[name=group]`, "billing");
   await page.click(`${reset} form button`);
@@ -83,20 +83,20 @@ inBrowser.test("every view, in both themes and a narrow window, is without error
   await page.click(`${reset} .plan button.main`);
   const done = await page.textContent(`${reset} .note`);
   assert(done!.includes("Group billing was reset in 4 partitions"), done!);
-  const place = "section:has-text('Place a partition')";
+  const place = "section:has-text('Move a partition')";
   await page.fill(`${place} input[name=partition]`, "1");
   await page.fill(`${place} input[name=to]`, "b3,b1,b2");
   await page.click(`${place} form button`);
   await page.click(`${place} .plan button.main`);
-  assert((await page.textContent(`${place} .note`))!.includes("logs/1 is on its way"));
-  await page.click("section:has-text('Even out the load') form button");
-  await page.click("section:has-text('Even out the load') .plan button.main");
-  const evened = await page.textContent("section:has-text('Even out the load') .note.done");
-  assert(evened!.includes("partitions are moving"), evened!);
+  assert((await page.textContent(`${place} .note`))!.includes("logs/1 is being moved"));
+  await page.click("section:has-text('Rebalance the cluster') form button");
+  await page.click("section:has-text('Rebalance the cluster') .plan button.main");
+  const evened = await page.textContent("section:has-text('Rebalance the cluster') .note.done");
+  assert(evened!.includes("Partitions moving now"), evened!);
 });
 
-inBrowser.test("killed brokers and managers show at once, in more tabs than a browser has connections", async (harness) => {
-  // What is shown is known before the managers declare a death.
+inBrowser.test("killed brokers and managers are shown at once, even with more tabs than the browser has connections", async (harness) => {
+  // The dashboard must show the failure before the managers declare the broker dead.
   const managerFlags = ["--time-to-dead", "10m"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
   const { http, process } = cluster.managers[0];
@@ -111,12 +111,12 @@ inBrowser.test("killed brokers and managers show at once, in more tabs than a br
   console.log(`suspect after ${Math.round(nowMs() - killedMs)} ms`);
   const history = (await openPage(context, `http://${http}/#/history`)).page;
   await history.waitForSelector(".timeline .down");
-  // The last moment that is kept may be one of a server that was slow.
+  // The most recent point in the history may have been recorded while a server was slow.
   await eventually("the past to have it", async () => {
     for (const key of ["End", "ArrowLeft"]) await history.press(".timeline svg", key);
     assertMatch((await history.textContent(".headline"))!, /\d: .*Broker b2 may be down/s);
     return true;
-  }, 2 * PATIENCE_MS);
+  }, 2 * TIMEOUT_MS);
   await history.close();
   for (const { process } of cluster.managers.slice(1)) process.signal("SIGKILL");
   await tabs[7].page.waitForSelector(".headline:has-text('The managers have no majority')");
@@ -129,21 +129,21 @@ inBrowser.test("killed brokers and managers show at once, in more tabs than a br
   assertEquals(other, `http://${cluster.managers[1].http}/`);
 });
 
-inBrowser.test("with a token the page asks for it once, and keeps only a cookie that scripts cannot read", async (harness) => {
+inBrowser.test("the page asks for the token once, and stores only a cookie that scripts cannot read", async (harness) => {
   const file = join(harness.temporaryDirectory(), "token");
   Deno.writeTextFileSync(file, "s3cret", { mode: 0o600 });
   const managerFlags = ["--token-file", file];
   const cluster = new QueueCluster(harness, { http: true, managers: 1, brokers: 0, managerFlags });
   const { http, process } = cluster.managers[0];
   await process.line("stderr", /serving HTTP/);
-  assertEquals((await ask(http!, "GET /dashboard/events")).http, 401);
+  assertEquals((await sendRequest(http!, "GET /dashboard/events")).http, 401);
   await using browser = await launch(path!);
   const context = await browser.newContext();
   const { page } = await openPage(context, `http://${http}/`);
   await page.fill("input[name=token]", "wrong");
   await page.click(".signin button");
   await page.waitForSelector(".signin .note.failed");
-  // Clients have a token of their own, made from that of the servers.
+  // Clients have a separate token, which is derived from the servers' token.
   const { stdout } = await harness.run(["token", "client", "--token-file", file]);
   await page.fill("input[name=token]", stdout.trim());
   await page.click(".signin button");

@@ -1,13 +1,13 @@
-/** Failures whose pages are looked at. */
+/** This module produces the failure pages that the browser tests inspect. */
 
-import { checkHistory } from "../../lib/tools/check/linearizability.ts";
-import { pictureOf } from "../../lib/tools/check/picture.ts";
+import { checkHistory } from "../../lib/verify/check/linearizability.ts";
+import { renderPage } from "../../lib/verify/check/picture.ts";
 import { controlBuild } from "../chaos/control.ts";
 import { MUTANTS } from "../mutants/mutants.ts";
 import { execute } from "../programs.ts";
-import { type Bar, historyOf } from "../tools/check/bars.ts";
+import { type Bar, historyOf } from "../verify/check/bars.ts";
 
-/** Runs the simulator of a build with a mistake, made in `directory`; it writes its page to `file`. */
+/** Builds a mutant in `directory` and runs its simulator, which writes a failure page to `file`. */
 export function failingSeed(directory: string, file: string) {
   const mistake = MUTANTS.find(({ name }) => name === "messages-before-their-sync")!;
   const words = ["sim", "--system", "kv", "--seed", "1", "--runs", "20", "--html", file];
@@ -19,5 +19,5 @@ export function staleReadPage(): string {
     return { process: "a", f: "write", input, at: [input * 2 + 1, input * 2 + 2] };
   });
   const stale: Bar = { process: "b", f: "read", output: 1, at: [100.5, 100.6] };
-  return pictureOf(checkHistory(historyOf([...writes, stale]), "register"));
+  return renderPage(checkHistory(historyOf([...writes, stale]), "register"));
 }

@@ -1,23 +1,26 @@
-/** The pages of an ATM and of a store's node: the Raft group live, and what is wrong with it. */
+/**
+ * These tests check the web pages of an ATM and of a key-value node, which show the live state of
+ * the Raft group and its problems.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { assertAccessible, launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
-import { type Running, skippedIf } from "../e2e/harness.ts";
+import { type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { KvCluster } from "../e2e/kv_cluster.ts";
 
 const path = findChromium();
 const inBrowser = skippedIf(path === null);
 
-/** The address of a node's page. */
-async function pageOf(process: Running): Promise<string> {
+/** Returns the URL of a node's page. */
+async function pageOf(process: RunningProcess): Promise<string> {
   const { text } = await process.line("stderr", /serving HTTP/);
   return `http://${/address=(\S+)/.exec(text)![1]}/`;
 }
 
-inBrowser.test("an ATM with --http shows its Raft group, and says what to do when two others are killed", async (harness) => {
+inBrowser.test("an ATM with --http shows its Raft group, and gives advice when the two other ATMs are killed", async (harness) => {
   const cluster = await AtmCluster.start(harness, 3, ["--http", "127.0.0.1:0"]);
   await cluster.at("a1").eventually("deposit alice 5");
   const url = await pageOf(cluster.process("a1"));
@@ -38,15 +41,15 @@ inBrowser.test("an ATM with --http shows its Raft group, and says what to do whe
   const headline = await page.textContent(
     ".headline.trouble:has-text('There is no majority: 2 of 3 nodes are needed')",
   );
-  const { findings } = await cluster.at("a1").done("explain");
+  const { findings } = await cluster.at("a1").sendOk("explain");
   assert(headline!.includes(findings[0].text), "the page and the command say the same");
 });
 
-inBrowser.test("a store's node shows its entries after a login with the token, and when it is gone itself", async (harness) => {
+inBrowser.test("a key-value node's page shows its entries after a login with the token, and reports when the node is down", async (harness) => {
   const file = join(harness.temporaryDirectory(), "token");
   Deno.writeTextFileSync(file, "s3cret", { mode: 0o600 });
   const login = ["--token-file", file];
-  // With leases the leader goes on sending heartbeats.
+  // With lease reads, an idle leader keeps sending heartbeats.
   const flags = ["--http", "127.0.0.1:0", "--reads", "lease", ...login];
   const cluster = await KvCluster.start(harness, 3, flags);
   const set = await cluster.run(["k1"], ["set", "color", "blue"], [...login, "--timeout", "60s"]);
@@ -59,10 +62,10 @@ inBrowser.test("a store's node shows its entries after a login with the token, a
   await page.click(".signin button");
   await page.waitForSelector(".headline.fine");
   await page.waitForSelector(".entries :text('set \"color\" to 4 bytes')");
-  // Elections and entries are not lost among heartbeats, which are shown when asked for.
+  // Heartbeats are hidden by default, so that they do not crowd out elections and entries.
   await page.waitForSelector(".feed :text('is leader in term')");
-  const beats = () => page.locator(".feed li", { hasText: "heartbeat" }).count();
-  assertEquals(await beats(), 0);
+  const heartbeatCount = () => page.locator(".feed li", { hasText: "heartbeat" }).count();
+  assertEquals(await heartbeatCount(), 0);
   await page.check("label:has-text('Heartbeats') input");
   await page.waitForSelector(".feed :text('heartbeat request')");
   await cluster.kill("k1");

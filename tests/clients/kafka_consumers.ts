@@ -1,10 +1,13 @@
-/** Programs that speak Kafka's protocol, and which of them this machine has. */
+/** This module runs third-party Kafka consumers and finds out which of them are installed. */
 
 import { join } from "@std/path";
-import type { Harness, Running } from "../e2e/harness.ts";
+import type { Harness, RunningProcess } from "../e2e/harness.ts";
 import { findProgram, findPython } from "../programs.ts";
 
-/** Prints `PARTITION OFFSET` for each message of topic `t`; the values follow in the arguments. */
+/**
+ * A script that prints `PARTITION OFFSET` for each message of topic `t`. It takes its settings as
+ * arguments.
+ */
 const kafkaPython = `
 import sys
 from kafka import KafkaConsumer
@@ -30,23 +33,29 @@ while True:
         print(message.partition(), message.offset(), flush=True)
 `;
 
-/** By Debian's names of them; each gives the path of its program, or null where it is missing. */
+/**
+ * For each Debian package name, a function that returns the program's path, or null if it is
+ * missing.
+ */
 const programs = {
   kcat: () => findProgram("kcat", ["kcat", "kafkacat"], ["-V"]),
   "python3-kafka": () => findPython("kafka"),
   "python3-confluent-kafka": () => findPython("confluent_kafka"),
 } as const;
 
-/** Foreign clients that this machine has, by name, with their programs; names the missing ones. */
-export function presentClients(): Map<keyof typeof programs, string> {
+/**
+ * Returns the programs of the installed clients by name, and prints the names of the missing
+ * clients.
+ */
+export function installedClients(): Map<keyof typeof programs, string> {
   const names = Object.keys(programs) as (keyof typeof programs)[];
   const found = names.map((name) => [name, programs[name]()] as const);
   return new Map(found.filter((entry): entry is [typeof entry[0], string] => entry[1] !== null));
 }
 
-/** Words that consume as a member of a group, and print a line for each message. */
-function consumerWords(client: string, servers: string, group: string): readonly string[] {
-  const program = presentClients().get(client as keyof typeof programs);
+/** Returns a command that consumes as a member of a group and prints a line for each message. */
+function consumerCommand(client: string, servers: string, group: string): readonly string[] {
+  const program = installedClients().get(client as keyof typeof programs);
   switch (client) {
     case "kcat":
       return [
@@ -66,12 +75,12 @@ function consumerWords(client: string, servers: string, group: string): readonly
   }
 }
 
-/** A client that consumes topic `t` as a member of a group. */
+/** Starts a client that consumes topic `t` as a member of a group. */
 export function startConsumer(
   harness: Harness,
   client: string,
   servers: string,
   group: string,
-): Running {
-  return harness.startCommand(...consumerWords(client, servers, group));
+): RunningProcess {
+  return harness.startCommand(...consumerCommand(client, servers, group));
 }

@@ -1,29 +1,34 @@
+/** These tests check consumer groups whose members are third-party Kafka clients. */
+
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { allCommitted, describeGroup, settled } from "../e2e/group_members.ts";
 import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
 import { kafkaOf, withAdmin } from "./kafka/kafkajs_client.ts";
-import { presentClients, startConsumer } from "./kafka_consumers.ts";
+import { installedClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
 const PARTITIONS = 6;
-/** A member that was killed is missed after its session timeout. */
-const PATIENCE_MS = 90_000;
+/** The time limit, which includes the session timeout after which a killed member is removed. */
+const TIMEOUT_MS = 90_000;
 
 async function started(harness: Harness) {
   const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
   const servers = cluster.brokerAddresses;
   let sent = 0;
   const produce = async (count: number) => {
-    // Keys spread them over all partitions.
+    // The keys spread the messages over all partitions.
     const lines = Array.from({ length: count }, (_, at) => `key ${sent + at}:value\n`).join("");
-    await cluster.done(["produce", "t", "--key-separator", ":"], lines);
+    await cluster.runOk(["produce", "t", "--key-separator", ":"], lines);
     sent += count;
   };
   return { cluster, servers, produce, sent: () => sent };
 }
 
-/** A member for each name in `clients` joins; the first is killed, and the others take over. */
+/**
+ * Starts a member for each name in `clients`, kills the first, and checks that the others take
+ * over.
+ */
 async function shareAndReplace(
   harness: Harness,
   { cluster, servers, produce, sent }: Awaited<ReturnType<typeof started>>,
@@ -33,7 +38,7 @@ async function shareAndReplace(
   await produce(300);
   const members = clients.map((client) => startConsumer(harness, client, servers, group));
   const seen = () => new Set(members.flatMap((member) => member.lines("stdout")));
-  const allSeen = () => eventually("every message", () => seen().size === sent(), PATIENCE_MS);
+  const allSeen = () => eventually("every message", () => seen().size === sent(), TIMEOUT_MS);
   await settled(cluster, group, clients.length);
   await produce(300);
   await allSeen();
@@ -47,7 +52,7 @@ async function shareAndReplace(
   await Promise.all(others.map((member) => member.kill()));
 }
 
-const present = presentClients();
+const present = installedClients();
 const confluent = present.get("python3-confluent-kafka");
 const withSeveral = skippedIf(present.size < 2);
 const withConfluent = skippedIf(!confluent);
@@ -64,17 +69,17 @@ processes.test("three members of each Kafka client share a group; one that is ki
   }
 });
 
-withConfluent.test("a group of fifty members divides its partitions, and again when one leaves", async (harness) => {
+withConfluent.test("a group of fifty members assigns its partitions, and reassigns them when a member leaves", async (harness) => {
   const { cluster, servers } = await started(harness);
   await cluster.createTopic("crowd", 50);
   const connection = JSON.stringify({ servers, login: null });
   const program = join(import.meta.dirname!, "kafka/confluent_client.py");
   const crowd = harness.startCommand(confluent!, program, "crowd", connection, "crowd", "50");
-  const { text } = await crowd.line("stdout", /^50 members: /, { patienceMs: PATIENCE_MS });
+  const { text } = await crowd.line("stdout", /^50 members: /, { timeoutMs: TIMEOUT_MS });
   assertMatch(text, /^50 members: [\d.]+ s, 49 members: [\d.]+ s$/);
 });
 
-processes.test("kafkajs goes on where the group was, also while a broker and a manager are killed", async (harness) => {
+processes.test("kafkajs resumes at the committed offsets, even while a broker and a manager are killed", async (harness) => {
   const { cluster, servers, produce, sent } = await started(harness);
   await produce(200);
   const seen = new Set<string>();
@@ -91,26 +96,27 @@ processes.test("kafkajs goes on where the group was, also while a broker and a m
       return Promise.resolve();
     },
   });
-  const allSeen = () => eventually("every message", () => seen.size === sent(), PATIENCE_MS);
+  const allSeen = () => eventually("every message", () => seen.size === sent(), TIMEOUT_MS);
   await allSeen();
   await cluster.brokers[0].process.kill();
   await (await cluster.leadingManager()).process.kill();
   await produce(200);
   await allSeen();
   await allCommitted(cluster, "js");
-  // Where it is stopped while it changes the brokers that it fetches from, kafkajs never ends.
-  // When a fetch begins, it has just found them unchanged.
+  // kafkajs hangs if it is stopped while it changes the set of brokers that it fetches from. At the
+  // start of a fetch, it has just checked that the set is unchanged.
   await new Promise((resolve) => consumer.on(consumer.events.FETCH_START, resolve));
   await consumer.stop();
-  // It says only once that it leaves; a new coordinator may have to miss it.
+  // kafkajs sends LeaveGroup only once, so a new coordinator may have to wait for the session
+  // timeout.
   const isEmpty = async () => (await describeGroup(cluster, "js")).members.length === 0;
   await eventually("the group to be empty", isEmpty);
   await produce(50);
-  const rest = await cluster.done(["consume", "t", "--group", "js"]);
+  const rest = await cluster.runOk(["consume", "t", "--group", "js"]);
   assertEquals(rest.split("\n").length - 1, 50, "trilog's own client goes on there");
-  await cluster.done(["group", "reset", "js", "--topic", "t", "--to", "earliest"]);
-  const wanted = { groupId: "js", topics: ["t"] };
-  const [{ partitions }] = await withAdmin(kafka, (admin) => admin.fetchOffsets(wanted));
+  await cluster.runOk(["group", "reset", "js", "--topic", "t", "--to", "earliest"]);
+  const expected = { groupId: "js", topics: ["t"] };
+  const [{ partitions }] = await withAdmin(kafka, (admin) => admin.fetchOffsets(expected));
   assertEquals(partitions.length, PARTITIONS);
   assert(partitions.every(({ offset }) => offset === "0"));
 });

@@ -1,4 +1,7 @@
-/** Kafka Streams and Kafka Connect, unchanged and at their defaults, on a cluster that loses a broker. */
+/**
+ * These tests run unmodified Kafka Streams and Kafka Connect, with their default settings, on a
+ * cluster that loses a broker.
+ */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
@@ -6,7 +9,7 @@ import { settled } from "../e2e/group_members.ts";
 import { eventually, skippedIf } from "../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 import { Connect } from "./kafka/connect.ts";
-import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
+import { findJavaPrograms, START_MS, waitForCount } from "./kafka/java.ts";
 
 const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);
@@ -18,20 +21,20 @@ withJava.test("Kafka Streams counts words and windows, and restores its state", 
     harness.startCommand(...java!, "WordCount", servers, harness.temporaryDirectory());
   await cluster.createTopic("lines", 3);
   await cluster.createTopic("totals");
-  await cluster.done(["produce", "lines"], "a b a\nb c\na\n");
+  await cluster.runOk(["produce", "lines"], "a b a\nb c\na\n");
   const first = count();
-  await answerOf(first, /^a 3 3 restored 0$/);
+  await waitForCount(first, /^a 3 3 restored 0$/);
   await first.endInput();
   assertEquals(await first.status(START_MS), 0);
   await cluster.brokers[0].process.kill();
-  await cluster.done(["produce", "lines"], "a c\na\n");
+  await cluster.runOk(["produce", "lines"], "a c\na\n");
   const again = count();
-  await answerOf(again, /^a 5 5 restored [1-9]\d*$/);
+  await waitForCount(again, /^a 5 5 restored [1-9]\d*$/);
   await again.endInput();
   assertEquals(await again.status(START_MS), 0);
 });
 
-withJava.test("Kafka Connect moves lines from file to file, and goes on after kill -9", async (harness) => {
+withJava.test("Kafka Connect moves lines from file to file, and resumes after kill -9", async (harness) => {
   const cluster = await QueueCluster.started(harness);
   const servers = cluster.brokerAddresses;
   const connect = new Connect(harness, java!, servers);
@@ -44,7 +47,7 @@ withJava.test("Kafka Connect moves lines from file to file, and goes on after ki
   await connect.addConnectors();
   await lines(10);
   await eventually("its offset", async () => {
-    return (await connect.ask("GET", "/source/offsets")).includes('"line":10');
+    return (await connect.request("GET", "/source/offsets")).includes('"line":10');
   }, START_MS);
   await worker.kill();
   await cluster.brokers[0].process.kill();
@@ -53,7 +56,7 @@ withJava.test("Kafka Connect moves lines from file to file, and goes on after ki
   await lines(20);
 });
 
-withJava.test("consumers have the servers divide partitions, while a broker is killed", async (harness) => {
+withJava.test("consumers have the servers assign partitions, while a broker is killed", async (harness) => {
   const cluster = await QueueCluster.started(harness);
   const servers = cluster.brokerAddresses;
   const properties = join(harness.temporaryDirectory(), "consumer.properties");
@@ -72,7 +75,7 @@ withJava.test("consumers have the servers divide partitions, while a broker is k
   let sent = 0;
   const produce = async () => {
     const lines = Array.from({ length: 300 }, (_, at) => `${sent + at}\n`).join("");
-    await cluster.done(["produce", "t"], lines);
+    await cluster.runOk(["produce", "t"], lines);
     sent += 300;
   };
   const consumers = [consume(), consume()];

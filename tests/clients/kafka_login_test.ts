@@ -1,13 +1,16 @@
-/** Kafka clients log in as users of the cluster, and may do what these may. */
+/**
+ * These tests check that Kafka clients log in as users of the cluster and get those users'
+ * permissions.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Finished, type Harness, processes } from "../e2e/harness.ts";
+import { eventually, type Harness, processes, type ProcessResult } from "../e2e/harness.ts";
 import { kafkaOf, withAdmin } from "./kafka/kafkajs_client.ts";
-import { presentClients } from "./kafka_consumers.ts";
+import { installedClients } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
-/** Sends one message. */
+/** A script that sends one message. */
 const pythonProgram = `
 import sys
 from kafka import KafkaProducer
@@ -18,7 +21,7 @@ producer = KafkaProducer(bootstrap_servers=servers.split(","), sasl_mechanism=me
 producer.send(topic, b"by " + mechanism.encode()).get(30)
 `;
 
-/** A cluster whose user `shop` may write to `orders`, and read it. */
+/** Starts a cluster in which the user `shop` may write to and read from `orders`. */
 async function started(harness: Harness) {
   const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("orders");
@@ -26,11 +29,11 @@ async function started(harness: Harness) {
   const directory = harness.temporaryDirectory();
   const file = join(directory, "password");
   Deno.writeTextFileSync(file, "pencil-case\n", { mode: 0o600 });
-  await cluster.done(["user", "add", "root", "--admin", "--new-password-file", file]);
+  await cluster.runOk(["user", "add", "root", "--admin", "--new-password-file", file]);
   const asRoot = ["--user", "root", "--password-file", file];
-  await cluster.done(["user", "add", "shop", "--new-password-file", file, ...asRoot]);
+  await cluster.runOk(["user", "add", "shop", "--new-password-file", file, ...asRoot]);
   for (const right of ["produce", "consume"]) {
-    await cluster.done(["grant", "shop", right, "orders", ...asRoot]);
+    await cluster.runOk(["grant", "shop", right, "orders", ...asRoot]);
   }
   const servers = cluster.brokerAddresses;
   return { cluster, servers, asRoot };
@@ -43,12 +46,12 @@ async function kcat(
   mechanism: string | null,
   password: string,
   topic: string,
-): Promise<Finished> {
+): Promise<ProcessResult> {
   const login = mechanism === null
     ? []
     : ["security.protocol=SASL_PLAINTEXT", `sasl.mechanisms=${mechanism}`, "sasl.username=shop"]
       .concat(`sasl.password=${password}`).flatMap((setting) => ["-X", setting]);
-  // Without a login it tries until this time is over.
+  // Without a login, kcat retries until this timeout expires.
   const timeout = `message.timeout.ms=${mechanism === null ? 8_000 : 50_000}`;
   const flags = ["-P", "-t", topic, "-X", timeout, ...login];
   return await harness.runWith(program, ["-b", servers, ...flags], `by ${mechanism}\n`);
@@ -59,8 +62,8 @@ function loggedIn(servers: string, username: string, mechanism = "plain") {
   return kafkaOf(servers, { sasl });
 }
 
-/** Whether a user can make the topic `made` by Kafka's protocol. */
-function creates(servers: string, username: string): Promise<boolean> {
+/** Returns whether a user can create the topic `made` through Kafka's protocol. */
+function canCreateTopic(servers: string, username: string): Promise<boolean> {
   const made = { topics: [{ topic: "made" }] };
   return withAdmin(
     loggedIn(servers, username),
@@ -70,8 +73,8 @@ function creates(servers: string, username: string): Promise<boolean> {
 
 const MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 
-processes.test("Kafka clients log in by each mechanism, and get no further than their rights", async (harness) => {
-  const present = presentClients();
+processes.test("Kafka clients log in with each mechanism, and are limited to their permissions", async (harness) => {
+  const present = installedClients();
   const { cluster, servers, asRoot } = await started(harness);
   const written: string[] = [];
   const [program, python] = [present.get("kcat"), present.get("python3-kafka")];
@@ -103,13 +106,16 @@ processes.test("Kafka clients log in by each mechanism, and get no further than 
     await producer.disconnect();
     written.push(`by ${mechanism}`);
   }
-  const stored = await cluster.done(["consume", "orders", ...asRoot]);
+  const stored = await cluster.runOk(["consume", "orders", ...asRoot]);
   assertEquals(stored.trimEnd().split("\n"), written);
 
-  assertEquals([await creates(servers, "shop"), await creates(servers, "root")], [false, true]);
+  assertEquals([await canCreateTopic(servers, "shop"), await canCreateTopic(servers, "root")], [
+    false,
+    true,
+  ]);
   await eventually("both acts in the audit log, under the users' names", async () => {
     const audit = ["cluster", "audit", "--last", "100", "--json", ...asRoot];
-    const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
+    const acts = (await cluster.runOk(audit)).trim().split("\n").map((line) => JSON.parse(line));
     const lines = acts.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`);
     return lines.includes("shop: manager.create_topic (admin made): not_authorized") &&
       lines.includes("root: create topic made, partitions: 4: done");

@@ -1,15 +1,18 @@
-/** What Kafka clients write to real servers is read by trilog's own client, also after a failure. */
+/**
+ * These tests check that trilog's client reads what Kafka clients write to real servers, even after
+ * a failure.
+ */
 
 import { assertEquals } from "@std/assert";
 import { eventually, type Harness, processes } from "../e2e/harness.ts";
-import { type KafkaClient, KEYS, withoutRepeats } from "./kafka/client.ts";
+import { type KafkaClient, KEYS, withoutDuplicates } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
-/** Messages of each client, over all its compressions. */
+/** The number of messages that each client sends, in total over all its compression codecs. */
 const MESSAGES = 100_000;
 
-/** A cluster, and the clients that this machine has. */
+/** Starts a cluster and finds the installed clients. */
 async function started(harness: Harness) {
   const cluster = await QueueCluster.started(harness);
   const servers = cluster.brokerAddresses;
@@ -18,17 +21,17 @@ async function started(harness: Harness) {
 
 type ByKey = Partial<Record<string, string[]>>;
 
-/** The values that a client wrote to a topic by key, as trilog's own client reads them. */
+/** Reads a topic with trilog's client and returns the values by key. */
 async function valuesByKey(
   cluster: QueueCluster,
   client: KafkaClient,
   topic: string,
 ): Promise<ByKey> {
-  const printed = await cluster.done(["consume", topic, "--format", "%k %s\n"]);
-  return byKey(withoutRepeats(client, printed.trimEnd().split("\n")));
+  const printed = await cluster.runOk(["consume", topic, "--format", "%k %s\n"]);
+  return byKey(withoutDuplicates(client, printed.trimEnd().split("\n")));
 }
 
-/** What `count` messages are for each key, in order. */
+/** Returns the expected values of `count` messages by key, in order. */
 function expectedByKey(count: number): ByKey {
   return byKey(Array.from({ length: count }, (_, number) => `${number % KEYS} line ${number}`));
 }
@@ -37,11 +40,11 @@ function byKey(lines: readonly string[]): ByKey {
   return Object.groupBy(lines, (line) => line.split(" ")[0]);
 }
 
-processes.test("what Kafka clients write in every compression is read as it was sent", async (harness) => {
+processes.test("messages that Kafka clients write with any compression codec are read back unchanged", async (harness) => {
   const { cluster, clients } = await started(harness);
   for (const [topic, client] of clients) {
     const { codecs } = client;
-    // Whole hundreds, since messages have a hundred keys in turn.
+    // Use multiples of 100, because the messages cycle through 100 keys.
     const firstOf = (at: number) => 100 * Math.floor(MESSAGES / 100 * at / codecs.length);
     for (const [at, codec] of codecs.entries()) {
       const [first, next] = [firstOf(at), firstOf(at + 1)];
@@ -52,7 +55,7 @@ processes.test("what Kafka clients write in every compression is read as it was 
   }
 });
 
-processes.test("producers of Kafka clients go on when the leading broker is killed (-9)", async (harness) => {
+processes.test("Kafka producers continue when the leader's broker is killed with SIGKILL", async (harness) => {
   const { cluster, clients } = await started(harness);
   const count = 20_000;
   const names = [...clients.keys()];

@@ -1,18 +1,20 @@
-/** Kafka clients on a cluster with TLS and a token: `SASL_SSL`. */
+/** This test connects Kafka clients with `SASL_SSL` to a cluster that uses TLS and a token. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { type Harness, processes } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { withoutRepeats } from "./kafka/client.ts";
+import { withoutDuplicates } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 
-/** A cluster as docs/security.md makes it, and the files that its clients need. */
+/**
+ * Starts a cluster as described in docs/security.md, and creates the files that its clients need.
+ */
 async function secured(harness: Harness) {
   const directory = harness.temporaryDirectory();
   const [tls, token, clientToken] = ["tls", "token", "client-token"]
     .map((name) => join(directory, name));
-  const made = (...args: string[]) => harness.done(args);
+  const made = (...args: string[]) => harness.runOk(args);
   await made("tls", "init", tls, "127.0.0.1");
   Deno.writeTextFileSync(token, await made("token", "create"), { mode: 0o600 });
   const password = await made("token", "client", "--token-file", token);
@@ -33,15 +35,15 @@ processes.test("Kafka clients log in over TLS with the token for clients, and so
   for (const [topic, client] of await kafkaClients(harness, { servers, login })) {
     const load = { topic, codec: "none", first: 0, count: 100, pauseMs: 0 };
     assertEquals(await client.produce(load), "failed 0", topic);
-    assertEquals(withoutRepeats(client, await client.since(topic, 0)).length, 100, topic);
+    assertEquals(withoutDuplicates(client, await client.since(topic, 0)).length, 100, topic);
   }
 
   const source = await QueueCluster.started(harness, { managers: 1 });
   await source.createTopic("copied");
-  await source.done(["produce", "copied"], "one\ntwo\n");
+  await source.runOk(["produce", "copied"], "one\ntwo\n");
   const to = ["--to", servers, "--to-user", "token", "--to-password-file", clientToken];
-  await source.done(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
-  assertEquals(await cluster.done(["consume", "copied"]), "one\ntwo\n");
+  await source.runOk(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
+  assertEquals(await cluster.runOk(["consume", "copied"]), "one\ntwo\n");
   const unencrypted = ["mirror", ...to, "--timeout", "1s", "copied"];
   assertStringIncludes((await source.run(unencrypted)).stderr, "Cannot");
 });

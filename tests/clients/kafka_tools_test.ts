@@ -1,4 +1,7 @@
-/** The command line tools of Kafka 4.4 that docs/kafka.md says work: each is started as it is. */
+/**
+ * These tests run every command-line tool of Kafka 4.4 that docs/kafka.md lists as working, without
+ * modification.
+ */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -8,17 +11,20 @@ import { readReadmeTable } from "../readme_table.ts";
 import { findJavaPrograms } from "./kafka/java.ts";
 
 const TOOLS = 31;
-/** Time for all of them, on a busy machine. */
-const LONGEST_MS = 400_000;
+/** The time limit for all tools together, which allows for a busy machine. */
+const TIMEOUT_MS = 400_000;
 
-/** By name: the class with its arguments, and what it has to print. Earlier ones write what later ones read. */
+/**
+ * For each tool, its class with arguments and its expected output. Later tools read what earlier
+ * tools write.
+ */
 const commands: Readonly<Record<string, readonly [line: string, printed: RegExp]>> = {
   "topics": ["TopicCommand --create --topic t --partitions 1", /Created topic t/],
   "producer-perf-test": [
     "ProducerPerformance --topic t --num-records 100 --record-size 10 --throughput -1",
     /100 records sent/,
   ],
-  // Its group goes on with what each of the next ones writes.
+  // The following tools continue in this share group with the messages that are written for them.
   "verifiable-share-consumer": [
     "VerifiableShareConsumer --topic t --group-id s --offset-reset-strategy earliest --max-messages 9",
     /records_consumed/,
@@ -28,7 +34,7 @@ const commands: Readonly<Record<string, readonly [line: string, printed: RegExp]
     "consumer.ConsoleShareConsumer --topic t --group s --max-messages 1",
     /a line\n[^]*Processed a total of 1 messages/,
   ],
-  // Its messages are among those that the console shows.
+  // The console consumer's output includes these messages.
   "verifiable-producer": ["VerifiableProducer --topic t --max-messages 5", /startup_complete/],
   "share-consumer-perf-test": [
     "ShareConsumerPerformance --topic t --group s --num-records 5",
@@ -64,7 +70,7 @@ const commands: Readonly<Record<string, readonly [line: string, printed: RegExp]
   "features": ["FeatureCommand describe", /^(?!.*Exception)/s],
   "log-dirs": ["LogDirsCommand --describe", /"partition":"t-0","size":[1-9]/],
   "metadata-quorum": ["MetadataQuorumCommand describe --status", /CurrentVoters:.*CONTROLLER/],
-  // As with Kafka's own default, which has no authorizer.
+  // Kafka also refuses this by default, because it has no authorizer.
   "acls": ["AclCommand --list", /the cluster has no users/],
   "transactions": ["TransactionsCommand list", /TransactionalId/],
   "streams-groups": ["streams.StreamsGroupCommand --list", /^(?!.*Exception)/s],
@@ -94,12 +100,12 @@ withJava.test("Kafka's tools work at their defaults", async (harness) => {
   const server = ["--bootstrap-server", cluster.brokers[0].address];
   for (const [line] of Object.values(commands)) {
     const words = line.split(" ").map((word) => word === "FILE" ? file : word);
-    // Only this one wants it behind the verb.
+    // Only ClusterTool expects the server address after its subcommand.
     words.splice(words[0] === "ClusterTool" ? 2 : 1, 0, ...server);
     await tools.write(words.join("\t") + "\n");
   }
   await tools.endInput();
-  assertEquals(await tools.status(LONGEST_MS), 0);
+  assertEquals(await tools.status(TIMEOUT_MS), 0);
   const printed = tools.lines("stdout").join("\n").split(/^status \d+$/m);
   const failed = Object.entries(commands).flatMap(([name, [, expected]], at) =>
     expected.test(printed[at]) ? [] : [[name, printed[at]]]

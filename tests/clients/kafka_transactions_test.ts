@@ -1,12 +1,12 @@
-/** Kafka's own transactional clients, on a cluster that loses a broker. */
+/** These tests run Kafka's transactional clients on a cluster that loses a broker. */
 
 import { assert, assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { dirname, join } from "@std/path";
-import { eventually, type Harness, type Running, skippedIf, sleep } from "../e2e/harness.ts";
+import { eventually, type Harness, type RunningProcess, skippedIf, sleep } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { findPython } from "../programs.ts";
-import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
+import { findJavaPrograms, START_MS, waitForCount } from "./kafka/java.ts";
 
 const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);
@@ -16,10 +16,10 @@ const withFlink = skippedIf(flink === null);
 const withPython = skippedIf(python === null);
 
 /** Starts a program that moves messages from the topic `from` to the topic `to` in transactions. */
-type Mover = (servers: string) => Running;
+type Mover = (servers: string) => RunningProcess;
 
-/** It goes on from its last checkpoint in `directory`. */
-function startFlink(harness: Harness, servers: string, directory: string): Running {
+/** Starts Flink, which resumes from its last checkpoint in `directory`. */
+function startFlink(harness: Harness, servers: string, directory: string): RunningProcess {
   const checkpoints = [...walkSync(directory, { match: [/_metadata$/] })]
     .map(({ path }) => dirname(path))
     .sort((left, right) => numberOf(left) - numberOf(right));
@@ -36,7 +36,7 @@ function numberOf(checkpoint: string): number {
   return Number(checkpoint.split("-").at(-1));
 }
 
-async function killed(program: Running): Promise<void> {
+async function killed(program: RunningProcess): Promise<void> {
   program.signal("SIGKILL");
   await program.status(START_MS);
 }
@@ -45,7 +45,7 @@ function linesOf(text: string): string[] {
   return text.split("\n").filter((line) => line !== "");
 }
 
-/** Returns how many there were. */
+/** Moves all messages and returns their number. */
 async function moveAll(start: Mover, cluster: QueueCluster): Promise<number> {
   const servers = cluster.brokerAddresses;
   await cluster.createTopic("from", 3);
@@ -53,10 +53,10 @@ async function moveAll(start: Mover, cluster: QueueCluster): Promise<number> {
   let sent = 0;
   const produce = async () => {
     const lines = Array.from({ length: 300 }, (_, at) => `${sent + at}\n`).join("");
-    await cluster.done(["produce", "from"], lines);
+    await cluster.runOk(["produce", "from"], lines);
     sent += 300;
   };
-  const moved = async () => linesOf(await cluster.done(["consume", "to"]));
+  const moved = async () => linesOf(await cluster.runOk(["consume", "to"]));
   const allMoved = () =>
     eventually("all are moved", async () => (await moved()).length >= sent, START_MS);
   await produce();
@@ -88,7 +88,7 @@ withJava.test("Java moves messages exactly once while it and a broker are killed
     ...["--isolation-level", "read_committed"],
   );
   await eventually("all are read", () => reader.lines("stdout").length >= count, START_MS);
-  // Time for a message too many to show.
+  // Allow time for a duplicate to appear.
   await sleep(2_000);
   await killed(reader);
   assertEquals(new Set(reader.lines("stdout")).size, count);
@@ -117,26 +117,26 @@ withJava.test("Kafka Streams counts each word once, though it and a broker are k
     harness.startCommand(...java!, "WordCount", servers, state, "exactly_once_v2");
   await cluster.createTopic("lines", 3);
   await cluster.createTopic("totals");
-  const produce = () => cluster.done(["produce", "lines"], "a b\n".repeat(500));
+  const produce = () => cluster.runOk(["produce", "lines"], "a b\n".repeat(500));
   await produce();
   const first = count();
-  await answerOf(first, /^a 500 500 /);
+  await waitForCount(first, /^a 500 500 /);
   await produce();
   await killed(first);
   await cluster.brokers[0].process.kill();
   await produce();
   const second = count();
-  await answerOf(second, /^a 1500 1500 /);
+  await waitForCount(second, /^a 1500 1500 /);
   const committed = async () =>
-    linesOf(await cluster.done(["consume", "totals", "--json"]))
+    linesOf(await cluster.runOk(["consume", "totals", "--json"]))
       .map((line) => JSON.parse(line))
       .filter(({ key }) => key === "a")
       .map(({ value }) => Number(value));
-  // It answers with what it has not committed, too.
+  // The program's responses also include counts that it has not committed yet.
   await eventually("the last total", async () => (await committed()).includes(1_500), START_MS);
   await second.endInput();
   assertEquals(await second.status(START_MS), 0);
-  // What was counted and not committed is not there, so no total comes twice.
+  // Uncommitted counts are not visible, so no total appears twice.
   const totals = await committed();
   assert(totals.every((total, at) => at === 0 || total > totals[at - 1]), totals.join());
   assertEquals(totals.at(-1), 1_500);

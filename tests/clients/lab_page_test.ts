@@ -1,40 +1,46 @@
-/** The lab's page in a real browser: it runs what the program runs, and it is accessible. */
+/**
+ * These tests open the lab's page in a real browser. They check that it runs the same simulation as
+ * the command, and that it is accessible.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Browser } from "playwright-core";
-import { simulate } from "../../lib/tools/sim/simulate.ts";
-import { LESSONS } from "../../lib/tools/lab/engine/lessons.ts";
-import { bundlePage } from "../../lib/tools/lab/deno_page.ts";
-import { pageHtml } from "../../lib/tools/lab/page_html.ts";
-import { ours } from "../scenarios/implementation.ts";
-import { RaftCluster } from "../scenarios/raft_cluster.ts";
-import { record, type World } from "../scenarios/world.ts";
+import { simulate } from "../../lib/verify/sim/simulate.ts";
+import { LESSONS } from "../../lib/course/lab/engine/lessons.ts";
+import { bundlePage } from "../../lib/course/lab/deno_page.ts";
+import { pageHtml } from "../../lib/course/lab/page_html.ts";
+import { referenceImplementation } from "../../lib/course/scenarios/implementation.ts";
+import { RaftCluster } from "../../lib/course/scenarios/raft_cluster.ts";
+import { record, type World } from "../../lib/course/scenarios/world.ts";
 import { failingSeed, staleReadPage } from "./failure_pages.ts";
 import { findChromium } from "../programs.ts";
-import { assertAccessible, complaintsOf, launch } from "./browser.ts";
+import { assertAccessible, collectErrors, launch } from "./browser.ts";
 
 const chromium = findChromium();
 
-/** Longest wait for the page: a busy machine gives a browser little time. */
+/** The time limit for the page, which allows for a browser on a busy machine. */
 const PAGE_MS = 300_000;
 
-interface Look {
+interface Appearance {
   readonly colorScheme?: "light" | "dark";
   readonly width?: number;
 }
 
-/** Opens a file, as an exported page is opened. At the end of `await using` it must have no complaints. */
+/**
+ * Opens an exported page from a file. At the end of `await using`, the page must have had no
+ * errors.
+ */
 async function openFile(
   browser: Browser,
   url: string,
-  { colorScheme = "light", width = 1300 }: Look,
+  { colorScheme = "light", width = 1300 }: Appearance,
 ) {
   const page = await browser.newPage({ colorScheme, viewport: { width, height: 900 } });
   page.setDefaultTimeout(PAGE_MS);
-  const complaints = complaintsOf(page);
+  const pageErrors = collectErrors(page);
   await page.goto(url);
   const close = async () => {
-    assertEquals(complaints, []);
+    assertEquals(pageErrors, []);
     await page.close();
   };
   return Object.assign(page, { [Symbol.asyncDispose]: close });
@@ -43,7 +49,7 @@ async function openFile(
 Deno.test({
   name: "the lab's page in Chromium",
   ignore: chromium === null,
-  // The browser's pipes belong to the library.
+  // The browser's pipes are managed by the library.
   sanitizeOps: false,
   sanitizeResources: false,
   async fn(test) {
@@ -51,12 +57,12 @@ Deno.test({
     const parts = await bundlePage();
     await Deno.writeTextFile(file, await pageHtml(parts));
     await using browser = await launch(chromium!);
-    const open = async (fragment: string, look: Look = {}) => {
+    const open = async (fragment: string, look: Appearance = {}) => {
       const page = await openFile(browser, `file://${file}#${fragment}`, look);
       await page.waitForSelector(".ring");
       return page;
     };
-    await test.step("a seed has the trace of the program", async () => {
+    await test.step("a seed produces the same trace as in the command", async () => {
       const { traceHash } = await simulate(7, { options: { system: "atm" } });
       await using page = await open("world=sim&system=atm&seed=7&at=600000");
       assertEquals(await page.textContent(".ending code"), traceHash);
@@ -99,17 +105,17 @@ Deno.test({
       }
     });
 
-    await test.step("a click on a node predicts, the run answers, and the next lesson follows", async () => {
+    await test.step("a click on a node makes a prediction, the run checks it, and the next lesson follows", async () => {
       await using page = await open("lesson=election");
       await page.waitForSelector(".ring.picking");
       await page.selectOption("select[aria-label=Speed]", "10");
       await page.focus(".node >> nth=2");
       await page.keyboard.press("Enter");
-      await page.waitForSelector(".verdict.wrong:has-text('You said: n3')");
+      await page.waitForSelector(".verdict.wrong:has-text('Your answer was: n3')");
       await assertAccessible(page, "a verdict");
       await page.goto(`file://${file}#lesson=election&at=9900`);
       await page.click("button:has-text('Next lesson: A split vote')");
-      await page.waitForSelector(".lesson:has-text('Two timers run out together')");
+      await page.waitForSelector(".lesson:has-text('Two timers expire together')");
     });
 
     await test.step("dragging cuts a link or one direction, and the keyboard plays, steps and crashes", async () => {
@@ -155,7 +161,7 @@ Deno.test({
       await page.waitForFunction("document.querySelector('.failure') === null");
     });
 
-    await test.step("a history without an order opens where it went wrong, in both themes", async () => {
+    await test.step("a history that is not linearizable opens at the violation, in both themes", async () => {
       await Deno.writeTextFile(file, staleReadPage());
       for (const colorScheme of ["light", "dark"] as const) {
         await using page = await openFile(browser, `file://${file}`, { colorScheme, width: 1440 });
@@ -172,11 +178,11 @@ Deno.test({
         name: "a failure",
         run: async (world: World) => {
           const cluster = new RaftCluster(world, 3);
-          await cluster.one("first", 3);
+          await cluster.commitCommand("first", 3);
           throw new Error("it was to fail");
         },
       };
-      const recording = await record(scenario, 1, ours);
+      const recording = await record(scenario, 1, referenceImplementation);
       await Deno.writeTextFile(file, await pageHtml({ ...parts, recording: recording! }));
       await using page = await open("");
       assertEquals(await page.textContent(".failure h2"), "it was to fail");

@@ -1,29 +1,34 @@
+/** These tests check that `trilog mirror` copies topics to another cluster. */
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { allCommitted, describeGroup } from "../e2e/group_members.ts";
 import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
-import { presentClients } from "./kafka_consumers.ts";
+import { installedClients } from "./kafka_consumers.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 
-/** Everything a topic holds but the way in which its batches are divided. */
+/** Returns all messages of a topic, independently of how they are batched. */
 async function contents(cluster: QueueCluster, topic: string): Promise<string[]> {
-  return (await cluster.done(["consume", topic, "--json"])).trim().split("\n").sort();
+  return (await cluster.runOk(["consume", topic, "--json"])).trim().split("\n").sort();
 }
 
-/** The only group of a cluster. */
+/** Returns the name of the only consumer group of a cluster. */
 async function groupOf(cluster: QueueCluster): Promise<string> {
-  return JSON.parse(await cluster.done(["group", "list", "--json"])).group;
+  return JSON.parse(await cluster.runOk(["group", "list", "--json"])).group;
 }
 
 async function source(harness: Harness): Promise<QueueCluster> {
   const cluster = await QueueCluster.withTopic(harness, 3);
   const keyed = ["--key-separator", " ", "--header", "source=web"];
   const lines = numberedLines(0, 400).map((line) => `${line.replace(" ", "")} value\n`).join("");
-  await cluster.done(["produce", "t", ...keyed, "--compression", "lz4"], lines);
-  await cluster.done(["produce", "t"], "no key\n");
+  await cluster.runOk(["produce", "t", ...keyed, "--compression", "lz4"], lines);
+  await cluster.runOk(["produce", "t"], "no key\n");
   return cluster;
 }
 
-/** A source, and another cluster that a running mirror has copied its topic to. */
+/**
+ * Starts a source cluster, a target cluster, and a mirror that has already copied the source's
+ * topic.
+ */
 async function mirrored(harness: Harness) {
   const from = await source(harness);
   const to = await QueueCluster.started(harness, { managers: 1 });
@@ -33,59 +38,62 @@ async function mirrored(harness: Harness) {
   return { from, to, servers, follower };
 }
 
-processes.test("mirror copies topics to another cluster, and goes on where it was killed", async (harness) => {
+processes.test("mirror copies topics to another cluster, and resumes after it is killed", async (harness) => {
   const { from, to, servers, follower } = await mirrored(harness);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
-  // Its position is committed about every second.
+  // The mirror commits its offsets about once per second.
   await allCommitted(from, await eventually("its group", () => groupOf(from)));
   await follower.kill();
-  await from.done(["produce", "t"], "after the kill\n");
+  await from.runOk(["produce", "t"], "after the kill\n");
   const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
   assertEquals(code, 0, stderr);
   assertStringIncludes(stderr, "1 message copied");
   assertEquals(await contents(to, "t"), await contents(from, "t"));
-  await from.done(["produce", "t", "--partition", "2"], "one\ntwo\n");
-  const [line, ...others] = (await from.done(["mirror", "--to", servers, "t", "--json"])).trim()
+  await from.runOk(["produce", "t", "--partition", "2"], "one\ntwo\n");
+  const [line, ...others] = (await from.runOk(["mirror", "--to", servers, "t", "--json"])).trim()
     .split("\n").map((text) => JSON.parse(text));
-  const end = (await from.done(["consume", "t", "--partition", "2"])).trim().split("\n").length;
+  const end = (await from.runOk(["consume", "t", "--partition", "2"])).trim().split("\n").length;
   assertEquals(line, { topic: "t", partition: 2, offset: end - 2, messages: 2 });
   assertEquals(others, []);
   const waiting = from.start("mirror", "--to", servers, "--follow", "t");
-  await from.done(["produce", "t"], "last\n");
+  await from.runOk(["produce", "t"], "last\n");
   await eventually("the last copy", async () => (await contents(to, "t")).length === 405);
   await Promise.all(from.brokers.map(({ process }) => process.kill()));
   await waiting.line("stderr", /^waiting: no broker of t\/\d answers/);
 });
 
-processes.test("mirror says at once that the target lacks a partition which the source has gained", async (harness) => {
+processes.test("mirror reports at once that the target lacks a partition that was added to the source", async (harness) => {
   const { from, follower } = await mirrored(harness);
-  await from.done(["topic", "alter", "t", "--partitions", "4"]);
-  await from.done(["produce", "t", "--partition", "3"], "new\n");
-  await follower.line("stderr", /the target's topic has 3 partitions and 4 are needed/);
+  await from.runOk(["topic", "alter", "t", "--partitions", "4"]);
+  await from.runOk(["produce", "t", "--partition", "3"], "new\n");
+  await follower.line(
+    "stderr",
+    /has 3 partitions in the target cluster, but 4 partitions are needed/,
+  );
 });
 
-processes.test("mirror that is ended by SIGTERM commits, leaves its group, and copies nothing twice", async (harness) => {
+processes.test("on SIGTERM, mirror commits its offsets, leaves its group, and copies nothing twice", async (harness) => {
   const { from, to, servers, follower } = await mirrored(harness);
   assertEquals(await follower.terminate(), 143);
   assertEquals((await describeGroup(from, await groupOf(from))).members, []);
-  await from.done(["mirror", "--to", servers, "t"]);
+  await from.runOk(["mirror", "--to", servers, "t"]);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
 });
 
-const kcat = presentClients().get("kcat");
+const kcat = installedClients().get("kcat");
 const withKcat = skippedIf(!kcat);
 
 withKcat.test("mirror copies to librdkafka's own cluster", async (harness) => {
   const from = await source(harness);
-  // A cluster that lives inside kcat, which consumes from it.
+  // This mock cluster runs inside kcat, which also consumes from it.
   const args = ["-C", "-u", "-b", "none", "-X", "test.mock.num.brokers=3", "-t", "t"];
   const target = harness.startCommand(kcat!, ...args, "-f", "%p %o %T %k %h %s\\n");
   const { text } = await target.line("stderr", /Mock cluster enabled/);
   const [servers] = /127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+)*/.exec(text)!;
-  await from.done(["mirror", "--to", servers, "t"]);
+  await from.runOk(["mirror", "--to", servers, "t"]);
   await eventually("the copy", () => target.lines("stdout").length === 401);
   const format = "%p %o %T %k %h %s\\n";
-  const sent = (await from.done(["consume", "t", "--format", format])).trimEnd().split("\n");
+  const sent = (await from.runOk(["consume", "t", "--format", format])).trimEnd().split("\n");
   assertEquals([...target.lines("stdout")].sort(), sent.sort());
   const refused = await from.run(["mirror", "--to", "127.0.0.1:1", "t"]);
   assertEquals([refused.code !== 0, /127\.0\.0\.1:1/.test(refused.stderr)], [true, true]);

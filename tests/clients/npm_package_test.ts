@@ -1,13 +1,13 @@
-/** The npm package in empty projects, installed from an archive and from a git URL. */
+/** These tests install the npm package into empty projects, from an archive and from a git URL. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { type Harness, portBlock, type Running, skippedIf } from "../e2e/harness.ts";
+import { type Harness, portBlock, type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
-/** npm may have to fetch packages, and makes the package from the sources. */
+/** The time limit for npm, which may have to download packages and builds trilog's from source. */
 const INSTALL_MS = 500_000;
 
 const [npm, node, git] = ["npm", "node", "git"].map((name) => findProgram(name));
@@ -27,37 +27,40 @@ await consumer.stop();
 client.close();
 `;
 
-/** Runs a program in a directory to its end; gives what it printed. */
-async function done(harness: Harness, directory: string, ...words: string[]): Promise<string> {
+/** Runs a program in a directory until it exits, and returns its output. */
+async function runOk(harness: Harness, directory: string, ...words: string[]): Promise<string> {
   const process = startIn(harness, directory, ...words);
   const code = await process.status(INSTALL_MS);
   assertEquals(code, 0, process.text("stderr"));
   return process.text("stdout");
 }
 
-function startIn(harness: Harness, directory: string, ...words: string[]): Running {
+function startIn(harness: Harness, directory: string, ...words: string[]): RunningProcess {
   return harness.startCommand("sh", "-c", 'cd "$0" && exec "$@"', directory, ...words);
 }
 
-/** A repository with the sources as they are now, committed or not. */
+/** Creates a repository with the current sources, including uncommitted changes. */
 async function repository(harness: Harness): Promise<string> {
   const directory = harness.temporaryDirectory();
-  const own = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
-  assertEquals(own.version, JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json"))).version);
+  const configuration = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
+  assertEquals(
+    configuration.version,
+    JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json"))).version,
+  );
   const files = ["deno.json", "deno.lock", "package.json", "main.ts", "compile.sh", "LICENSE"];
-  const folders = ["lib", "cmd", "tests", "docs"];
-  for (const name of [...files, ...folders, "package_client.ts", "README.md", ".gitignore"]) {
+  const folders = ["lib", "cmd", "tests", "docs", "deploy"];
+  for (const name of [...files, ...folders, "README.md", ".gitignore"]) {
     copySync(join(ROOT, name), join(directory, name));
   }
   const author = ["-c", "user.name=test", "-c", "user.email=test@example.org"];
   for (const words of [["init", "-q"], ["add", "."], ["commit", "-q", "-m", "all"]]) {
-    await done(harness, directory, git!, ...author, ...words);
+    await runOk(harness, directory, git!, ...author, ...words);
   }
   return `git+file://${directory}`;
 }
 
 async function archive(harness: Harness): Promise<string> {
-  const made = await done(harness, ROOT, Deno.execPath(), "run", "-A", "package_client.ts");
+  const made = await runOk(harness, ROOT, Deno.execPath(), "run", "-A", "deploy/package_client.ts");
   return made.split("\n")[0];
 }
 
@@ -68,19 +71,19 @@ for (const [how, source] of [["an archive", archive], ["a git URL", repository]]
     Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
     Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
     const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
-    await done(harness, project, npm!, "install", ...quiet, await source(harness));
-    const version = await done(harness, project, npm!, "exec", "trilog", "--", "--version");
+    await runOk(harness, project, npm!, "install", ...quiet, await source(harness));
+    const version = await runOk(harness, project, npm!, "exec", "trilog", "--", "--version");
     assertMatch(version, /^trilog /);
 
-    // As npx starts it, but for npm's own processes, which do not pass SIGTERM on.
+    // Start the command as npx does, but without npm's processes, which do not forward SIGTERM.
     const command = join(project, "node_modules", ".bin", "trilog");
     const flags = ["--data", join(project, "data"), "--base-port", String(portBlock())];
     const up = startIn(harness, project, command, "up", "--json", ...flags);
     const { text } = await up.line("stdout", /^\{/);
     const { bootstrap } = JSON.parse(text);
     const create = ["topic", "create", "orders", "--bootstrap", bootstrap];
-    assertStringIncludes(await done(harness, project, command, ...create), "created topic");
-    assertEquals(await done(harness, project, node!, "main.js", bootstrap), "true one apple\n");
+    assertStringIncludes(await runOk(harness, project, command, ...create), "created topic");
+    assertEquals(await runOk(harness, project, node!, "main.js", bootstrap), "true one apple\n");
     assertEquals(await up.terminate(), 0);
   });
 }

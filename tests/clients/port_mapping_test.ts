@@ -1,4 +1,7 @@
-/** Servers in containers behind published ports, with clients on the host and in another container. */
+/**
+ * These tests run servers in containers behind published ports, with clients on the host and in
+ * another container.
+ */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
@@ -11,7 +14,7 @@ const curl = findProgram("curl");
 const containers = withContainers(kcat, curl);
 const PARTITIONS = 3;
 
-/** trilog's commands and kcat in one namespace, for the topic `t`. */
+/** Runs trilog's commands and kcat in one namespace, on the topic `t`. */
 class Clients {
   constructor(
     private readonly harness: Harness,
@@ -20,13 +23,13 @@ class Clients {
   ) {}
 
   trilog(words: readonly string[], input = ""): Promise<string> {
-    return this.namespace.done(
+    return this.namespace.runOk(
       [this.harness.binary, ...words, "--bootstrap", this.bootstrap],
       input,
     );
   }
 
-  /** Waits for a healthy cluster of so many brokers; gives its status. */
+  /** Waits until the cluster is healthy and has this many brokers, and returns its status. */
   healthy(brokers: number) {
     const words = [
       this.harness.binary,
@@ -43,7 +46,9 @@ class Clients {
     });
   }
 
-  /** Sends a message to every partition by each of the two protocols; gives the messages. */
+  /**
+   * Sends a message to every partition with each of the two protocols, and returns the messages.
+   */
   async produce(label: string): Promise<string[]> {
     const sent: string[] = [];
     for (let partition = 0; partition < PARTITIONS; partition += 1) {
@@ -55,7 +60,7 @@ class Clients {
     return sent;
   }
 
-  /** A new group of each protocol reads exactly these messages. */
+  /** Asserts that a new consumer group of each protocol reads exactly these messages. */
   async assertReads(group: string, expected: readonly string[]): Promise<void> {
     const outputs = await Promise.all([
       this.trilog(["consume", "t"]),
@@ -67,7 +72,7 @@ class Clients {
   }
 
   private kcat(words: readonly string[], input = ""): Promise<string> {
-    return this.namespace.done([kcat!, "-b", this.bootstrap, ...words], input);
+    return this.namespace.runOk([kcat!, "-b", this.bootstrap, ...words], input);
   }
 }
 
@@ -86,7 +91,7 @@ containers.test("one server works behind published ports, and cluster status nam
   const hint = "Start it with --public localhost:19001";
   assertStringIncludes(await outside.trilog(["cluster", "status"]), hint);
 
-  // Where the port number is kept, Kafka clients need no flag either.
+  // If the published port has the same number, Kafka clients need no flag either.
   await network.publish("queue", 9001, 9001);
   const samePort = new Clients(harness, host, "127.0.0.1:9001");
   const sent = ["no setting", ...await samePort.produce("same port")];
@@ -112,17 +117,17 @@ containers.test("one server works behind published ports, and cluster status nam
   await outside.trilog(["cluster", "move", "t/1", "--to", brokers[1].id]);
   sent.push(...await outside.produce("outside"), ...await inside.produce("inside"));
   await Promise.all([outside.assertReads("outside", sent), inside.assertReads("inside", sent)]);
-  assertStringIncludes(await host.done([kcat!, "-b", "localhost:19001", "-L"]), "test:19101");
+  assertStringIncludes(await host.runOk([kcat!, "-b", "localhost:19001", "-L"]), "test:19101");
   assertEquals((await outside.trilog(["cluster", "status"])).includes("--public"), false);
 
   const browser = [curl!, "--silent", "--fail", "--noproxy", "*", "--user-agent", "Mozilla/5.0"];
-  const page = (path: string) => host.done([...browser, `http://queue.example.test:19001${path}`]);
+  const page = (path: string) => host.runOk([...browser, `http://queue.example.test:19001${path}`]);
   assertStringIncludes(await page("/topics"), '"t"');
   assertStringIncludes(await page("/dashboard"), "<html");
   assertEquals((await page("/metrics")).match(/^trilog_up\{.*\} 1$/gm)?.length, 2);
 });
 
-/** The services of deploy/compose.yaml. */
+/** Returns the services of deploy/compose.yaml. */
 function composeServices() {
   const yaml = Deno.readTextFileSync(join(ROOT, "deploy/compose.yaml"));
   return [...yaml.matchAll(/^ {2}([\w-]+):\n((?: {4}.*\n)+)/gm)].map(([, name, body]) => {

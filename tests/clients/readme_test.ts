@@ -1,11 +1,11 @@
 /**
- * Runs the commands of README.md, other than the test command, in their order in a clean copy of the
- * project, and compares what they print with what the README shows.
+ * This test runs the commands of README.md, except for the test command, in order and in a clean
+ * copy of the project. It compares their output with the output that the README shows.
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { dirname, join } from "@std/path";
-import { type Harness, ROOT, type Running, skippedIf } from "../e2e/harness.ts";
+import { type Harness, ROOT, type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { isFree } from "../e2e/ports.ts";
 import { findProgram, outputOf } from "../programs.ts";
 
@@ -15,8 +15,8 @@ const npx = findProgram("npx");
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);
 
 /** The build and the demonstration take a minute on an idle machine. */
-const LONGEST_MS = 600_000;
-/** Commands that keep their terminal, and the line that shows that they have started. */
+const TIMEOUT_MS = 600_000;
+/** The commands that keep running, and the line that shows that they have started. */
 const SERVERS = /^trilog (server|up|atm --id|kv --id)\b/;
 const STARTED = /listening on /;
 
@@ -27,7 +27,7 @@ interface Step {
   readonly output: string[];
 }
 
-/** In a block without `$` prompts every line is a command. */
+/** Extracts the commands. In a code block without `$` prompts, every line is a command. */
 function stepsOf(markdown: string): Step[] {
   const steps: Step[] = [];
   for (const [, block] of markdown.matchAll(/^```\n(.*?)\n```$/gms)) {
@@ -45,12 +45,14 @@ function withoutComment(line: string): string {
   return line.replace(/ +# .*/, "");
 }
 
-/** Times and rates differ from run to run. */
+/** Removes times and rates, which differ from run to run. */
 function withoutTimes(line: string): string {
   return line.replace(/ in [\d.]+m?s, [\d,]+\/s$/, "");
 }
 
-/** The test must not write into a trilog that its user is running at the README's ports. */
+/**
+ * Checks the README's ports, so that the test cannot write to a trilog that the user is running.
+ */
 function arePortsFree(): boolean {
   const ports = [...README.matchAll(/127\.0\.0\.1:(\d+)/g)].map(([, port]) => Number(port));
   const taken = ports.filter((port) => !isFree(port));
@@ -60,7 +62,7 @@ function arePortsFree(): boolean {
   return taken.length === 0;
 }
 
-/** Copies what a clone would have if the working tree were committed. */
+/** Copies the files that a clone would contain if the working tree were committed. */
 async function cleanCopy(harness: Harness): Promise<string> {
   const copy = harness.temporaryDirectory();
   const words = [git!, "ls-files", "-z", "--cached", "--others", "--exclude-standard"];
@@ -73,10 +75,12 @@ async function cleanCopy(harness: Harness): Promise<string> {
   return copy;
 }
 
-/** The reader's terminals. Each command gets a new one, with the variables that were set so far. */
+/**
+ * Simulates the reader's terminals. Each command runs in a new shell with the variables set so far.
+ */
 class Terminals {
   private readonly variables: string[] = [];
-  private readonly servers: Running[] = [];
+  private readonly servers: RunningProcess[] = [];
 
   constructor(private readonly harness: Harness, private readonly directory: string) {}
 
@@ -87,7 +91,7 @@ class Terminals {
     else if (kcat !== null || !command.startsWith("kcat ")) await this.runToEnd(command, output);
   }
 
-  private start(command: string): Running {
+  private start(command: string): RunningProcess {
     const script = [`cd "$1" && unset TRILOG_BOOTSTRAP`, ...this.variables, command].join("\n");
     return this.harness.startCommand("bash", "-o", "pipefail", "-c", script, "-", this.directory);
   }
@@ -102,7 +106,7 @@ class Terminals {
   private async runToEnd(command: string, output: readonly string[]): Promise<void> {
     const process = this.start(command);
     await process.endInput();
-    const status = await process.status(LONGEST_MS);
+    const status = await process.status(TIMEOUT_MS);
     const printed = [...process.lines("stderr"), ...process.lines("stdout")].map(withoutTimes);
     const told = `${command}\n${printed.slice(-30).join("\n")}`;
     assertEquals(status, 0, told);
@@ -116,7 +120,10 @@ class Terminals {
     assertEquals([(await atm.line("stdout", /./, { from })).text], output, command);
   }
 
-  /** Stops the servers by SIGTERM, so that `up` stops its children too. Returns those that had ended. */
+  /**
+   * Stops the servers with SIGTERM, so that `up` also stops its children. Returns the error output
+   * of servers that had already exited.
+   */
   async close(): Promise<string[]> {
     const ended = this.servers.filter(({ exited }) => exited).map((one) => one.text("stderr"));
     await Promise.all(this.servers.map((server) => server.terminate()));

@@ -1,7 +1,8 @@
 /**
- * `deno run -A tests/clients/screenshots.ts [NAME...]`: takes the pictures of the dashboard for
- * docs/images, in both themes, from a cluster at work; all of them, or those named, such as
- * `overview`. Needs Chromium; with pngquant the files are small.
+ * This script (`deno run -A tests/clients/screenshots.ts [NAME...]`) takes the screenshots of the
+ * dashboard for docs/images, in both themes, from a cluster under load. It takes all screenshots,
+ * or only the named ones, such as `overview`. It needs Chromium, and compresses the files if
+ * pngquant is installed.
  */
 
 import { join } from "@std/path";
@@ -15,7 +16,7 @@ import { QueueCluster } from "../e2e/queue_cluster.ts";
 const IMAGES = join(import.meta.dirname!, "..", "..", "docs", "images");
 const SIZE = { width: 1120, height: 760 };
 const THEMES = ["light", "dark"] as const;
-/** Time in which the plots get some points. */
+/** The time for the charts to collect some data points. */
 const PLOT_MS = 20_000;
 
 async function shrink(path: string): Promise<void> {
@@ -24,7 +25,7 @@ async function shrink(path: string): Promise<void> {
   if (pngquant !== null) await new Deno.Command(pngquant, { args }).output();
 }
 
-/** One page in both themes, as `dashboard-NAME-THEME.png`. */
+/** Saves one page in both themes as `dashboard-NAME-THEME.png`. */
 async function shoot(
   browser: Browser,
   name: string,
@@ -46,7 +47,7 @@ async function shoot(
   }
 }
 
-/** A queue with topics of different sizes, a group that lags, and messages that keep coming. */
+/** Starts a cluster with topics of different sizes, a lagging group, and a running producer. */
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
@@ -54,8 +55,8 @@ async function busyCluster(harness: Harness): Promise<QueueCluster> {
   await cluster.createTopic("payments", 8);
   const lines = (count: number) =>
     Array.from({ length: count }, (_, at) => `{"order":${at + 1},"item":"apples","count":3}`);
-  await cluster.done(["produce", "orders"], lines(4_000).join("\n"));
-  await cluster.done(["consume", "orders", "--group", "billing", "--max", "2500"]);
+  await cluster.runOk(["produce", "orders"], lines(4_000).join("\n"));
+  await cluster.runOk(["consume", "orders", "--group", "billing", "--max", "2500"]);
   const feeder = cluster.start("produce", "orders");
   const feed = async () => {
     while (!feeder.exited) {
@@ -75,7 +76,7 @@ await withHarness(async (harness) => {
   const [{ http }] = cluster.managers;
   const at = (view: string) => `http://${http}/#/${view}`;
   await using browser = await launch(path);
-  // A page that stays open keeps the plots going.
+  // The charts collect data only while a page is open.
   await (await browser.newPage()).goto(at(""));
   await sleep(PLOT_MS);
   await shoot(browser, "topic", at("topics/orders/0"), ".messages pre");

@@ -1,12 +1,12 @@
 /**
- * Three servers with the words of deploy/statefulset.yaml, each at an address of its own, in a network
- * of the kernel that leads nowhere else. Names resolve when their pods are there, and lead to other
- * addresses after a restart.
+ * This test runs three servers with the arguments from deploy/statefulset.yaml, each at its own
+ * address in an isolated network namespace. A pod's name resolves only once the pod exists, and
+ * resolves to a different address after a restart.
  */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
+import { eventually, type Harness, type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
@@ -17,11 +17,13 @@ const YAML = join(import.meta.dirname!, "../../deploy/statefulset.yaml");
 const PODS = [0, 1, 2];
 const ADDRESSES = 4;
 const NAMESPACE = "queues";
-/** Only names with the namespace resolve, as for a client in another namespace. */
+/**
+ * Only names that include the Kubernetes namespace resolve, as for a client in another namespace.
+ */
 const SERVICE = `trilog.${NAMESPACE}.svc`;
 const withNamespaces = skippedIf([unshare, nsenter, ip, curl].includes(null));
 
-/** Names come from the file $1 alone. */
+/** A script that sets up the network, in which host names resolve only from the file $1. */
 const NETWORK = `
 echo 'hosts: files' > "$1.order" && mount --bind "$1.order" /etc/nsswitch.conf || exit
 mount --bind "$1" /etc/hosts && ip link set lo up || exit
@@ -30,7 +32,7 @@ echo up; exec cat
 `;
 
 class Pods {
-  private readonly network: Running;
+  private readonly network: RunningProcess;
   private readonly hosts: string;
   private readonly directory: string;
   private readonly addresses = new Map<number, string>();
@@ -39,7 +41,7 @@ class Pods {
     this.directory = harness.temporaryDirectory();
     this.hosts = join(this.directory, "hosts");
     Deno.writeTextFileSync(this.hosts, "");
-    // The group of a pod may read its secrets.
+    // Kubernetes makes a pod's secrets readable by its Unix group.
     for (const [name, mode] of [["token", 0o640], ["own", 0o600]] as const) {
       Deno.writeTextFileSync(join(this.directory, name), "a-secret-of-the-cluster", { mode });
     }
@@ -51,13 +53,13 @@ class Pods {
     return this.network.line("stdout", /^up$/);
   }
 
-  /** Starts any program in the network. */
-  run(program: string, ...words: string[]): Running {
+  /** Starts a program inside the network. */
+  run(program: string, ...words: string[]): RunningProcess {
     const { pid } = this.network;
     return this.harness.startCommand(nsenter!, "-t", String(pid), "-m", "-n", program, ...words);
   }
 
-  start(pod: number, host: number): Running {
+  start(pod: number, host: number): RunningProcess {
     this.addresses.set(pod, `10.9.0.${host}`);
     const args = [...Deno.readTextFileSync(YAML).matchAll(/^ +- (server|--.*)$/gm)]
       .map(([, word]) =>
@@ -71,7 +73,7 @@ class Pods {
     return this.run(this.harness.binary, ...args);
   }
 
-  /** What a headless service does some time after the pods have started. */
+  /** Publishes the pods' names, as a headless service does some time after the pods start. */
   resolve(): void {
     const lines = [...this.addresses].map(([pod, address]) =>
       `${address} trilog-${pod}.${SERVICE}\n`
@@ -89,7 +91,7 @@ class Pods {
     return process.text("stdout");
   }
 
-  /** As the readiness probe asks: by the pod's address, without a secret. */
+  /** Checks readiness as the Kubernetes probe does, at the pod's address and without a token. */
   async isReady(pod: number): Promise<boolean> {
     const url = `http://${this.addresses.get(pod)}:9001/health/ready`;
     return await this.run(curl!, "--silent", "--fail", url).status() === 0;
@@ -103,7 +105,7 @@ class Pods {
   }
 }
 
-withNamespaces.test("a StatefulSet's servers find each other by names that come late, and after they have moved", async (harness) => {
+withNamespaces.test("a StatefulSet's servers find each other when their names resolve late, and after their addresses change", async (harness) => {
   const pods = new Pods(harness);
   await pods.ready();
   const servers = PODS.map((pod) => pods.start(pod, pod + 1));

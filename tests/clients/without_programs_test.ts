@@ -1,4 +1,6 @@
-/** The tests themselves, on a machine that has none of the programs that some of them need. */
+/**
+ * This test checks how the test suite behaves on a machine that has none of the optional programs.
+ */
 
 import { assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
@@ -7,18 +9,18 @@ import { outputOf } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-processes.test("a program that is missing is named, and only what needs it is skipped", async (harness) => {
+processes.test("a missing program is reported, and only the tests that need it are skipped", async (harness) => {
   const run = (...words: string[]) => {
     const test = [Deno.execPath(), "test", "-A", "--no-check", "--config", join(ROOT, "deno.json")];
     const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
     const newcomer = ["sh", join(ROOT, ".ci/newcomer"), ...environment, ...test, ...words];
-    return outputOf(newcomer, { longestMs: 300_000 });
+    return outputOf(newcomer, { timeoutMs: 300_000 });
   };
   const output = await run(join(ROOT, "tests/promises/queue_test.ts"));
   for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
     assertStringIncludes(output, `not installed: ${name}\n`);
   }
   assertStringIncludes(output, "messages go from each Kafka client to trilog's and back ... ok");
-  // All files look for their programs when they are loaded.
+  // All test files search for their programs when they are loaded.
   await run("--filter", "no test has this name", join(ROOT, "tests/clients"));
 });

@@ -1,18 +1,18 @@
 /**
- * The scripted run of a broker: a manager, three brokers, a partition that is written to under
- * retention, a producer and a consumer of the client library. The simulation's own proof follows
- * each crash: health, progress, and every partition read through and held against the books.
+ * This script runs a manager, three brokers, a partition with retention, and a producer and
+ * consumer from the client library. After each crash, the simulation's final checks verify health
+ * and progress, and compare every partition with the recorded acknowledgements.
  */
 
 import { assert, assertEquals } from "@std/assert";
-import type { CrashKind } from "../../lib/tools/sim/disk.ts";
-import { deploymentOptionsOf } from "../../lib/tools/sim/deployment/options.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk.ts";
+import { deploymentOptionsOf } from "../../lib/verify/sim/deployment/options.ts";
 import {
   DeploymentSimulation,
   MICROTASK_TURNS,
-} from "../../lib/tools/sim/deployment/simulation.ts";
-import { goodLinks } from "../../lib/tools/sim/links.ts";
-import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
+} from "../../lib/verify/sim/deployment/simulation.ts";
+import { goodLinks } from "../../lib/verify/sim/links.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
 import { type Attempt, DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation, Script } from "./sweep.ts";
@@ -33,7 +33,7 @@ const OPTIONS = deploymentOptionsOf(SEED, {
   heartbeatMs: 50,
   electionTimeoutMs: 300,
   liveness: { intervalMs: 300, timeToDeadMs: 2_000, takeoverMs: 10_000 },
-  upkeep: { replaceAfterMs: 600_000, rebalancing: "off" },
+  maintenance: { replaceAfterMs: 600_000, rebalancing: "off" },
   links: goodLinks,
   clockError: 0,
   turnMs: 0.1,
@@ -44,7 +44,7 @@ const OPTIONS = deploymentOptionsOf(SEED, {
   retentionEveryMs: 200,
   messageEveryMs: 60,
   burstMs: 5_000,
-  lullMs: 0,
+  maxIdleMs: 0,
   faultsMs: 1_450,
   faultEveryMs: null,
   kinds: [],
@@ -58,7 +58,10 @@ const STAGES = [
 const PROOF = "proof";
 
 interface Played {
-  /** What the victim did to its disk before the proof began, and what it was about to do. */
+  /**
+   * The disk operations that the crashing broker completed and attempted before the final checks
+   * began.
+   */
   readonly operations: readonly Operation[];
   readonly attempts: readonly Attempt[];
 }
@@ -87,13 +90,13 @@ async function play(
     if (scheduler.nowMs < OPTIONS.faultsMs) {
       operations.push({ stage: STAGES[stage], operation, path });
     }
-    // The identity names the replica last.
+    // The identity file lists the replica last.
     if (stage === 1 && operation === "rename" && path === "identity") stage = 2;
     count += 1;
     if (count === after) deployment.crash(victim, how, RESTART_MS);
   };
-  // Where few operations follow an error, the crash comes with the end of the script.
-  scheduler.after(OPTIONS.faultsMs, "the script ends", () => errors.strike());
+  // If few operations follow an error, the crash happens at the end of the script.
+  scheduler.after(OPTIONS.faultsMs, "the script ends", () => errors.crashNow());
   await simulation.run();
   assert(after === null || count > after, `the crash after operation ${after} happened`);
   for (const machine of deployment.machines) {

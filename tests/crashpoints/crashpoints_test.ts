@@ -1,13 +1,16 @@
-/** A sample of the crash points, the disk errors and the flipped bytes; `deno task crashpoints` runs all. */
+/**
+ * These tests run a sample of the crash points, disk errors and flipped bytes. `deno task
+ * crashpoints` runs all of them.
+ */
 
 import { assert } from "@std/assert";
 import { Prng } from "../../lib/base/prng.ts";
 import { brokerScript } from "./broker_script.ts";
 import { nodeScript } from "./node_script.ts";
-import { prepare, rotOne } from "./rot.ts";
+import { corruptOne, prepare } from "./corruption.ts";
 import { CRASH_KINDS, errorPlansOf, type Script, sweepError, sweepOne } from "./sweep.ts";
 
-/** Operations of each stage and ways to crash, drawn by the seed. */
+/** Crashes a script at operations from each stage, with crash modes chosen by the seed. */
 async function sample(script: Script, seed: number, each: number): Promise<void> {
   const random = new Prng(seed);
   const operations = await script.record();
@@ -35,7 +38,10 @@ Deno.test("a segment whose name was only in the cache of a killed process is kep
   await sweepOne(nodeScript, operations, renamed + 1, "kill");
 });
 
-/** Errors and crashes of a script: some that the seed draws, and all at chosen operations. */
+/**
+ * Runs a random sample of a script's disk errors and crashes, plus all those at the operations that
+ * match `chosen`.
+ */
 async function sampleErrors(script: Script, seed: number, chosen: RegExp): Promise<void> {
   const attempts = await script.attempts();
   const plans = errorPlansOf(attempts);
@@ -55,13 +61,13 @@ Deno.test("a node's disk fails at sampled operations before a crash: nothing ack
 });
 
 Deno.test("a broker's disk fails at sampled operations before a crash: no acknowledged message is lost", async () => {
-  // A file of the journal is there, and its name is not durable.
+  // A journal file exists, but its name is not durable.
   await sampleErrors(brokerScript, 4, /: no descriptor: sync_directory journal$/);
 });
 
 Deno.test("a flipped byte in one of three directories is detected and repaired from the others", async () => {
   const prepared = await prepare();
   for (const { path, sizeBytes } of prepared.files) {
-    await rotOne(prepared, path, Math.floor(sizeBytes / 3));
+    await corruptOne(prepared, path, Math.floor(sizeBytes / 3));
   }
 });

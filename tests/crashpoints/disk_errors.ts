@@ -1,16 +1,16 @@
 /**
- * An error at one disk operation of a process, and a crash at a later moment: what the process took
- * for durable after the error must be there after the crash.
+ * This helper injects an error into one disk operation of a process and crashes the process later.
+ * Everything that the process considered durable after the error must survive the crash.
  */
 
 import { TrilogError } from "../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../lib/consensus/storage/disk.ts";
-import type { Machine } from "../../lib/tools/sim/deployment/machine.ts";
-import type { CrashKind } from "../../lib/tools/sim/disk.ts";
-import type { DiskAttempt } from "../../lib/tools/sim/process_disk.ts";
-import type { Scheduler } from "../../lib/tools/sim/scheduler.ts";
+import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk.ts";
+import type { DiskAttempt } from "../../lib/verify/sim/process_disk.ts";
+import type { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 
-/** Errors, and the operations that may meet them. */
+/** The errors, and the operations that can fail with each. */
 export const DISK_ERRORS = {
   "no descriptor": ["create", "open", "sync", "sync_directory"],
   "no space": ["create", "make_directory", "rename", "write"],
@@ -18,7 +18,7 @@ export const DISK_ERRORS = {
 } as const satisfies Readonly<Record<string, readonly DiskAttempt[]>>;
 export type DiskError = keyof typeof DISK_ERRORS;
 
-/** An operation that the watched process is about to make. */
+/** An operation that the observed process is about to perform. */
 export interface Attempt {
   readonly stage: string;
   readonly operation: DiskAttempt;
@@ -26,28 +26,28 @@ export interface Attempt {
 }
 
 export interface ErrorPlan {
-  /** Number of the attempt that fails, from 1. */
+  /** The number of the attempt that fails, counted from 1. */
   readonly at: number;
   readonly error: DiskError;
   readonly lastsMs: number;
-  /** Attempts from the error to the crash, at least 1. */
+  /** The number of attempts between the error and the crash, at least 1. */
   readonly between: number;
   readonly how: CrashKind;
 }
 
-/** What the script around the process provides. */
+/** The environment that the script provides. */
 export interface ErrorWorld {
   readonly scheduler: Scheduler;
   readonly stage: string;
-  /** Ends the process, and starts it again a moment later. */
+  /** Stops the process and restarts it shortly afterwards. */
   crash(how: CrashKind): void;
 }
 
-/** Watches what a machine's processes do to their disk, and carries a plan out. */
+/** Observes a machine's disk operations and executes an error plan. */
 export class DiskErrors {
   readonly attempts: Attempt[] = [];
   private state: "before" | "failing" | "after" | "crashed" = "before";
-  /** The process that met the error. */
+  /** The process that encountered the error. */
   private process: Machine["process"] | null = null;
 
   constructor(
@@ -63,8 +63,8 @@ export class DiskErrors {
     return this.state === "failing" || this.state === "after";
   }
 
-  /** The crash comes now: also where the script ends before it. */
-  strike(): void {
+  /** Triggers the pending crash now. The script also calls this if it ends before the crash. */
+  crashNow(): void {
     if (!this.isPending) return;
     this.end();
     this.state = "crashed";
@@ -80,8 +80,8 @@ export class DiskErrors {
     if (since < 0) return;
     if (since === 0) this.begin(plan);
     else if (plan.lastsMs === 0) this.end();
-    // Where the error has ended the process, the power fails before the next one does anything.
-    if (since === plan.between || this.process !== this.machine.process) return this.strike();
+    // If the error stopped the process, the power fails before the next process does anything.
+    if (since === plan.between || this.process !== this.machine.process) return this.crashNow();
     if (this.state === "failing") fail(plan.error, operation, path, since === 0);
   }
 
@@ -106,7 +106,7 @@ function fail(error: DiskError, operation: DiskAttempt, path: string, isFirst: b
   // The sync of an open file needs a descriptor only while another sync holds the file.
   const mayBeOut = isFirst || operation !== "sync";
   if (error === "no descriptor" && mayBeOut) throw new NoDescriptorError(operation, path, null);
-  // A write fails by itself where it needs room.
+  // A write fails without injection if it needs space.
   if (error === "no space" && operation !== "write") {
     throw new TrilogError("disk_full", `Cannot ${operation} ${path}: no space left`);
   }

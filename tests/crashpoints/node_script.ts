@@ -1,4 +1,4 @@
-/** The scripted run of a node: everything in a replica's life that writes to its disk, in stages. */
+/** This script takes a node through every stage in which a replica writes to its disk. */
 
 import { assert } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
@@ -8,7 +8,10 @@ import { Crashed, type CrashPlan, CrashWorld, NO_CRASH, VICTIM } from "./world.t
 interface Stage {
   readonly name: string;
   play(world: CrashWorld): Promise<void>;
-  /** What the stage must do to the victim's disk, so that it sweeps what it says. */
+  /**
+   * Matches an operation that the stage must perform, which proves that it covers what its name
+   * says.
+   */
   readonly shows: (operation: Operation) => boolean;
 }
 
@@ -22,7 +25,7 @@ const STAGES: readonly Stage[] = [
     async play(world) {
       world.startAll();
       await world.until("a leader", () => world.leader !== undefined);
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: ({ operation, path }) => operation === "rename" && path === "identity",
   },
@@ -46,7 +49,7 @@ const STAGES: readonly Stage[] = [
     name: "snapshot and compaction",
     async play(world) {
       await world.send(8, VICTIM);
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: (operation) => operation.operation === "remove" && isSegment(operation),
   },
@@ -60,7 +63,7 @@ const STAGES: readonly Stage[] = [
       await world.until("another leads", () => (world.leader?.name ?? VICTIM) !== VICTIM);
       await world.send(2, world.leader!.name);
       world.links.heal();
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: writes,
   },
@@ -70,12 +73,12 @@ const STAGES: readonly Stage[] = [
       await world.lead("k1");
       world.isolate(VICTIM);
       await world.send(16, "k1");
-      // Until the connection is given up, the entries under way on it would arrive after all.
+      // Until the connection is closed, the entries in flight on it could still arrive.
       const { scheduler } = world;
       const endMs = scheduler.nowMs + 5_000;
       await world.until("the connection is given up", () => scheduler.nowMs >= endMs);
       world.links.heal();
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: (operation) => operation.operation === "rename" && isSnapshot(operation),
   },
@@ -84,7 +87,7 @@ const STAGES: readonly Stage[] = [
     async play(world) {
       await world.lead("k1");
       await world.addAndRemove();
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: ({ operation, path }) => operation === "rename" && path === "identity",
   },
@@ -93,7 +96,7 @@ const STAGES: readonly Stage[] = [
     async play(world) {
       await world.upgrade();
       await world.send(2, "k1");
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: ({ operation, path }) => operation === "rename" && path === "identity",
   },
@@ -102,19 +105,19 @@ const STAGES: readonly Stage[] = [
     async play(world) {
       const machine = world.machine(VICTIM);
       machine.stop("lost");
-      rotNewestSegment(world);
+      corruptNewestSegment(world);
       machine.start();
-      await world.level();
+      await world.waitUntilCaughtUp();
     },
     shows: ({ operation, path }) => operation === "rename" && path.includes("set-aside"),
   },
 ];
 
-function rotNewestSegment(world: CrashWorld): void {
-  const { disk, rotted } = world.machine(VICTIM);
+function corruptNewestSegment(world: CrashWorld): void {
+  const { disk, corrupted } = world.machine(VICTIM);
   const segment = disk.durableFiles().filter(({ path }) => path.endsWith(".segment")).at(-1)!;
-  rotted.add("*");
-  disk.rot(segment.path, 20, 0x10);
+  corrupted.add("*");
+  disk.corrupt(segment.path, 20, 0x10);
 }
 
 const STAGE_NAMES = STAGES.map(({ name }) => name);
@@ -154,8 +157,8 @@ async function play(plan: CrashPlan): Promise<CrashWorld> {
   } catch (thrown) {
     if (!(thrown instanceof Crashed)) throw thrown;
   }
-  world.errors.strike();
-  await world.proveWhole();
+  world.errors.crashNow();
+  await world.checkNothingLost();
   assert(world.replaced.size === 0, "no start needed an operator's hand");
   return world;
 }

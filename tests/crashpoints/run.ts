@@ -1,24 +1,24 @@
 /**
- * `deno task crashpoints`: a crash after every disk operation of both scripts, in every way; every
- * error that an operation may meet, with a later crash; and a flipped bit in every byte of a small
- * directory. Takes some minutes. Prints a table of each and notes the sum in tests/README.md, or ends
- * with 1 where something was lost. `deno task crashpoints "crash points"`, `"disk errors"` or
- * `"flipped bytes"` makes one of the tables.
+ * This script implements `deno task crashpoints`, which takes several minutes. It crashes both
+ * scripts after every disk operation in every crash mode, injects every possible disk error
+ * followed by a crash, and flips a bit in every byte of a small directory. It prints a table for
+ * each of these and records the total in tests/README.md, or exits with 1 if data was lost. The
+ * arguments `"crash points"`, `"disk errors"` and `"flipped bytes"` select one table.
  */
 
-import { noteResult } from "../readme_table.ts";
+import { recordResult } from "../readme_table.ts";
 import { brokerScript } from "./broker_script.ts";
 import { DISK_ERRORS } from "./disk_errors.ts";
 import { nodeScript } from "./node_script.ts";
-import { positionsOf, prepare, ROT_OUTCOMES, rotOne } from "./rot.ts";
+import { CORRUPTION_OUTCOMES, corruptOne, positionsOf, prepare } from "./corruption.ts";
 import {
   CRASH_KINDS,
+  CRASH_MODES,
   errorPlansOf,
   type Operation,
   type Script,
   sweepError,
   sweepOne,
-  WAYS,
 } from "./sweep.ts";
 
 type Row = readonly (string | number)[];
@@ -26,7 +26,7 @@ type Row = readonly (string | number)[];
 let attempts = 0;
 let failures = 0;
 
-/** Counts the attempt, and shows what it throws. */
+/** Runs and counts one attempt, and prints its error if it fails. */
 async function attempt<T>(run: () => Promise<T>): Promise<T | null> {
   attempts += 1;
   try {
@@ -88,17 +88,17 @@ async function flipTable(): Promise<void> {
     const positions = positionsOf(file);
     const outcomes = new Map<string, number>();
     for (const position of positions) {
-      const outcome = await attempt(() => rotOne(prepared, file.path, position)) ?? "failed";
+      const outcome = await attempt(() => corruptOne(prepared, file.path, position)) ?? "failed";
       outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
     }
-    const found = [...ROT_OUTCOMES, "failed"].filter((outcome) => outcomes.has(outcome));
+    const found = [...CORRUPTION_OUTCOMES, "failed"].filter((outcome) => outcomes.has(outcome));
     const texts = found.map((outcome) => `${outcome}: ${outcomes.get(outcome)}`);
     print([file.path, file.sizeBytes, positions.length, texts.join("; ")]);
   }
 }
 
 async function crashTable(): Promise<void> {
-  const ways = `crashes (${Object.values(WAYS).join(", ")})`;
+  const ways = `crashes (${Object.values(CRASH_MODES).join(", ")})`;
   print(["operations of", ...Object.keys(KINDS), ways, "failed"]);
   await sweep(nodeScript);
   await sweep(brokerScript);
@@ -129,5 +129,5 @@ for (const name of wanted) {
     console.error(`${failures} failed`);
     Deno.exit(1);
   }
-  await noteResult(`deno task crashpoints "${name}"`, `${attempts} runs, nothing lost`);
+  await recordResult(`deno task crashpoints "${name}"`, `${attempts} runs, nothing lost`);
 }

@@ -1,43 +1,50 @@
-/** What both scripted runs have in common: numbered disk operations, and ways to crash after one. */
+/**
+ * This helper defines what both scripts share, which is numbered disk operations and the ways to
+ * crash after one.
+ */
 
-import { Rejections } from "../../lib/tools/sim/rejections.ts";
-import type { CrashKind } from "../../lib/tools/sim/disk.ts";
-import type { DiskAttempt, DiskOperation } from "../../lib/tools/sim/process_disk.ts";
+import { Rejections } from "../../lib/verify/sim/rejections.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk.ts";
+import type { DiskAttempt, DiskOperation } from "../../lib/verify/sim/process_disk.ts";
 import { type Attempt, DISK_ERRORS, type DiskError, type ErrorPlan } from "./disk_errors.ts";
 
-/** One disk operation of the watched process. */
+/** One disk operation of the observed process. */
 export interface Operation {
   readonly stage: string;
   readonly operation: DiskOperation;
   readonly path: string;
 }
 
-/** Everything survives, nothing unsynced survives, or any part of it: sectors and names at random. */
-export const WAYS: Readonly<Record<CrashKind, string>> = {
+/** The crash modes. Unsynced data survives entirely, not at all, or in random sectors and names. */
+export const CRASH_MODES: Readonly<Record<CrashKind, string>> = {
   kill: "kept",
   lost: "lost",
   power: "torn",
 };
-export const CRASH_KINDS = Object.keys(WAYS) as readonly CrashKind[];
+export const CRASH_KINDS = Object.keys(CRASH_MODES) as readonly CrashKind[];
 
 export interface Script {
   readonly stages: readonly string[];
-  /** The run without a crash; throws where a stage does not do to the disk what it is there for. */
+  /**
+   * Runs the script without a crash. Throws if a stage does not perform its expected disk
+   * operations.
+   */
   record(): Promise<readonly Operation[]>;
-  /** The run with a crash after so many operations, and the proof that nothing was lost by it. */
+  /** Runs the script with a crash after `count` operations, and checks that nothing was lost. */
   crashAfter(count: number, how: CrashKind): Promise<void>;
-  /** What the watched process is about to do to its disk in the run without a crash. */
+  /** Returns the disk operations that the observed process attempts in a run without a crash. */
   attempts(): Promise<readonly Attempt[]>;
-  /** The run with an error of the disk and a later crash, and the same proof. */
+  /** Runs the script with a disk error and a later crash, and checks that nothing was lost. */
   crashAfterError(plan: ErrorPlan): Promise<void>;
 }
 
-/** A lack that lasts: time enough for a vote. */
+/** The duration of a lasting error, which is long enough for a vote. */
 const LASTING_MS = 500;
 
 /**
- * All errors that the attempts of a run may meet, each in two ways: it is there until a crash that
- * comes soon, or it is over with the operation, and the crash comes when the process has gone on.
+ * Returns two plans for every error that each attempt can encounter. In one, the error lasts until
+ * an early crash. In the other, it affects a single operation, and the crash comes after the
+ * process has continued.
  */
 export function errorPlansOf(attempts: readonly Attempt[]): ErrorPlan[] {
   const errors = Object.keys(DISK_ERRORS) as DiskError[];
@@ -53,7 +60,7 @@ export function errorPlansOf(attempts: readonly Attempt[]): ErrorPlan[] {
   });
 }
 
-/** Runs one crash; what it throws names the operation. */
+/** Runs one crash. Any error that it throws names the operation. */
 export function sweepOne(
   script: Script,
   operations: readonly Operation[],
@@ -61,11 +68,13 @@ export function sweepOne(
   how: CrashKind,
 ): Promise<void> {
   const { stage, operation, path } = operations[count - 1];
-  const where = `${stage}: crash after operation ${count} (${operation} ${path}), ${WAYS[how]}`;
-  return naming(where, () => script.crashAfter(count, how));
+  const where = `${stage}: crash after operation ${count} (${operation} ${path}), ${
+    CRASH_MODES[how]
+  }`;
+  return withContext(where, () => script.crashAfter(count, how));
 }
 
-/** Runs one error with its crash; what it throws names both. */
+/** Runs one disk error and its crash. Any error that it throws names both. */
 export function sweepError(
   script: Script,
   attempts: readonly Attempt[],
@@ -74,12 +83,12 @@ export function sweepError(
   const { at, error, lastsMs, between, how } = plan;
   const { stage, operation, path } = attempts[at - 1];
   const where = `${stage}: ${error} for ${lastsMs} ms at attempt ${at} (${operation} ${path}), ` +
-    `crash ${between} attempts later, ${WAYS[how]}`;
-  return naming(where, () => script.crashAfterError(plan));
+    `crash ${between} attempts later, ${CRASH_MODES[how]}`;
+  return withContext(where, () => script.crashAfterError(plan));
 }
 
-/** Names `where` in what `run` throws, and in a promise that it leaves rejected. */
-export async function naming<T>(where: string, run: () => Promise<T>): Promise<T> {
+/** Adds `where` to errors that `run` throws and to unhandled rejections that it causes. */
+export async function withContext<T>(where: string, run: () => Promise<T>): Promise<T> {
   const rejections = new Rejections();
   const result = await run().catch(async (cause) => {
     await rejections.end();

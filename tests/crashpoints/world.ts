@@ -1,6 +1,7 @@
 /**
- * Whole nodes (identity, log, sessions, joins) on virtual time, network and disks. Each disk
- * operation of one of them is counted, and the process may be ended right after any.
+ * This helper runs complete nodes, with identity, log, sessions and joins, on a simulated clock,
+ * network and disks. It counts the disk operations of one node and can crash that node after any of
+ * them.
  */
 
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
@@ -12,35 +13,35 @@ import type { NodeInfo } from "../../lib/consensus/raft/types.ts";
 import { Node } from "../../lib/consensus/node/node.ts";
 import type { ProcessOptions } from "../../lib/consensus/multiraft/process.ts";
 import type { StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
-import { deploymentOptionsOf } from "../../lib/tools/sim/deployment/options.ts";
+import { deploymentOptionsOf } from "../../lib/verify/sim/deployment/options.ts";
 import {
+  type DeploymentContext,
   Machine,
   type Program,
-  type Surroundings,
-} from "../../lib/tools/sim/deployment/machine.ts";
-import { MICROTASK_TURNS } from "../../lib/tools/sim/deployment/simulation.ts";
-import { Oracles } from "../../lib/tools/sim/deployment/watched_host.ts";
-import type { CrashKind, DiskState } from "../../lib/tools/sim/disk.ts";
-import { goodLinks, Links } from "../../lib/tools/sim/links.ts";
-import type { DiskOperation } from "../../lib/tools/sim/process_disk.ts";
-import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
-import { SimStreams } from "../../lib/tools/sim/streams.ts";
+} from "../../lib/verify/sim/deployment/machine.ts";
+import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/simulation.ts";
+import { Oracles } from "../../lib/verify/sim/deployment/watched_host.ts";
+import type { CrashKind, DiskState } from "../../lib/verify/sim/disk.ts";
+import { goodLinks, Links } from "../../lib/verify/sim/links.ts";
+import type { DiskOperation } from "../../lib/verify/sim/process_disk.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
+import { SimStreams } from "../../lib/verify/sim/streams.ts";
 import { type Fault, verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
 import { DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation } from "./sweep.ts";
 
 export const GROUP = "ledger";
-export const FOUNDERS = ["k1", "k2", "k3"];
+export const INITIAL_MEMBERS = ["k1", "k2", "k3"];
 /** The node whose operations are counted. */
 export const VICTIM = "k2";
 const SPARE = "k4";
 const SEGMENT_BYTES = 700;
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 const RESTART_MS = 50;
-/** Errors of its disk that may end a process. */
+/** The disk errors that may stop a process. */
 const DISK_CODES = ["disk_failed", "disk_full"];
 
-/** Remembers every command, in order. */
+/** A state machine that records every command in order. */
 class Ledger implements StateMachine {
   lines: string[] = [];
   apply(command: Uint8Array): Uint8Array {
@@ -83,24 +84,24 @@ class LedgerMachine extends Machine {
 }
 
 export interface CrashPlan {
-  /** The victim's process ends after so many operations; null: never. */
+  /** The number of operations after which the observed node crashes, or null for no crash. */
   readonly after: number | null;
   readonly how: CrashKind;
-  /** An error of its disk, and the crash that follows it. */
+  /** A disk error, and the crash that follows it. */
   readonly error?: ErrorPlan;
 }
 
 export const NO_CRASH: CrashPlan = { after: null, how: "kill" };
 
-/** What `verify` finds on a machine's disk that counts. */
+/** Returns the faults that `verify` finds on a machine's disk, except harmless ones. */
 export function harmful({ disk }: Machine): Fault[] {
   return verifyDirectory(disk).filter(({ harmless }) => !harmless);
 }
 
-/** The planned crash happened: the rest of a script is not played. */
+/** The planned crash happened, so the rest of the script is skipped. */
 export class Crashed extends Error {}
 
-export class CrashWorld implements Surroundings {
+export class CrashWorld implements DeploymentContext {
   readonly scheduler = new Scheduler(MICROTASK_TURNS);
   readonly oracles = new Oracles();
   readonly options = deploymentOptionsOf(1, {
@@ -114,16 +115,16 @@ export class CrashWorld implements Surroundings {
   readonly links: Links;
   readonly streams: SimStreams;
   readonly machines: readonly LedgerMachine[];
-  readonly peers = FOUNDERS.map(infoOf);
-  /** Operations of the victim so far. */
+  readonly peers = INITIAL_MEMBERS.map(infoOf);
+  /** The disk operations of the observed node so far. */
   readonly operations: Operation[] = [];
-  /** Commands that were acknowledged, in that order. */
+  /** The acknowledged commands, in order. */
   readonly acknowledged: string[] = [];
-  /** Nodes that refused to start on what their disk held, and were given an empty one. */
+  /** The nodes that refused to start from their disk and were given an empty one. */
   readonly replaced = new Set<string>();
   readonly errors: DiskErrors;
   crashed = false;
-  /** What a process that starts takes part in. */
+  /** The highest feature level that a newly started process supports. */
   maxLevel = FIRST_LEVEL;
   stage = "founding";
   private sent = 0;
@@ -134,11 +135,11 @@ export class CrashWorld implements Surroundings {
     const random = new Prng(seed);
     this.links = new Links(random.fork(), goodLinks);
     this.streams = new SimStreams(this.links, random.fork());
-    this.machines = [...FOUNDERS, SPARE].map((name) =>
+    this.machines = [...INITIAL_MEMBERS, SPARE].map((name) =>
       new LedgerMachine(name, infoOf(name).address, this, random.fork())
     );
     const victim = this.machine(VICTIM);
-    victim.onOperation = (operation, path) => this.did(operation, path);
+    victim.onOperation = (operation, path) => this.recordOperation(operation, path);
     this.errors = new DiskErrors(victim, plan.error ?? null, this);
     this.scheduler.afterEachStep(() => this.check());
   }
@@ -152,20 +153,20 @@ export class CrashWorld implements Surroundings {
   }
 
   get members(): LedgerMachine[] {
-    return FOUNDERS.map((name) => this.machine(name));
+    return INITIAL_MEMBERS.map((name) => this.machine(name));
   }
 
-  // What the machines report.
+  // Callbacks from the machines.
 
-  ended(machine: Machine, error: unknown): void {
+  handleExit(machine: Machine, error: unknown): void {
     machine.stop("kill");
     const { code } = toTrilogError(error);
     const mayEnd = machine.name === VICTIM && this.errors.isPending;
     if (mayEnd && DISK_CODES.includes(code)) return this.startLater(machine);
     if (this.expectedToEnd.delete(machine.name) && code === "superseded") return;
-    const mayBe = code === "corrupt" && machine.rotted.size > 0;
+    const mayBe = code === "corrupt" && machine.corrupted.size > 0;
     if (!mayBe) this.failure ??= error;
-    // Where the identity itself cannot be read, the operator replaces the disk.
+    // If the identity itself is unreadable, the operator replaces the disk.
     else if (machine.failedStarts > 0) {
       machine.wipe();
       this.replaced.add(machine.name);
@@ -173,7 +174,7 @@ export class CrashWorld implements Surroundings {
     this.startLater(machine);
   }
 
-  touched(machine: Machine): void {
+  markForCheck(machine: Machine): void {
     for (const replica of machine.host?.replicas() ?? []) {
       this.oracles.of(replica.group).check(replica);
     }
@@ -184,13 +185,13 @@ export class CrashWorld implements Surroundings {
     if (this.failure !== null) throw this.failure;
   }
 
-  private did(operation: DiskOperation, path: string): void {
+  private recordOperation(operation: DiskOperation, path: string): void {
     const { after, how } = this.plan;
     this.operations.push({ stage: this.stage, operation, path });
     if (!this.crashed && this.operations.length === after) this.crash(how);
   }
 
-  /** Ends the victim's process, and starts it again. */
+  /** Crashes the observed node and restarts it. */
   crash(how: CrashKind): void {
     this.crashed = true;
     const machine = this.machine(VICTIM);
@@ -202,10 +203,10 @@ export class CrashWorld implements Surroundings {
     this.scheduler.after(RESTART_MS, `start ${machine.name}`, () => machine.start());
   }
 
-  // What a script does.
+  // Actions for scripts.
 
-  /** Runs until something holds. Throws {@link Crashed} where the planned crash comes first. */
-  async until(what: string, holds: () => boolean, withinMs = PATIENCE_MS): Promise<void> {
+  /** Runs until the condition holds. Throws {@link Crashed} if the planned crash happens first. */
+  async until(what: string, holds: () => boolean, withinMs = TIMEOUT_MS): Promise<void> {
     const before = this.crashed;
     const stop = () => (this.crashed && !before) || holds();
     const ended = await this.scheduler.runUntil(this.scheduler.nowMs + withinMs, stop);
@@ -220,13 +221,13 @@ export class CrashWorld implements Surroundings {
     return await promise;
   }
 
-  /** Sends commands through a node, one after the other; each is acknowledged. */
+  /** Sends commands through a node one at a time, and waits for each acknowledgement. */
   async send(count: number, through: string): Promise<void> {
     for (let at = 0; at < count; at += 1) {
       this.sent += 1;
       const line = `${String(this.sent).padStart(4, "0")} ${"x".repeat(60)}`;
       const { service } = this.machine(through).node!;
-      await this.settle(`${line} is acknowledged`, service.command(utf8(line), PATIENCE_MS));
+      await this.settle(`${line} is acknowledged`, service.command(utf8(line), TIMEOUT_MS));
       this.acknowledged.push(line);
     }
   }
@@ -238,7 +239,7 @@ export class CrashWorld implements Surroundings {
     }).sort((left, right) => right.node!.replica!.raft.term - left.node!.replica!.raft.term)[0];
   }
 
-  /** Has a node lead, whichever led before. */
+  /** Makes a node the leader. */
   async lead(name: string): Promise<void> {
     await this.until(`${name} leads`, () => {
       const { leader } = this;
@@ -251,7 +252,7 @@ export class CrashWorld implements Surroundings {
     });
   }
 
-  /** Cuts a node off from the others, both ways. */
+  /** Disconnects a node from the others in both directions. */
   isolate(name: string): void {
     for (const { name: other } of this.machines) {
       if (other === name) continue;
@@ -265,7 +266,7 @@ export class CrashWorld implements Surroundings {
   }
 
   /** Waits until all three members vote and have applied the leader's whole log. */
-  async level(): Promise<void> {
+  async waitUntilCaughtUp(): Promise<void> {
     await this.until("all three are level", () => {
       const replica = this.leader?.node?.replica;
       if (!replica) return false;
@@ -276,16 +277,19 @@ export class CrashWorld implements Surroundings {
         return id !== null && voters.includes(id) &&
           machine.node?.replica?.appliedIndex === last;
       });
-    }, 3 * PATIENCE_MS);
+    }, 3 * TIMEOUT_MS);
   }
 
-  /** The members are replaced, one after the other, by a build that knows a higher level; they get it. */
+  /**
+   * Upgrades the members one at a time to a build with a higher feature level, and raises the
+   * level.
+   */
   async upgrade(): Promise<void> {
     this.maxLevel = HIGHEST_LEVEL;
     for (const machine of this.members) {
       machine.stop("kill");
       machine.start();
-      await this.level();
+      await this.waitUntilCaughtUp();
     }
     await this.until("the level is raised", () => {
       const node = this.leader?.node;
@@ -294,46 +298,46 @@ export class CrashWorld implements Surroundings {
     });
   }
 
-  /** A member of another name is added, joins, and is removed again. */
+  /** Adds a new member, lets it join, and removes it again. */
   async addAndRemove(): Promise<void> {
     const spare = this.machine(SPARE);
     const change = { name: SPARE, address: spare.address, replaces: null };
     const members = () => Object.values(this.leader!.node!.replica!.raft.membership.nodes);
     const { membership } = this.leader!.node!;
-    await this.settle("added", membership.change({ ...change, action: "add" }, PATIENCE_MS));
+    await this.settle("added", membership.change({ ...change, action: "add" }, TIMEOUT_MS));
     spare.start();
     await this.until("the spare votes", () => {
       const voters = this.leader?.node?.replica?.raft.membership.voters ?? [];
       return spare.replicaId !== null && voters.includes(spare.replicaId);
     });
     this.expectedToEnd.add(SPARE);
-    await this.settle("removed", membership.change({ ...change, action: "remove" }, PATIENCE_MS));
+    await this.settle("removed", membership.change({ ...change, action: "remove" }, TIMEOUT_MS));
     await this.until("the spare is out", () => !members().some(({ name }) => name === SPARE));
   }
 
-  // What must hold.
+  // Final checks.
 
   /**
-   * After the script, or a crash in it: links heal, and whatever was acknowledged is on all three,
-   * once and in one order; then again after a power loss of all three that keeps no unsynced byte.
+   * Heals all links and checks that every acknowledged command is on all three nodes, once and in
+   * the same order. Checks again after a power loss on all three that discards every unsynced byte.
    */
-  async proveWhole(): Promise<void> {
+  async checkNothingLost(): Promise<void> {
     this.stage = "after the script";
     this.links.heal();
     this.expectedToEnd.add(SPARE);
-    await this.proveLevel();
+    await this.checkCaughtUp();
     for (const machine of this.members) machine.stop("lost");
     for (const machine of this.members) {
       assertEquals(harmful(machine), [], `what verify finds at ${machine.name}`);
       machine.start();
     }
-    await this.proveLevel();
+    await this.checkCaughtUp();
   }
 
-  private async proveLevel(): Promise<void> {
-    await this.until("a leader is there", () => this.leader !== undefined, 2 * PATIENCE_MS);
+  private async checkCaughtUp(): Promise<void> {
+    await this.until("a leader is there", () => this.leader !== undefined, 2 * TIMEOUT_MS);
     await this.send(1, this.leader!.name);
-    await this.level();
+    await this.waitUntilCaughtUp();
     const [first, ...others] = this.members.map(({ lines }) => lines);
     for (const other of others) assertEquals(other, first, "machines are equal");
     assertEquals(new Set(first).size, first.length, "each command is there once");
@@ -341,14 +345,14 @@ export class CrashWorld implements Surroundings {
     assertEquals(there, this.acknowledged, "what was acknowledged is there, in order");
   }
 
-  // What a medium may do.
+  // Access to disk contents.
 
-  /** Contents of all disks; the processes have ended. */
+  /** Returns the contents of all disks. The processes must have stopped. */
   states(): ReadonlyMap<string, DiskState> {
     return new Map(this.members.map((machine) => [machine.name, machine.disk.snapshotState()]));
   }
 
-  /** Puts contents on the disks, before anything was started. */
+  /** Restores the contents of the disks before any process is started. */
   restore(states: ReadonlyMap<string, DiskState>, acknowledged: readonly string[]): void {
     for (const [name, state] of states) this.machine(name).disk.restoreState(state);
     this.acknowledged.push(...acknowledged);

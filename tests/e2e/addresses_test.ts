@@ -1,4 +1,4 @@
-/** Servers whose advertised address leads nowhere, and flags for addresses that cannot work. */
+/** These tests check servers whose advertised address is unreachable, and invalid address flags. */
 
 import { join } from "@std/path";
 import { assertFails, portBlock, processes } from "./harness.ts";
@@ -6,7 +6,7 @@ import { assertFails, portBlock, processes } from "./harness.ts";
 processes.test("the processes of a server reach each other under TLS without dialling the advertised address", async (harness) => {
   const tls = harness.temporaryPath("tls");
   const name = "queue.invalid";
-  await harness.done(["tls", "init", tls, name]);
+  await harness.runOk(["tls", "init", tls, name]);
   const server = harness.start(
     ...["server", "--cores=2", `--data=${harness.temporaryPath("data")}`],
     ...[`--listen=127.0.0.1:${portBlock()}`, `--advertise=${name}:19001`],
@@ -18,14 +18,14 @@ processes.test("the processes of a server reach each other under TLS without dia
   await server.terminate();
 });
 
-processes.test("flags for addresses that cannot work are refused with what to do", async (harness) => {
+processes.test("invalid address flags are refused with advice", async (harness) => {
   const refusals = [
     [["--public-listen=127.0.0.1:0"], "--public-listen needs --public"],
-    [["--public=0.0.0.0:19001"], "no client can dial --public 0.0.0.0:19001"],
+    [["--public=0.0.0.0:19001"], "clients cannot connect to --public 0.0.0.0:19001"],
     [["--public=localhost:19001", "--public-listen=0.0.0.0:0"], "there is no --token-file"],
-    [["--listen=0.0.0.0:0", "--join=127.0.0.1:1"], "--advertise has to name an address"],
-    [["--listen=0.0.0.0:0", "--tls-cert=cert.pem"], "--advertise has to name a host in --tls-cert"],
-    [["--public=localhost:65500", "--cores=2"], "that is too high"],
+    [["--listen=0.0.0.0:0", "--join=127.0.0.1:1"], "set --advertise to an address"],
+    [["--listen=0.0.0.0:0", "--tls-cert=cert.pem"], "set --advertise to a host name in --tls-cert"],
+    [["--public=localhost:65500", "--cores=2"], "the last port number is too high"],
   ] as const;
   const data = harness.temporaryPath("data");
   for (const [flags, words] of refusals) {

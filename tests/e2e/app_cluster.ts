@@ -1,42 +1,45 @@
-/** Nodes of the bank or of the key-value store as real processes, and their terminals. */
+/**
+ * This module runs nodes of the bank or the key-value store, and their terminals, as real
+ * processes.
+ */
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type Running } from "./harness.ts";
+import { eventually, freePort, type Harness, type RunningProcess } from "./harness.ts";
 
 // deno-lint-ignore no-explicit-any
-export type Answer = any;
+export type TerminalResponse = any;
 
-/** The answer to `line`, which must be a success. */
-export function succeeded(line: string, answer: Answer): Answer {
-  assert(answer.ok, `${line}: ${JSON.stringify(answer)}`);
-  return answer;
+/** Asserts that the response to `line` is a success, and returns it. */
+export function assertSuccess(line: string, response: TerminalResponse): TerminalResponse {
+  assert(response.ok, `${line}: ${JSON.stringify(response)}`);
+  return response;
 }
 
-/** A terminal that stays connected: a line in, a JSON object out. */
+/** A terminal that stays connected and answers each input line with a JSON object. */
 export class Terminal {
-  private place = 0;
+  private lineIndex = 0;
 
-  /** `process`: a terminal with `--json`. */
-  constructor(private readonly process: Running) {}
+  /** `process` is a terminal that was started with `--json`. */
+  constructor(private readonly process: RunningProcess) {}
 
-  /** Types a line; one at a time. */
-  async ask(line: string): Promise<Answer> {
+  /** Sends a line and returns the response. Calls must not overlap. */
+  async send(line: string): Promise<TerminalResponse> {
     await this.process.write(`${line}\n`);
-    const { text, place } = await this.process.line("stdout", /^\{/, { from: this.place });
-    this.place = place + 1;
+    const { text, lineIndex } = await this.process.line("stdout", /^\{/, { from: this.lineIndex });
+    this.lineIndex = lineIndex + 1;
     return JSON.parse(text);
   }
 }
 
 export interface AppNode {
   readonly name: string;
-  /** Where it listens; terminals connect there. */
+  /** The address at which the node listens and to which terminals connect. */
   readonly address: string;
-  /** Address that the other nodes dial. */
+  /** The address to which the other nodes connect. */
   readonly advertised: string;
   readonly data: string;
-  process: Running | null;
+  process: RunningProcess | null;
 }
 
 export abstract class AppCluster {
@@ -51,25 +54,25 @@ export abstract class AppCluster {
     this.root = harness.temporaryDirectory();
   }
 
-  /** The answer of a node to `status`. */
-  protected abstract status(name: string): Promise<Answer>;
+  /** Returns a node's response to `status`. */
+  protected abstract status(name: string): Promise<TerminalResponse>;
 
   protected advertise(_name: string, port: number): string {
     return `127.0.0.1:${port}`;
   }
 
-  /** Starts so many nodes, named by the command's first letter and a number. */
-  protected async found(count: number): Promise<this> {
+  /** Starts `count` nodes, which are named with the command's first letter and a number. */
+  protected async bootstrap(count: number): Promise<this> {
     for (let at = 1; at <= count; at += 1) this.plan(`${this.command[0]}${at}`);
     await this.restart(...this.names);
     return this;
   }
 
-  /** Gives a node a name and a place, without starting it. */
+  /** Assigns a name and an address to a node, without starting it. */
   plan(name: string): AppNode {
     const port = freePort();
-    const places = { address: `127.0.0.1:${port}`, advertised: this.advertise(name, port) };
-    this.nodes.push({ name, ...places, data: join(this.root, name), process: null });
+    const addresses = { address: `127.0.0.1:${port}`, advertised: this.advertise(name, port) };
+    this.nodes.push({ name, ...addresses, data: join(this.root, name), process: null });
     return this.node(name);
   }
 
@@ -81,7 +84,7 @@ export abstract class AppCluster {
     return this.nodes.find((node) => node.name === name)!;
   }
 
-  process(name: string): Running {
+  process(name: string): RunningProcess {
     return this.node(name).process!;
   }
 
@@ -89,12 +92,15 @@ export abstract class AppCluster {
     return this.names.filter((name) => !names.includes(name));
   }
 
-  /** As `--connect` takes them. */
+  /** Returns the nodes' addresses in the format of `--connect`. */
   addresses(names: readonly string[] = this.names): string {
     return names.map((name) => this.node(name).address).join(",");
   }
 
-  /** Words that start a node, without a mode; its peers are all that are planned by now. */
+  /**
+   * Returns the arguments that start a node, without a mode flag. Its peers are all nodes planned
+   * so far.
+   */
   words(name: string): string[] {
     const { address, advertised, data } = this.node(name);
     const peers = this.nodes.map((node) => `${node.name}=${node.advertised}`).join(",");
@@ -105,8 +111,8 @@ export abstract class AppCluster {
     ];
   }
 
-  /** Starts a process for a node that has none, without waiting for it. */
-  launch(name: string): Running {
+  /** Starts the process of a node that is not running, without waiting for it. */
+  launch(name: string): RunningProcess {
     const mode = this.command === "atm" ? ["--serve"] : [];
     return this.node(name).process = this.harness.start(...this.words(name), ...mode);
   }
@@ -124,7 +130,7 @@ export abstract class AppCluster {
     return new Terminal(this.harness.start(...words));
   }
 
-  /** The leader that all of these nodes follow. */
+  /** Waits until all of these nodes follow the same leader, and returns its name. */
   async leader(names: readonly string[] = this.names): Promise<string> {
     return await eventually(`a leader among ${names}`, async () => {
       const all = await Promise.all(names.map((name) => this.status(name)));
@@ -133,8 +139,11 @@ export abstract class AppCluster {
     });
   }
 
-  /** Waits until these nodes have one leader and have applied the same entries; gives how many. */
-  async level(names: readonly string[] = this.names): Promise<number> {
+  /**
+   * Waits until these nodes have the same leader and have applied the same entries. Returns the
+   * number of entries.
+   */
+  async waitUntilCaughtUp(names: readonly string[] = this.names): Promise<number> {
     return await eventually(`${names} to be level`, async () => {
       const all = await Promise.all(names.map((name) => this.status(name)));
       const seen = new Set(all.map(({ applied, leader }) => `${applied} under ${leader}`));
@@ -143,7 +152,7 @@ export abstract class AppCluster {
     });
   }
 
-  /** Lines with `message` in the log of a node's present process. */
+  /** Returns the lines that contain `message` in the log of a node's current process. */
   logLines(name: string, message: string): readonly string[] {
     return this.process(name).lines("stderr").filter((line) => line.includes(` ${message} `));
   }

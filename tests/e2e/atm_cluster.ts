@@ -1,73 +1,85 @@
-/** ATMs as real processes behind links that can be cut, and tellers at them. */
+/**
+ * This module runs ATMs as real processes, connected by network links that tests can cut. A teller
+ * is a client that types commands at one ATM.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { eventually, type Harness, nowMs, startingWith } from "./harness.ts";
-import { Links } from "../../lib/tools/chaos/links.ts";
-import { type Answer, AppCluster, succeeded, type Terminal } from "./app_cluster.ts";
+import { Links } from "../../lib/verify/chaos/links.ts";
+import { AppCluster, assertSuccess, type Terminal, type TerminalResponse } from "./app_cluster.ts";
 
-export type { Answer };
+export type { TerminalResponse };
 
 /**
- * An answer is promised within five seconds, which tests/apps/bank holds to the millisecond on
- * virtual time. Here a busy machine may add as much again.
+ * The time limit for a response. ATMs guarantee five seconds, which tests/apps/bank checks exactly
+ * on virtual time. This limit adds five seconds for a busy machine.
  */
-const LATEST_ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** For tests in which the leader must stay: a busy machine stops a process for the usual 300 ms. */
-export const STEADY = ["--election-timeout", "1s"];
+/**
+ * Flags for tests in which the leader must not change. A busy machine can stall a process for the
+ * default election timeout of 300 ms.
+ */
+export const STABLE_LEADER_FLAGS = ["--election-timeout", "1s"];
 
-/** A person at one ATM. */
+/** A client at one ATM. */
 export class Teller {
   private last: Promise<unknown>;
 
   constructor(private readonly terminal: Terminal) {
-    // No answer is timed before the terminal's process has started.
-    this.last = terminal.ask("help");
+    // Wait for the terminal's process to start before any response is timed.
+    this.last = terminal.send("help");
     this.last.catch(() => {});
   }
 
-  /** Types a line after those before it; the answer must come within the promised time. */
-  ask(line: string): Promise<Answer> {
-    const answer = this.last.then(() => this.askNow(line));
-    this.last = answer.catch(() => {});
-    return answer;
+  /** Sends a line after all earlier lines. The response must arrive within the time limit. */
+  send(line: string): Promise<TerminalResponse> {
+    const response = this.last.then(() => this.sendNow(line));
+    this.last = response.catch(() => {});
+    return response;
   }
 
-  private async askNow(line: string): Promise<Answer> {
+  private async sendNow(line: string): Promise<TerminalResponse> {
     const startMs = nowMs();
-    const answer = await this.terminal.ask(line);
+    const response = await this.terminal.send(line);
     const tookMs = nowMs() - startMs;
-    assert(tookMs <= LATEST_ANSWER_MS, `"${line}" was answered after ${Math.round(tookMs)} ms`);
-    return answer;
+    assert(tookMs <= RESPONSE_TIMEOUT_MS, `"${line}" was answered after ${Math.round(tookMs)} ms`);
+    return response;
   }
 
-  /** Types a line whose answer must be a success. */
-  async done(line: string): Promise<Answer> {
-    return succeeded(line, await this.ask(line));
+  /** Sends a line and asserts that it succeeds. */
+  async sendOk(line: string): Promise<TerminalResponse> {
+    return assertSuccess(line, await this.send(line));
   }
 
-  /** Types a line until it succeeds; one that may have moved money is repeated under its id. */
-  async eventually(line: string): Promise<Answer> {
+  /**
+   * Sends a line until it succeeds. A command that may have moved money is retried with the same
+   * id.
+   */
+  async eventually(line: string): Promise<TerminalResponse> {
     return await eventually(`success of "${line}"`, async () => {
-      const answer = await this.ask(line);
-      if (answer.code === "outcome_unknown" && !line.includes("--request-id")) {
-        line += ` --request-id ${answer.requestId}`;
+      const response = await this.send(line);
+      if (response.code === "outcome_unknown" && !line.includes("--request-id")) {
+        line += ` --request-id ${response.requestId}`;
       }
-      return succeeded(line, answer);
+      return assertSuccess(line, response);
     });
   }
 }
 
 export class AtmCluster extends AppCluster {
-  /** Between the ATMs; tellers connect past them. */
+  /** The links between the ATMs. Tellers connect directly and are not affected. */
   readonly links = new Links();
   private readonly tellers = new Map<string, Teller>();
 
-  /** `count` ATMs named a1, a2, ..., all of them serving, and one leads. */
+  /**
+   * Starts `count` ATMs named a1, a2 and so on, and waits until all are serving and one is the
+   * leader.
+   */
   static async start(harness: Harness, count: number, flags: readonly string[] = []) {
     const cluster = new AtmCluster(harness, "atm", flags);
     harness.defer(() => cluster.links.close());
-    await cluster.found(count);
+    await cluster.bootstrap(count);
     await eventually("a first leader", () => cluster.hasLogged("became leader"));
     return cluster;
   }
@@ -76,43 +88,48 @@ export class AtmCluster extends AppCluster {
     return this.links.add(name, port);
   }
 
-  protected override status(name: string): Promise<Answer> {
-    return this.at(name).done("status");
+  protected override status(name: string): Promise<TerminalResponse> {
+    return this.at(name).sendOk("status");
   }
 
-  /** Whether the present process of any ATM has logged this. */
+  /** Returns whether the current process of any ATM has logged this text. */
   hasLogged(text: string): boolean {
     return this.names.some((name) => this.process(name).text("stderr").includes(text));
   }
 
-  /** The teller of an ATM; one each, connected for as long as the test runs. */
+  /** Returns the teller of an ATM, which stays connected for the whole test. */
   at(name: string): Teller {
-    if (!this.tellers.has(name)) this.tellers.set(name, this.another(name));
+    if (!this.tellers.has(name)) this.tellers.set(name, this.newTeller(name));
     return this.tellers.get(name)!;
   }
 
-  /** One more teller at an ATM, independent of the others there. */
-  another(name: string): Teller {
+  /** Returns an additional, independent teller at an ATM. */
+  newTeller(name: string): Teller {
     return new Teller(this.terminal([name]));
   }
 
-  /** Balances by account at an ATM. */
+  /** Returns the balances by account, as one ATM reports them. */
   async balances(name: string): Promise<Record<string, string>> {
     const { accounts } = await this.at(name).eventually("accounts");
-    return Object.fromEntries(accounts.map(({ account, balance }: Answer) => [account, balance]));
+    return Object.fromEntries(
+      accounts.map(({ account, balance }: TerminalResponse) => [account, balance]),
+    );
   }
 
-  /** Every one of these ATMs has exactly these balances. */
-  async agreeOn(expected: Readonly<Record<string, string>>, names = this.names): Promise<void> {
+  /** Asserts that each of these ATMs reports exactly these balances. */
+  async assertBalances(
+    expected: Readonly<Record<string, string>>,
+    names = this.names,
+  ): Promise<void> {
     for (const name of names) assertEquals(await this.balances(name), expected, `at ${name}`);
   }
 
-  /** Deposits a cent that many times through a pipe at one ATM. */
+  /** Deposits one cent `count` times through a pipe at one ATM. */
   async deposits(name: string, account: string, count: number): Promise<void> {
     const pipe = this.harness.start("atm", "--connect", this.node(name).address);
     await pipe.write(`deposit ${account} 0.01\n`.repeat(count));
     await pipe.endInput();
-    // Each waits for the disks: on a busy machine a thousand take minutes.
+    // Each deposit waits for the disks, so a thousand can take minutes on a busy machine.
     for (let from = 0; from < count; from += 1) await pipe.line("stdout", /./, { from });
     assertEquals([await pipe.status(), pipe.text("stderr")], [0, ""]);
   }
@@ -120,7 +137,7 @@ export class AtmCluster extends AppCluster {
 
 export const threeAtms = startingWith((harness) => AtmCluster.start(harness, 3));
 
-/** The sum of balances, in cents. */
+/** Returns the sum of the balances in cents. */
 export function centsOf(balances: Readonly<Record<string, string>>): number {
   return Object.values(balances).reduce((sum, text) => sum + Number(text.replace(".", "")), 0);
 }

@@ -1,4 +1,7 @@
-/** What other users of the machine, and other people's messages, must not be able to do. */
+/**
+ * This test checks the protections against other users of the machine and against malicious message
+ * contents.
+ */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { walkSync } from "@std/fs";
@@ -8,13 +11,14 @@ import { assertFails, portBlock, processes } from "./harness.ts";
 processes.test("attacks: open files, foreign libraries, another role's directory, forged rows", async (harness) => {
   const data = harness.temporaryPath("data");
   const flags = ["--data", data, "--base-port", String(portBlock()), "--json"];
-  // By such a variable a program loads code of others; with a usual umask files are for all.
+  // This variable makes a program load foreign code, and the common umask makes files
+  // world-readable.
   const script = `umask 022; export LD_LIBRARY_PATH=/nowhere; exec "$0" up "$@"`;
   const cluster = harness.startCommand("sh", "-c", script, harness.binary, ...flags);
-  const { text } = await cluster.line("stdout", /^\{/, { patienceMs: 60_000 });
+  const { text } = await cluster.line("stdout", /^\{/, { timeoutMs: 60_000 });
   const { bootstrap } = JSON.parse(text);
   const run = (args: string[], input = "") =>
-    harness.done([...args, "--bootstrap", bootstrap], input);
+    harness.runOk([...args, "--bootstrap", bootstrap], input);
   await run(["topic", "create", "t"]);
 
   const forged = "key\t7\tvalue|another\n";

@@ -1,3 +1,5 @@
+/** This test runs the examples in the client library's documentation against a real cluster. */
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { processes, ROOT } from "./harness.ts";
@@ -6,7 +8,8 @@ import { QueueCluster } from "./queue_cluster.ts";
 processes.test("the examples of the client library's documentation run against a cluster", async (harness) => {
   const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("orders", 3);
-  // Their imports are checked with the rest; the examples leave some of what is offered unused.
+  // Skip type checking here, because the examples leave some imports unused. The imports are
+  // checked with the rest of the code.
   const files = ["mod.ts", "examples.ts"].map((name) => join(ROOT, "lib/queue/client", name));
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "--doc", "--no-check", "-A", "--config", join(ROOT, "deno.json"), ...files],

@@ -1,4 +1,7 @@
-/** The client library as a module of projects of others; clients/npm_package_test.ts has npm. */
+/**
+ * This test uses the client library as a module in another project. clients/npm_package_test.ts
+ * covers npm.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
@@ -7,11 +10,12 @@ import { findProgram } from "../programs.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 /**
- * A program that has closed its client ends; what a client left open held it for five seconds. It
- * counts that time itself, in ticks of 100 ms: while a busy machine stops it, there are none.
+ * A program must exit after it closes its client, whereas a leaked resource would keep it alive for
+ * five seconds. The program measures that time itself in ticks of 100 ms, so time during which a
+ * busy machine stalls it is not counted.
  */
 const TICKS = 'setInterval(() => console.log("tick"), 100).unref();';
-const MOST_TICKS = 25;
+const MAX_TICKS = 25;
 
 const PROGRAM = `
 import { Client } from "trilog/client";
@@ -45,7 +49,14 @@ function programFor(bootstrap: string, group: string): string {
 }
 
 Deno.test("a project in an empty folder uses the library as a module", async () => {
-  const made = await run(ROOT, Deno.execPath(), "run", "-A", "--no-check", "package_client.ts");
+  const made = await run(
+    ROOT,
+    Deno.execPath(),
+    "run",
+    "-A",
+    "--no-check",
+    "deploy/package_client.ts",
+  );
   assertEquals(made.code, 0, made.output);
   const module = join(ROOT, "dist", "package", "client.js");
   await withHarness(async (harness) => {
@@ -55,7 +66,7 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
       assertEquals(code, 0, output);
       assertStringIncludes(output, "closed after offset");
       const ticks = output.match(/^tick$/gm)?.length ?? 0;
-      assert(ticks <= MOST_TICKS, `it lingered for ${ticks} ticks`);
+      assert(ticks <= MAX_TICKS, `it lingered for ${ticks} ticks`);
     };
 
     const project = harness.temporaryDirectory();

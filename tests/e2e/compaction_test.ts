@@ -1,4 +1,4 @@
-/** Topics that keep the last message of each key, compacted by real brokers. */
+/** This test checks log compaction on real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
 import { assertFails, eventually, jsonLines, processes } from "./harness.ts";
@@ -6,13 +6,13 @@ import { asText, QueueCluster } from "./queue_cluster.ts";
 
 processes.test("a compacted topic keeps the last message of each key, though its leader is killed meanwhile", async (harness) => {
   const cluster = await QueueCluster.started(harness, { brokerFlags: ["--log-level", "debug"] });
-  await cluster.done(["topic", "create", "t", "--compact"]);
-  const words = await cluster.done(["topic", "describe", "t"]);
+  await cluster.runOk(["topic", "create", "t", "--compact"]);
+  const words = await cluster.runOk(["topic", "describe", "t"]);
   assert(words.includes("kept: the last message of each key"), words);
   const keys = 20_000;
   const filling = "x".repeat(300);
   const lines = Array.from({ length: 6 * keys }, (_, at) => `k${at % keys}:${at} ${filling}`);
-  const produced = cluster.done(["produce", "t", "--key-separator", ":"], asText(lines));
+  const produced = cluster.runOk(["produce", "t", "--key-separator", ":"], asText(lines));
   const compacts = (line: string) => /compacting.*partition=t\/0/.test(line);
   const leader = await eventually("a leader to compact", () => {
     return cluster.brokers.find(({ process }) => process.lines("stderr").some(compacts));
@@ -24,7 +24,7 @@ processes.test("a compacted topic keeps the last message of each key, though its
     const { compacted } = (await cluster.json("topic", "describe", "t")).partitions[0];
     return (compacted?.to ?? 0) > 4 * keys;
   }, 120_000);
-  const read = jsonLines(await cluster.done(["consume", "t", "--json"]));
+  const read = jsonLines(await cluster.runOk(["consume", "t", "--json"]));
   assert(read.length < 3 * keys, `${read.length} messages are left`);
   for (const { offset, key, value } of read) {
     assertEquals(`${key}:${value}`, lines[offset], `at offset ${offset}`);

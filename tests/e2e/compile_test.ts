@@ -1,20 +1,23 @@
-/** `compile.sh` where `deno compile` fails, on a system with a plain shell and no timeout(1). */
+/**
+ * These tests check `compile.sh`, including when `deno compile` fails, on a system with a plain
+ * shell and no timeout(1).
+ */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { type Harness, processes, ROOT } from "./harness.ts";
 
-/** Longest time for a build, on a busy machine. */
+/** The time limit for a build, which allows for a busy machine. */
 const COMPILE_MS = 300_000;
 
-/** Stands in for deno; only its compiler fails. */
+/** A replacement for deno in which only `deno compile` fails. */
 const DENO = `#!/bin/sh
 [ "$1" != compile ] || { echo "error: the compiler has no base" >&2; exit 1; }
 exec "${Deno.execPath()}" "$@"
 `;
 
-/** Stands in for deno. Its compiler names the output as the real one does for a Windows target. */
+/** A replacement for deno that names its output as the real compiler does for a Windows target. */
 const DENO_FOR_WINDOWS = `#!/bin/sh
 [ "$1" = compile ] || exec "${Deno.execPath()}" "$@"
 while [ "$1" != --output ]; do shift; done
@@ -23,7 +26,9 @@ echo "a Windows program" > "\${2%.exe}.exe"
 
 const WINDOWS = "x86_64-pc-windows-msvc";
 
-/** Copies the sources; `compile` runs their compile.sh with `script` in the place of deno. */
+/**
+ * Copies the sources. The returned `compile` runs their compile.sh with `script` instead of deno.
+ */
 function copiedSources(harness: Harness, script: string) {
   const copy = harness.temporaryDirectory();
   const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
@@ -49,7 +54,7 @@ processes.test("a build for Windows ends in .exe", async (harness) => {
   assertEquals(Deno.readTextFileSync(program), "a Windows program\n");
 });
 
-processes.test("where deno's compiler fails a file is made that unpacks itself", async (harness) => {
+processes.test("if deno compile fails, a self-extracting file is built instead", async (harness) => {
   const { copy, compile } = copiedSources(harness, DENO);
   const made = await compile();
   assertEquals(made.code, 0, made.text);
@@ -65,5 +70,5 @@ processes.test("where deno's compiler fails a file is made that unpacks itself",
 
   const forWindows = await compile([], "--target", WINDOWS);
   assertEquals(forWindows.code, 1);
-  assertStringIncludes(forWindows.text, "name a downloaded denort.exe in DENORT_BIN");
+  assertStringIncludes(forWindows.text, "set DENORT_BIN to a downloaded denort.exe");
 });

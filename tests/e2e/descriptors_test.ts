@@ -1,31 +1,34 @@
-/** Servers that may open few files: many partitions on them, and connections that say nothing. */
+/**
+ * This test runs servers with a low file descriptor limit, many partitions and many idle
+ * connections.
+ */
 
 import { assert, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freeAddress, type Harness, onLinux, type Running } from "./harness.ts";
+import { eventually, freeAddress, type Harness, onLinux, type RunningProcess } from "./harness.ts";
 
 const LIMIT = 200;
-const SILENT = 300;
+const IDLE_CONNECTIONS = 300;
 const PARTITIONS = 120;
 
-function startLimited(harness: Harness, ...words: string[]): Running {
+function startLimited(harness: Harness, ...words: string[]): RunningProcess {
   const script = `ulimit -n ${LIMIT}; exec "$0" "$@"`;
   return harness.startCommand("sh", "-c", script, harness.binary, ...words);
 }
 
-/** Connects to `address` so many times and says nothing. */
-async function connectSilently(harness: Harness, address: string): Promise<void> {
+/** Opens many connections to `address` and sends nothing on them. */
+async function openIdleConnections(harness: Harness, address: string): Promise<void> {
   const port = Number(address.split(":")[1]);
   const open: Deno.TcpConn[] = [];
   harness.defer(() => open.forEach((connection) => connection.close()));
-  for (let count = 0; count < SILENT; count += 1) open.push(await Deno.connect({ port }));
+  for (let count = 0; count < IDLE_CONNECTIONS; count += 1) open.push(await Deno.connect({ port }));
 }
 
-function openFiles({ pid }: Running): number {
+function openFiles({ pid }: RunningProcess): number {
   return [...Deno.readDirSync(`/proc/${pid}/fd`)].length;
 }
 
-onLinux.test("servers with few descriptors host many partitions and outlive silent connections", async (harness) => {
+onLinux.test("servers with few file descriptors host many partitions and survive idle connections", async (harness) => {
   const root = harness.temporaryDirectory();
   const [manager, http, ...brokers] = Array.from({ length: 5 }, freeAddress);
   const start = (role: string, id: string, listen: string, ...more: string[]) =>
@@ -36,14 +39,14 @@ onLinux.test("servers with few descriptors host many partitions and outlive sile
     start("manager", "m1", manager, "--peers", `m1=${manager}`, "--http", http),
     ...brokers.map((address, at) => startBroker(`b${at + 1}`, address)),
   ];
-  const done = (...words: string[]) => harness.done([...words, "--bootstrap", manager], "a\n");
-  // These hold their places until the server has waited long enough for their requests.
+  const done = (...words: string[]) => harness.runOk([...words, "--bootstrap", manager], "a\n");
+  // These connections occupy their slots until the server's request timeout expires.
   await servers[0].line("stderr", /serving HTTP/);
-  await connectSilently(harness, http);
+  await openIdleConnections(harness, http);
   const create = () => done("topic", "create", "t", "--partitions", String(PARTITIONS));
   await eventually("a topic is made", create);
-  for (const address of [manager, ...brokers]) await connectSilently(harness, address);
-  await servers[1].line("stderr", /more files than this process may have open.*ulimit -n/);
+  for (const address of [manager, ...brokers]) await openIdleConnections(harness, address);
+  await servers[1].line("stderr", /more files than this process may keep open.*ulimit -n/);
   await done("produce", "t", "--partition", "7");
   assertStringIncludes(await done("consume", "t", "--partition", "7"), "a");
   const topics = await eventually("HTTP is served", async () => {
@@ -51,7 +54,7 @@ onLinux.test("servers with few descriptors host many partitions and outlive sile
     return await (await fetch(`http://${http}/topics`, { signal })).text();
   });
   assertStringIncludes(topics, '"t"');
-  // Brokers that needed a descriptor for each partition did not start again.
+  // A broker that needed a descriptor for each partition would fail to restart.
   await servers[1].kill();
   servers[1] = startBroker("b1", brokers[0]);
   await servers[1].line("stderr", /^listening/);

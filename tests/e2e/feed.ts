@@ -1,66 +1,66 @@
-/** A producer that never pauses, and what must come out in the end. */
+/** This module runs a continuous producer and verifies the resulting topic. */
 
 import { assertEquals } from "@std/assert";
-import { eventually, type Running, sleep } from "./harness.ts";
+import { eventually, type RunningProcess, sleep } from "./harness.ts";
 import { numberedLines, type QueueCluster } from "./queue_cluster.ts";
 
-/** Feeds numbered lines to a producer without a pause, until it is stopped. */
+/** Feeds numbered lines to a producer continuously until it is stopped. */
 export class Feed {
-  readonly process: Running;
-  /** Lines given to the producer so far. */
-  given = 0;
+  readonly process: RunningProcess;
+  /** The number of lines written to the producer so far. */
+  sentCount = 0;
   private stopping = false;
   private readonly feeding: Promise<void>;
 
   constructor(cluster: QueueCluster, topic: string) {
     this.process = cluster.start("produce", topic, "--json");
     this.feeding = this.feed();
-    // The end of a producer shows where it is waited for.
+    // A failure of the producer is reported to the caller that waits for it.
     this.feeding.catch(() => {});
   }
 
-  /** Messages acknowledged so far. */
+  /** The number of messages acknowledged so far. */
   get acknowledged(): number {
     return this.process.lines("stdout").length;
   }
 
-  /** Waits until that many more messages were acknowledged. */
+  /** Waits until `count` more messages have been acknowledged. */
   async progress(count: number): Promise<void> {
     const target = this.acknowledged + count;
     await eventually(`${count} more acknowledgements`, () => this.acknowledged >= target);
   }
 
-  /** Ends the input; the producer must have delivered everything. */
+  /** Closes the input and asserts that the producer delivered every message. */
   async finish(): Promise<void> {
     this.stopping = true;
     await this.feeding;
     await this.process.endInput();
     assertEquals(await this.process.status(), 0, this.process.text("stderr"));
-    assertEquals(this.acknowledged, this.given);
+    assertEquals(this.acknowledged, this.sentCount);
   }
 
   private async feed(): Promise<void> {
     while (!this.stopping) {
-      const lines = numberedLines(this.given, 20);
-      this.given += lines.length;
+      const lines = numberedLines(this.sentCount, 20);
+      this.sentCount += lines.length;
       await this.process.write(`${lines.join("\n")}\n`);
       await sleep(2);
     }
   }
 }
 
-/** The whole topic, which must hold exactly the lines that were given, each once and in order. */
-export async function assertComplete(cluster: QueueCluster, given: number): Promise<void> {
-  const printed = (await cluster.done(["consume", "t"])).split("\n").slice(0, -1);
-  assertEquals(printed.length, given);
-  assertEquals(printed, numberedLines(0, given));
+/** Asserts that the topic holds exactly the lines that were sent, each once and in order. */
+export async function assertComplete(cluster: QueueCluster, sentCount: number): Promise<void> {
+  const printed = (await cluster.runOk(["consume", "t"])).split("\n").slice(0, -1);
+  assertEquals(printed.length, sentCount);
+  assertEquals(printed, numberedLines(0, sentCount));
 }
 
-/** The same for a topic of several partitions: each line once, whatever the order. */
-export async function assertAllThere(cluster: QueueCluster, given: number): Promise<void> {
-  const printed = (await cluster.done(["consume", "t"])).split("\n").slice(0, -1);
+/** Asserts that a topic with several partitions holds each line exactly once, in any order. */
+export async function assertAllThere(cluster: QueueCluster, sentCount: number): Promise<void> {
+  const printed = (await cluster.runOk(["consume", "t"])).split("\n").slice(0, -1);
   const numberOf = (line: string) => Number(line.slice("line ".length));
   printed.sort((left, right) => numberOf(left) - numberOf(right));
-  assertEquals(printed.length, given);
-  assertEquals(printed, numberedLines(0, given));
+  assertEquals(printed.length, sentCount);
+  assertEquals(printed, numberedLines(0, sentCount));
 }

@@ -1,15 +1,18 @@
-/** Brokers on disks that are too small for what is sent to them. */
+/** These tests run brokers on disks that are too small for the messages that they receive. */
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { SmallDisk } from "../../lib/tools/chaos/small_disk.ts";
+import { SmallDisk } from "../../lib/verify/chaos/small_disk.ts";
 import { eventually, freeAddress, type Harness, processes } from "./harness.ts";
 
 const DISK = "24m";
 const LIMIT = "4MiB";
 const NAMES = ["b1", "b2", "b3"];
 
-/** A small disk for each broker; null, with a word, where nothing may be mounted. */
+/**
+ * Mounts a small disk for each broker. If mounting is not permitted, prints a notice and returns
+ * null.
+ */
 async function mountAll(harness: Harness, root: string): Promise<SmallDisk[] | null> {
   const disks: SmallDisk[] = [];
   for (const name of NAMES) {
@@ -26,7 +29,7 @@ async function mountAll(harness: Harness, root: string): Promise<SmallDisk[] | n
   return disks;
 }
 
-/** The words that start a manager and the brokers, and clients of them. */
+/** Returns the arguments that start a manager and the brokers, and functions that run clients. */
 function plan(harness: Harness, dataOf: (name: string) => string) {
   const manager = freeAddress();
   const servers = [
@@ -35,17 +38,17 @@ function plan(harness: Harness, dataOf: (name: string) => string) {
   ].map((words) => [...words, "--data", dataOf(words[2])]);
   const at = ["--bootstrap", manager];
   const run = (words: string[], input = "") => harness.run([...words, ...at], input);
-  const done = (words: string[], input = "") => harness.done([...words, ...at], input);
+  const done = (words: string[], input = "") => harness.runOk([...words, ...at], input);
   return { servers, run, done };
 }
 
-/** So many KiB of messages. */
+/** Returns `count` messages of about 1 KiB each. */
 function messages(count: number): string {
   const line = "x".repeat(1_000);
   return Array.from({ length: count }, (_, at) => `${at} ${line}\n`).join("");
 }
 
-processes.test("limits make room on full disks, and a server starts where nothing is free", async (harness) => {
+processes.test("retention limits free space on full disks, and a server starts with no free space", async (harness) => {
   const root = harness.temporaryDirectory();
   const disks = await mountAll(harness, root);
   if (disks === null) return;
@@ -53,13 +56,13 @@ processes.test("limits make room on full disks, and a server starts where nothin
   const [, ...brokers] = servers.map((words) => harness.start(...words));
   const create = ["topic", "create", "limited", "--retention-bytes", LIMIT];
   await eventually("a topic is made", () => done(create));
-  // More than a disk holds.
+  // Send more than a disk can hold.
   await done(["produce", "limited"], messages(30_000));
 
   await done(["topic", "create", "unlimited"]);
   await done(["produce", "unlimited"], messages(9_000));
   await eventually("a sound cluster", () => done(["cluster", "status"]));
-  // Retention may yet make room.
+  // Retention may still free some space, so fill the disks repeatedly.
   await eventually("full disks", async () => {
     for (const disk of disks) disk.fill();
     const refused = await run(["produce", "unlimited", "--timeout", "1s"], messages(500));
@@ -68,7 +71,7 @@ processes.test("limits make room on full disks, and a server starts where nothin
   await brokers[1].kill();
   brokers[1] = harness.start(...servers[2]);
   await brokers[1].line("stderr", /registered/);
-  // Messages that are dropped meanwhile, to make room, are passed over.
+  // The consumer skips messages that retention deletes in the meantime.
   const served = await done(["consume", "limited", "--on-behind", "earliest"]);
   assert(served.length > 0, "what is there is served");
   await done(["topic", "alter", "unlimited", "--retention-bytes", LIMIT]);
@@ -82,7 +85,7 @@ processes.test("limits make room on full disks, and a server starts where nothin
   }
 });
 
-processes.test("a topic is deleted although nobody has a free byte, also after a restart of all", async (harness) => {
+processes.test("a topic can be deleted when all disks are full, even after all servers restart", async (harness) => {
   const root = harness.temporaryDirectory();
   const disk = await SmallDisk.mount(root, "40m");
   if (typeof disk === "string") return console.log(`not tested: ${disk}`);
@@ -96,7 +99,7 @@ processes.test("a topic is deleted although nobody has a free byte, also after a
   disk.fill();
   const again = startAll();
   for (const broker of again.slice(1)) await broker.line("stderr", /registered/);
-  // A start makes a little room.
+  // Starting a server frees a little space.
   disk.fill();
   const { code, stderr } = await run(["topic", "delete", "t"]);
   assertEquals(code, 0, stderr);

@@ -1,11 +1,13 @@
+/** These tests check a consumer group whose members join, leave and fail while producers run. */
+
 import { assertEquals } from "@std/assert";
 import { Feed } from "./feed.ts";
 import { eventually, type Harness, processes, sleep } from "./harness.ts";
 import {
   allCommitted,
-  disorder,
   type Member,
   memberWithFile,
+  outOfOrder,
   settled,
   Tally,
 } from "./group_members.ts";
@@ -13,10 +15,10 @@ import { QueueCluster } from "./queue_cluster.ts";
 
 const PARTITIONS = 12;
 
-/** `flags`: of each member. */
-async function crowd(harness: Harness, ...flags: string[]) {
+/** Starts a cluster with producers and a consumer group. `flags` are passed to each member. */
+async function startGroup(harness: Harness, ...flags: string[]) {
   const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
-  // All members that ever joined, and the present ones.
+  // These lists hold all members that ever joined, and the current members.
   const all: Member[] = [];
   const present: Member[] = [];
   const join = () => {
@@ -25,10 +27,12 @@ async function crowd(harness: Harness, ...flags: string[]) {
     present.push(member);
   };
   const feeds = [new Feed(cluster, "t"), new Feed(cluster, "t")];
-  /** Ends the feeds and waits until the group has all that they gave; gives how many that is. */
+  /**
+   * Stops the producers, waits until the group has consumed all messages, and returns their number.
+   */
   const allConsumed = async () => {
     for (const feed of feeds) await feed.finish();
-    const given = feeds.reduce((sum, feed) => sum + feed.given, 0);
+    const given = feeds.reduce((sum, feed) => sum + feed.sentCount, 0);
     await eventually("every message to be printed", () => new Tally(all).distinct === given);
     await allCommitted(cluster, "g");
     return given;
@@ -36,8 +40,8 @@ async function crowd(harness: Harness, ...flags: string[]) {
   return { cluster, all, present, join, allConsumed };
 }
 
-processes.test("five consumers come and go while producers run: each message exactly once and in order", async (harness) => {
-  const { cluster, present, all, join, allConsumed } = await crowd(harness);
+processes.test("five consumers join and leave while producers run, and each message arrives once and in order", async (harness) => {
+  const { cluster, present, all, join, allConsumed } = await startGroup(harness);
   join();
   await settled(cluster, "g", 1);
   for (let at = 0; at < 4; at += 1) {
@@ -58,12 +62,12 @@ processes.test("five consumers come and go while producers run: each message exa
   const given = await allConsumed();
   for (const member of present) await member.leave();
   const tally = new Tally(all);
-  assertEquals([tally.distinct, tally.repeated], [given, []]);
-  for (const member of all) assertEquals(disorder(member), []);
+  assertEquals([tally.distinct, tally.duplicates], [given, []]);
+  for (const member of all) assertEquals(outOfOrder(member), []);
 });
 
 processes.test("consumers are killed and paused while producers run: nothing is skipped", async (harness) => {
-  const { cluster, present, all, join, allConsumed } = await crowd(
+  const { cluster, present, all, join, allConsumed } = await startGroup(
     harness,
     "--session-timeout",
     "3s",

@@ -1,7 +1,7 @@
-/** Members of a consumer group as real processes, and what they printed. */
+/** This module runs members of a consumer group as real processes and analyses their output. */
 
 import { assertEquals } from "@std/assert";
-import { eventually, type Harness, type Running } from "./harness.ts";
+import { eventually, type Harness, type RunningProcess } from "./harness.ts";
 import type { QueueCluster } from "./queue_cluster.ts";
 
 export interface Printed {
@@ -10,15 +10,15 @@ export interface Printed {
   readonly value: string;
 }
 
-function wordsOf(topic: string, group: string, flags: readonly string[]): string[] {
+function consumeArgs(topic: string, group: string, flags: readonly string[]): string[] {
   return ["consume", topic, "--group", group, "--follow", "--json", ...flags];
 }
 
-/** A `trilog consume --group` that goes on. */
+/** A running `trilog consume --group` process. */
 export class Member {
   private readonly parsed: Printed[] = [];
 
-  constructor(readonly process: Running, private readonly lines: () => readonly string[]) {}
+  constructor(readonly process: RunningProcess, private readonly lines: () => readonly string[]) {}
 
   get printed(): readonly Printed[] {
     for (const line of this.lines().slice(this.parsed.length)) this.parsed.push(JSON.parse(line));
@@ -29,21 +29,27 @@ export class Member {
     return this.lines().length;
   }
 
-  /** Ctrl-C: it commits what it has printed and leaves. */
+  /**
+   * Sends Ctrl-C, on which the member commits the messages that it has printed and leaves the
+   * group.
+   */
   async leave(): Promise<void> {
     assertEquals(await this.process.interrupt(), 130, this.process.text("stderr"));
   }
 }
 
-/** One that prints into a pipe. */
+/** A member that prints to a pipe. */
 export class GroupMember extends Member {
   constructor(cluster: QueueCluster, topic: string, group: string, ...flags: string[]) {
-    const process = cluster.start(...wordsOf(topic, group, flags));
+    const process = cluster.start(...consumeArgs(topic, group, flags));
     super(process, () => process.lines("stdout"));
   }
 }
 
-/** One that prints into a file: what a pipe with a slow reader holds at Ctrl-C comes again. */
+/**
+ * Starts a member that prints to a file. With a pipe and a slow reader, the messages that are still
+ * in the pipe at Ctrl-C would be redelivered.
+ */
 export function memberWithFile(
   harness: Harness,
   { bootstrap }: QueueCluster,
@@ -53,7 +59,7 @@ export function memberWithFile(
 ): Member {
   const path = harness.temporaryPath("printed");
   Deno.writeTextFileSync(path, "");
-  const words = [harness.binary, ...wordsOf(topic, group, flags), "--bootstrap", bootstrap];
+  const words = [harness.binary, ...consumeArgs(topic, group, flags), "--bootstrap", bootstrap];
   const process = harness.startCommand("sh", "-c", 'exec "$@" > "$0"', path, ...words);
   let lines: string[] = [];
   let readBytes = 0;
@@ -65,7 +71,7 @@ export function memberWithFile(
   });
 }
 
-/** The part of `group describe --json` that tests look at. */
+/** The part of the output of `group describe --json` that the tests use. */
 export interface GroupView {
   readonly state: string;
   readonly members: readonly { readonly id: string; readonly client: string }[];
@@ -89,7 +95,7 @@ export async function allCommitted(cluster: QueueCluster, group: string): Promis
   });
 }
 
-/** Waits until the group has that many members and every partition its owner. */
+/** Waits until the group has this many members and every partition is assigned. */
 export async function settled(cluster: QueueCluster, group: string, members: number) {
   return await eventually(`${members} members of ${group} to share its partitions`, async () => {
     const view = await describeGroup(cluster, group);
@@ -100,7 +106,7 @@ export async function settled(cluster: QueueCluster, group: string, members: num
   });
 }
 
-/** What was printed by all of them together. */
+/** Counts the messages that a set of members printed. */
 export class Tally {
   private readonly times = new Map<string, number>();
 
@@ -111,24 +117,24 @@ export class Tally {
     }
   }
 
-  /** Different messages. */
+  /** The number of distinct messages. */
   get distinct(): number {
     return this.times.size;
   }
 
-  /** `partition/offset` of those that came more than once. */
-  get repeated(): string[] {
+  /** The `partition/offset` of each message that was printed more than once. */
+  get duplicates(): string[] {
     return [...this.times].filter(([, times]) => times > 1).map(([key]) => key);
   }
 
-  /** How often one message came. */
+  /** Returns how often a message was printed. */
   timesOf(partition: number, offset: number): number {
     return this.times.get(`${partition}/${offset}`) ?? 0;
   }
 }
 
-/** Places where a member printed a partition's messages out of order. */
-export function disorder({ printed }: { readonly printed: readonly Printed[] }): Printed[] {
+/** Returns the messages that a member printed out of order within their partition. */
+export function outOfOrder({ printed }: { readonly printed: readonly Printed[] }): Printed[] {
   const last = new Map<number, number>();
   return printed.filter(({ partition, offset }) => {
     const before = last.get(partition) ?? -1;

@@ -1,10 +1,12 @@
+/** These tests check consumer groups whose members are real `trilog consume` processes. */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { assertFails, eventually, sleep } from "./harness.ts";
 import {
   allCommitted,
   describeGroup,
-  disorder,
   GroupMember,
+  outOfOrder,
   settled,
   Tally,
 } from "./group_members.ts";
@@ -13,23 +15,25 @@ import { sharedCluster } from "./shared_cluster.ts";
 
 const test = sharedCluster();
 
-/** A member that a busy machine keeps from its heartbeats for so long prints messages again. */
+/**
+ * A short session timeout. A member that a busy machine stalls for longer will print duplicates.
+ */
 const SHORT_SESSION = ["--session-timeout", "5s"];
 
-/** Messages in every partition alike: `count` lines for each. */
+/** Produces the same `count` lines to every partition. */
 async function produce(cluster: QueueCluster, topic: string, partitions: number, count: number) {
   const messages = numberedLines(0, count).flatMap((value) =>
     Array.from({ length: partitions }, (_, partition) => ({ value, partition }))
   );
   const input = messages.map((message) => `${JSON.stringify(message)}\n`).join("");
-  await cluster.done(["produce", topic, "--input", "json"], input);
+  await cluster.runOk(["produce", topic, "--input", "json"], input);
 }
 
-test("a group goes on where it was, shows its lag, and is reset while no member is active", async ({ cluster, topic, group }) => {
+test("a group resumes at its committed offsets, shows its lag, and can be reset while it has no members", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 3);
   await produce(cluster, topic, 3, 100);
   const consume = async (...flags: string[]) =>
-    (await cluster.done(["consume", topic, "--group", group, ...flags])).split("\n").slice(0, -1);
+    (await cluster.runOk(["consume", topic, "--group", group, ...flags])).split("\n").slice(0, -1);
   assertEquals((await consume("--max", "30")).length, 30);
   assertEquals((await consume()).length, 270);
   assertEquals(await consume(), []);
@@ -38,19 +42,22 @@ test("a group goes on where it was, shows its lag, and is reset while no member 
   assertEquals(view.state, "empty");
   const positions = view.partitions.map(({ committed, end, lag }) => [committed, end, lag]);
   assertEquals(positions, [[100, 105, 5], [100, 105, 5], [100, 105, 5]]);
-  assertStringIncludes(await cluster.done(["group", "describe", group]), "15 messages behind");
+  assertStringIncludes(await cluster.runOk(["group", "describe", group]), "15 messages behind");
   const reset = ["group", "reset", group, "--topic", topic, "--to"];
-  /** Messages that the group gets after a reset. */
-  const after = async (to: string) => {
-    await cluster.done([...reset, to]);
+  /** Resets the group and returns the number of messages that it then receives. */
+  const countAfterReset = async (to: string) => {
+    await cluster.runOk([...reset, to]);
     return (await consume()).length;
   };
-  assertEquals([await after("90"), await after("earliest")], [45, 315]);
-  await cluster.done([...reset, "earliest"]);
-  assertEquals(await after("latest"), 0);
-  assertEquals([await after("2000-01-01T00:00Z"), await after("2200-01-01T00:00Z")], [315, 0]);
-  assertEquals(await after("-5"), 15);
-  await cluster.done([...reset.slice(0, -1), "--by", "-2", "--partition", "1"]);
+  assertEquals([await countAfterReset("90"), await countAfterReset("earliest")], [45, 315]);
+  await cluster.runOk([...reset, "earliest"]);
+  assertEquals(await countAfterReset("latest"), 0);
+  assertEquals([
+    await countAfterReset("2000-01-01T00:00Z"),
+    await countAfterReset("2200-01-01T00:00Z"),
+  ], [315, 0]);
+  assertEquals(await countAfterReset("-5"), 15);
+  await cluster.runOk([...reset.slice(0, -1), "--by", "-2", "--partition", "1"]);
   assertEquals((await consume()).length, 2);
   assertFails(await cluster.run([...reset, "106"]), 1, "offset_out_of_range");
 
@@ -59,29 +66,29 @@ test("a group goes on where it was, shows its lag, and is reset while no member 
   assertEquals(view.members.map(({ client }) => client), ["trilog-consume"]);
   assertFails(await cluster.run([...reset, "earliest"]), 1, "group_not_empty");
   assertFails(await cluster.run(["group", "delete", group]), 1, "group_not_empty");
-  assertStringIncludes(await cluster.done(["group", "list"]), "stable");
+  assertStringIncludes(await cluster.runOk(["group", "list"]), "stable");
   await member.leave();
-  await cluster.done([...reset, "earliest"]);
+  await cluster.runOk([...reset, "earliest"]);
   const { partitions } = await cluster.json(...reset, "2020-01-01T00:00:00Z");
   assertEquals(partitions.map(({ offset }: { offset: number }) => offset), [0, 0, 0]);
   assertEquals((await consume()).length, 315);
-  await cluster.done(["group", "delete", group]);
+  await cluster.runOk(["group", "delete", group]);
   assertEquals((await consume()).length, 315, "a new group of the name begins at the start");
   assertFails(await cluster.run(["group", "describe", "none"]), 1, "no_such_group");
 });
 
-test("a member whose topic is deleted before the end says so", async ({ cluster, topic, group }) => {
+test("a member reports that its topic was deleted before it reached the end", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], `${"x".repeat(100_000)}\n`.repeat(300));
+  await cluster.runOk(["produce", topic], `${"x".repeat(100_000)}\n`.repeat(300));
   const member = cluster.start("consume", topic, "--group", group);
   await member.line("stdout", /x/);
   member.signal("SIGSTOP");
-  await cluster.done(["topic", "delete", topic]);
+  await cluster.runOk(["topic", "delete", topic]);
   member.signal("SIGCONT");
-  await member.fails(1, "(no_such_topic)");
+  await member.assertExitsWith(1, "(no_such_topic)");
 });
 
-test("what a group cannot do is refused by name", async ({ cluster, topic, group }) => {
+test("invalid group operations are refused with specific errors", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
   const refused = async (code: string, status: number, ...args: string[]) =>
     assertFails(await cluster.run([...args, "--json"]), status, `"${code}"`);
@@ -96,11 +103,11 @@ test("what a group cannot do is refused by name", async ({ cluster, topic, group
   await refused("no_such_group", 1, "group", "delete", group);
   const short = ["--group", group, "--session-timeout", "10ms"];
   await refused("invalid_argument", 1, "consume", topic, ...short);
-  await cluster.done(["consume", topic, "--group", group, "--from", "latest"]);
+  await cluster.runOk(["consume", topic, "--group", group, "--from", "latest"]);
   assertEquals((await describeGroup(cluster, group)).partitions[0].committed, 0);
 });
 
-test("a member that is killed (-9) loses its partitions when its session ends", async ({ cluster, topic, group }) => {
+test("a member that is killed with SIGKILL loses its partitions when its session expires", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 4);
   await produce(cluster, topic, 4, 200);
   const victim = new GroupMember(cluster, topic, group, ...SHORT_SESSION);
@@ -118,16 +125,16 @@ test("a member that is killed (-9) loses its partitions when its session ends", 
   const survivor = alone.members[0].id;
   assertEquals(new Set(alone.partitions.map(({ owner }) => owner)), new Set([survivor]));
   const tally = new Tally([victim, other]);
-  // Only what came in the moment between the look at the commits and the kill may come twice.
-  assertEquals(tally.repeated.filter((key) => Number(key.split("/")[1]) < 200), []);
+  // Only messages that arrived between the check of the commits and the kill may be duplicated.
+  assertEquals(tally.duplicates.filter((key) => Number(key.split("/")[1]) < 200), []);
   assertEquals(both.partitions.filter(({ owner }) => owner === survivor).length, 2);
-  assertEquals(disorder(other), []);
+  assertEquals(outOfOrder(other), []);
   await other.leave();
 });
 
-test("after a kill -9 the next run waits for what the dead member had", async ({ cluster, topic, group }) => {
+test("after a kill -9 the next consumer waits for the partitions of the dead member", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 1);
-  // Its session outlasts the start of two commands, on a busy machine too.
+  // The session timeout is longer than the start of two commands, even on a busy machine.
   const victim = new GroupMember(cluster, topic, group, "--session-timeout", "25s");
   await settled(cluster, group, 1);
   await victim.process.kill();
@@ -146,7 +153,7 @@ test("SIGTERM commits what was printed", async ({ cluster, topic, group }) => {
   assertEquals((await describeGroup(cluster, group)).partitions[0].committed, 100);
 });
 
-test("what lay in a broken pipe comes again, and what it has taken is said to be done", async ({ harness, cluster, topic, group }) => {
+test("messages left in a broken pipe are redelivered, and those that the pipe accepted are reported as done", async ({ harness, cluster, topic, group }) => {
   await cluster.createTopic(topic, 1);
   await produce(cluster, topic, 1, 30_000);
   const script = '"$0" "$@" | head -700';
@@ -158,7 +165,7 @@ test("what lay in a broken pipe comes again, and what it has taken is said to be
   assert((committed ?? 0) <= 700, `${committed} were committed, and 700 read`);
 });
 
-test("a member that was paused past its session cannot commit when it goes on", async ({ cluster, topic, group }) => {
+test("a member that was suspended past its session timeout cannot commit when it resumes", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
   const paused = new GroupMember(cluster, topic, group, ...SHORT_SESSION);
   await settled(cluster, group, 1);
@@ -193,12 +200,12 @@ test("a member that was paused past its session cannot commit when it goes on", 
   await other.leave();
 });
 
-test("a member whose topic was deleted says so, and goes on when it is there again", async ({ cluster, topic, group }) => {
+test("a member reports that its topic was deleted, and resumes when the topic is recreated", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 1);
   await produce(cluster, topic, 1, 1);
   const member = cluster.start("consume", topic, "--group", group, "--follow");
   await member.line("stdout", /./);
-  await cluster.done(["topic", "delete", topic]);
+  await cluster.runOk(["topic", "delete", topic]);
   await member.line("stderr", new RegExp(`^waiting: there is no topic ${topic} any more`));
   await cluster.createTopic(topic, 1);
   await produce(cluster, topic, 1, 1);
@@ -206,7 +213,7 @@ test("a member whose topic was deleted says so, and goes on when it is there aga
   assertEquals(await member.terminate(), 143);
 });
 
-test("a leading manager that dies during a rebalance leaves it to the next one", async ({ cluster, topic, group }) => {
+test("if the leading manager dies during a rebalance, the next leader completes it", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 6);
   await produce(cluster, topic, 6, 100);
   const members = [new GroupMember(cluster, topic, group)];
@@ -223,6 +230,6 @@ test("a leading manager that dies during a rebalance leaves it to the next one",
   cluster.restart(leader);
   for (const member of members) await member.leave();
   const tally = new Tally(members);
-  assertEquals([tally.distinct, tally.repeated], [900, []]);
-  for (const member of members) assertEquals(disorder(member), []);
+  assertEquals([tally.distinct, tally.duplicates], [900, []]);
+  for (const member of members) assertEquals(outOfOrder(member), []);
 });

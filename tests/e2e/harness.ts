@@ -1,14 +1,15 @@
 /**
- * Real processes for tests: the single file is built once, everything started is stopped, every
- * directory is removed, whatever a test does. Imports nothing of lib: what it drives is the binary.
+ * This module runs real processes for tests. It builds the binary once, and it stops every process
+ * and removes every directory at the end of a test, whatever the outcome. It imports nothing from
+ * lib, because it tests the binary as a black box.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, nowMs, PATIENCE_MS } from "./waiting.ts";
+import { eventually, nowMs, TIMEOUT_MS } from "./waiting.ts";
 
-export { eventually, nowMs, PATIENCE_MS, sleep } from "./waiting.ts";
+export { eventually, nowMs, sleep, TIMEOUT_MS } from "./waiting.ts";
 export { freeAddress, freePort, portBlock } from "./ports.ts";
 
 export const ROOT = join(import.meta.dirname!, "..", "..");
@@ -16,8 +17,8 @@ export const ROOT = join(import.meta.dirname!, "..", "..");
 let built: Promise<string> | null = null;
 
 /**
- * Path of the single file, created again where a source is newer. `TRILOG_BINARY` names another one
- * to test instead.
+ * Returns the path of the binary, and rebuilds it if a source file is newer. The variable
+ * `TRILOG_BINARY` selects another binary instead.
  */
 export function binary(): Promise<string> {
   return built ??= build();
@@ -44,11 +45,11 @@ function newestSourceMs(): number {
   return Math.max(...files.map((path) => Deno.statSync(path).mtime?.getTime() ?? 0));
 }
 
-/** Lines that a process wrote to one of its streams, and those that wait for them. */
+/** Collects the lines that a process writes to one stream, and wakes callers that wait for them. */
 class LineLog {
   readonly lines: string[] = [];
-  /** What follows the last newline. */
-  open = "";
+  /** The text after the last newline. */
+  partialLine = "";
   private waiting: (() => void)[] = [];
   ended = false;
 
@@ -63,13 +64,13 @@ class LineLog {
 
   private async follow(stream: ReadableStream<Uint8Array>): Promise<void> {
     for await (const text of stream.pipeThrough(new TextDecoderStream())) {
-      const parts = (this.open + text).split("\n");
-      this.open = parts.pop()!;
+      const parts = (this.partialLine + text).split("\n");
+      this.partialLine = parts.pop()!;
       this.lines.push(...parts);
       this.wake();
     }
-    if (this.open !== "") this.lines.push(this.open);
-    this.open = "";
+    if (this.partialLine !== "") this.lines.push(this.partialLine);
+    this.partialLine = "";
     this.ended = true;
     this.wake();
   }
@@ -81,8 +82,8 @@ class LineLog {
 
 export type StreamName = "stdout" | "stderr";
 
-/** A trilog process that runs. */
-export class Running {
+/** A running process. */
+export class RunningProcess {
   private readonly child: Deno.ChildProcess;
   private readonly input: WritableStreamDefaultWriter<Uint8Array>;
   private readonly logs: Readonly<Record<StreamName, LineLog>>;
@@ -91,7 +92,7 @@ export class Running {
 
   constructor(command: string, readonly args: readonly string[]) {
     const options = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
-    // A test must not leave its lines in the history of the user who runs it.
+    // Disable the terminal history, so that tests do not write to the user's history file.
     const env = { TRILOG_HISTORY: "" };
     this.child = new Deno.Command(command, { args: [...args], ...options, env }).spawn();
     this.input = this.child.stdin.getWriter();
@@ -107,75 +108,77 @@ export class Running {
     return this.logs[stream].lines;
   }
 
-  /** All that it wrote so far, an unfinished line included. */
+  /** Returns all output so far, including an unfinished line. */
   text(stream: StreamName): string {
-    const { lines, open } = this.logs[stream];
-    return lines.map((line) => `${line}\n`).join("") + open;
+    const { lines, partialLine } = this.logs[stream];
+    return lines.map((line) => `${line}\n`).join("") + partialLine;
   }
 
-  /** Sends text to its standard input. */
+  /** Writes text to the standard input of the process. */
   async write(text: string): Promise<void> {
     await this.input.write(new TextEncoder().encode(text));
   }
 
-  /** Ends its standard input. */
+  /** Closes the standard input of the process. */
   async endInput(): Promise<void> {
     await this.input.close();
   }
 
-  /** The next line at or after place `from` that matches, and its place. */
+  /**
+   * Waits for the first matching line at or after the index `from`, and returns it with its index.
+   */
   async line(
     stream: StreamName,
     pattern: RegExp,
-    options: { readonly from?: number; readonly patienceMs?: number } = {},
-  ): Promise<{ readonly text: string; readonly place: number }> {
-    const { from = 0, patienceMs = PATIENCE_MS } = options;
+    options: { readonly from?: number; readonly timeoutMs?: number } = {},
+  ): Promise<{ readonly text: string; readonly lineIndex: number }> {
+    const { from = 0, timeoutMs = TIMEOUT_MS } = options;
     const log = this.logs[stream];
-    const until = nowMs() + patienceMs;
-    for (let place = from;;) {
-      for (; place < log.lines.length; place += 1) {
-        if (pattern.test(log.lines[place])) return { text: log.lines[place], place };
+    const until = nowMs() + timeoutMs;
+    for (let lineIndex = from;;) {
+      for (; lineIndex < log.lines.length; lineIndex += 1) {
+        if (pattern.test(log.lines[lineIndex])) return { text: log.lines[lineIndex], lineIndex };
       }
       const left = until - nowMs();
-      if (left <= 0 || log.ended) throw this.missing(stream, pattern);
-      await within(left, log.change());
+      if (left <= 0 || log.ended) throw this.missingLineError(stream, pattern);
+      await withTimeout(left, log.change());
     }
   }
 
-  private missing(stream: StreamName, pattern: RegExp): Error {
+  private missingLineError(stream: StreamName, pattern: RegExp): Error {
     const tail = [...this.lines("stdout"), ...this.lines("stderr")].slice(-20).join("\n");
     return new Error(`no line ${pattern} on ${stream} of trilog ${this.args.join(" ")}:\n${tail}`);
   }
 
-  /** Sends a signal; a stopped process is let go on first where the signal needs that. */
+  /** Sends a signal. A suspended process is resumed first if the signal requires that. */
   signal(signal: Deno.Signal): void {
     if (this.exited) return;
     try {
       this.child.kill(signal);
     } catch (thrown) {
-      // It has ended in this very turn.
+      // The process has only just exited.
       if (!(thrown instanceof TypeError || thrown instanceof Deno.errors.NotFound)) throw thrown;
     }
     if (signal === "SIGSTOP") this.stopped = true;
     if (signal === "SIGCONT") this.stopped = false;
   }
 
-  /** kill -9, and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.child.status;
   }
 
-  /** The exit status of a process that ends by itself or on request. */
-  async status(patienceMs: number = PATIENCE_MS): Promise<number> {
-    const status = await within(patienceMs, this.child.status);
+  /** Waits for the process to exit and returns its exit status. */
+  async status(timeoutMs: number = TIMEOUT_MS): Promise<number> {
+    const status = await withTimeout(timeoutMs, this.child.status);
     if (status === null) throw new Error(`trilog ${this.args.join(" ")} does not end`);
     await this.drained();
     return status.code;
   }
 
-  /** Demands that it ends with this status, and these words on standard error. */
-  async fails(status: number, words: string): Promise<void> {
+  /** Asserts that the process exits with this status and prints this text on standard error. */
+  async assertExitsWith(status: number, words: string): Promise<void> {
     assertFails({ code: await this.status(), stderr: this.text("stderr") }, status, words);
   }
 
@@ -184,20 +187,20 @@ export class Running {
     await eventually("the end of its output", () => stdout.ended && stderr.ended);
   }
 
-  /** Ctrl-C; gives its exit status. */
+  /** Sends SIGINT, like Ctrl-C, and returns the exit status. */
   interrupt(): Promise<number> {
     this.signal("SIGINT");
     return this.status();
   }
 
-  /** Asks it to stop, as SIGTERM does, and gives its exit status. */
-  async terminate(patienceMs: number = PATIENCE_MS): Promise<number> {
+  /** Sends SIGTERM and returns the exit status. */
+  async terminate(timeoutMs: number = TIMEOUT_MS): Promise<number> {
     if (this.stopped) this.signal("SIGCONT");
     this.signal("SIGTERM");
-    return await this.status(patienceMs);
+    return await this.status(timeoutMs);
   }
 
-  /** Ends it by force and closes its streams. */
+  /** Kills the process and closes its streams. */
   async dispose(): Promise<void> {
     if (!this.exited) await this.kill();
     await this.input.close().catch(() => {});
@@ -205,22 +208,22 @@ export class Running {
   }
 }
 
-/** `promise`, or null when it takes longer. */
-function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
+/** Returns the result of `promise`, or null if it takes longer than `delayMs`. */
+function withTimeout<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
   const late = Promise.withResolvers<null>();
   const timer = setTimeout(() => late.resolve(null), delayMs);
   return Promise.race([promise, late.promise]).finally(() => clearTimeout(timer));
 }
 
-export interface Finished {
+export interface ProcessResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Demands this exit status, and these words on standard error. */
+/** Asserts this exit status and this text on standard error. */
 export function assertFails(
-  { code, stderr }: Omit<Finished, "stdout">,
+  { code, stderr }: Omit<ProcessResult, "stdout">,
   status: number,
   words: string,
 ): void {
@@ -228,40 +231,40 @@ export function assertFails(
   assertStringIncludes(stderr, words);
 }
 
-/** Everything a test starts and makes; see {@link withHarness}. */
+/** Owns all processes and directories of one test. See {@link withHarness}. */
 export class Harness {
-  private readonly running: Running[] = [];
+  private readonly running: RunningProcess[] = [];
   private readonly directories: string[] = [];
   private readonly closers: (() => Promise<void> | void)[] = [];
 
   constructor(readonly binary: string) {}
 
-  /** Starts `trilog` with these words. */
-  start(...args: string[]): Running {
+  /** Starts `trilog` with these arguments. */
+  start(...args: string[]): RunningProcess {
     return this.startCommand(this.binary, ...args);
   }
 
-  /** Starts any program, such as one that gives `trilog` a terminal. */
-  startCommand(...[command, ...args]: readonly string[]): Running {
-    const process = new Running(command, args);
+  /** Starts any program, for example one that runs `trilog` in a terminal. */
+  startCommand(...[command, ...args]: readonly string[]): RunningProcess {
+    const process = new RunningProcess(command, args);
     this.running.push(process);
     return process;
   }
 
-  /** Runs `trilog` with these words and this input to its end. */
-  run(args: readonly string[], input: string = ""): Promise<Finished> {
+  /** Runs `trilog` with these arguments and this input until it exits. */
+  run(args: readonly string[], input: string = ""): Promise<ProcessResult> {
     return this.runWith(this.binary, args, input);
   }
 
-  /** The same for words that must succeed; gives what they printed. */
-  async done(args: readonly string[], input = ""): Promise<string> {
+  /** Runs `trilog`, asserts that it succeeds, and returns its standard output. */
+  async runOk(args: readonly string[], input = ""): Promise<string> {
     const { code, stdout, stderr } = await this.run(args, input);
     assertEquals(code, 0, `trilog ${args.join(" ")}: ${stderr}${stdout.slice(0, 2_000)}`);
     return stdout;
   }
 
-  /** The same with any program. */
-  async runWith(command: string, args: readonly string[], input = ""): Promise<Finished> {
+  /** Runs any program until it exits. */
+  async runWith(command: string, args: readonly string[], input = ""): Promise<ProcessResult> {
     const process = this.startCommand(command, ...args);
     await process.write(input).catch(() => {});
     await process.endInput().catch(() => {});
@@ -275,17 +278,20 @@ export class Harness {
     return directory;
   }
 
-  /** The path of a file or directory that is not there yet. */
+  /** Returns a temporary path that does not exist yet. */
   temporaryPath(name: string): string {
     return join(this.temporaryDirectory(), name);
   }
 
-  /** Has something closed at the end. */
+  /** Registers a cleanup function for the end of the test. */
   defer(close: () => Promise<void> | void): void {
     this.closers.push(close);
   }
 
-  /** Writes the standard error of all processes to a file that stays; gives its path. */
+  /**
+   * Saves the standard error of all processes to a file that outlives the test, and returns its
+   * path.
+   */
   saveLogs(): string {
     const path = Deno.makeTempFileSync({ prefix: "trilog-failed-", suffix: ".log" });
     const logs = this.running.map((one) => `== ${one.args.join(" ")}\n${one.text("stderr")}`);
@@ -301,8 +307,8 @@ export class Harness {
 }
 
 /**
- * Runs a test with a harness of its own, and stops and removes all of it afterwards. `program`: what
- * runs as `trilog`; the single file by default.
+ * Runs a test with a new harness and cleans up afterwards. `program` is the executable that runs as
+ * `trilog`, and defaults to the compiled binary.
  */
 export async function withHarness<T>(
   test: (harness: Harness) => Promise<T>,
@@ -319,7 +325,7 @@ export async function withHarness<T>(
   }
 }
 
-/** Declares tests with a harness each; they are skipped where `ignore` holds. */
+/** Declares tests that each get a harness. They are skipped if `ignore` is true. */
 export function skippedIf(ignore: boolean) {
   return {
     test(name: string, run: (harness: Harness) => Promise<void>): void {
@@ -331,7 +337,7 @@ export function skippedIf(ignore: boolean) {
 export const processes = skippedIf(false);
 export const onLinux = skippedIf(Deno.build.os !== "linux");
 
-/** Declares tests that each begin with what `start` makes. */
+/** Declares tests that each receive the result of calling `start`. */
 export function startingWith<T>(start: (harness: Harness) => Promise<T>) {
   return {
     test(name: string, run: (started: T, harness: Harness) => Promise<void>): void {
@@ -340,7 +346,7 @@ export function startingWith<T>(start: (harness: Harness) => Promise<T>) {
   };
 }
 
-/** What a command has printed with `--json`. */
+/** Parses the output of a command that was run with `--json`. */
 export function jsonLines(text: string) {
   return text.trimEnd().split("\n").map((line) => JSON.parse(line));
 }

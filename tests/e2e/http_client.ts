@@ -1,9 +1,12 @@
-/** A plain client of the HTTP API, as course work or a script has one. Imports nothing of lib. */
+/**
+ * This module is a minimal client of the HTTP API, like one in a course assignment or a script. It
+ * imports nothing from lib.
+ */
 
 import { type ClientRequest, request as nodeRequest } from "node:http";
 import { eventually } from "./harness.ts";
 
-export interface Answered {
+export interface HttpResponse {
   readonly http: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly text: string;
@@ -11,20 +14,20 @@ export interface Answered {
   readonly [field: string]: any;
 }
 
-/** An answer may take as long as the servers promise for one, and the way. */
-const PATIENCE_MS = 10_000;
+/** The default timeout, which covers the servers' own response deadline plus network time. */
+const TIMEOUT_MS = 10_000;
 
 /**
- * `METHOD PATH` with parameters as a JSON body, for GET too. Rejects when there is no answer at
- * all: the connection is refused or breaks, or `patienceMs` pass.
+ * Sends the request `METHOD PATH` with the parameters as a JSON body, even for GET. Rejects if the
+ * connection is refused or breaks, or if no response arrives within `timeoutMs`.
  */
-export function ask(
+export function sendRequest(
   address: string,
   line: string,
   parameters?: object,
   headers: Readonly<Record<string, string>> = {},
-  patienceMs: number = PATIENCE_MS,
-): Promise<Answered> {
+  timeoutMs: number = TIMEOUT_MS,
+): Promise<HttpResponse> {
   const [method, path] = line.split(" ");
   const body = parameters === undefined ? "" : JSON.stringify(parameters);
   const length = String(new TextEncoder().encode(body).length);
@@ -32,7 +35,7 @@ export function ask(
   return new Promise((resolve, reject) => {
     const outgoing: ClientRequest = nodeRequest(
       `http://${address}${path}`,
-      { method, headers: all, timeout: patienceMs },
+      { method, headers: all, timeout: timeoutMs },
       (incoming) => {
         let text = "";
         incoming.setEncoding("utf8");
@@ -55,32 +58,37 @@ export function ask(
   });
 }
 
-/** A client that knows several managers and repeats what failed for want of a server. */
-export class PersistentClient {
+/**
+ * A client that fails over between several managers and retries requests when no server is
+ * available.
+ */
+export class RetryingClient {
   private next: number;
 
-  /** `first`: which of the managers it turns to first; `patienceMs`: when it tries the next. */
+  /**
+   * `first` is the index of the first manager to use. `timeoutMs` is the timeout of one attempt.
+   */
   constructor(
     private readonly managers: readonly string[],
     first = 0,
-    private readonly patienceMs = PATIENCE_MS,
+    private readonly timeoutMs = TIMEOUT_MS,
   ) {
     this.next = first;
   }
 
   /**
-   * The first answer of a manager that is not 503. A caller that repeats a request that takes
-   * or makes something names it by a `request_id`.
+   * Retries until a manager responds with a status other than 503, and returns that response.
+   * Requests that consume or create something need a `request_id` to be safe to retry.
    */
-  async done(line: string, parameters: object = {}): Promise<Answered> {
-    let { patienceMs } = this;
+  async sendWithRetries(line: string, parameters: object = {}): Promise<HttpResponse> {
+    let { timeoutMs } = this;
     const answer = await eventually(`${line} to be answered`, async () => {
       const address = this.managers[this.next % this.managers.length];
-      const answer = await ask(address, line, parameters, {}, patienceMs).catch(() => null);
+      const answer = await sendRequest(address, line, parameters, {}, timeoutMs).catch(() => null);
       if (answer !== null && answer.http !== 503) return answer;
       this.next += 1;
-      // On a busy machine no answer may ever come within a short time.
-      patienceMs = Math.min(2 * patienceMs, PATIENCE_MS);
+      // Increase the timeout, because on a busy machine a short one may never be enough.
+      timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MS);
       return null;
     }, 60_000);
     if (answer.status === "success") return answer;

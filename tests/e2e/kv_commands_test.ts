@@ -1,4 +1,7 @@
-/** The key-value store's commands, pipes, terminal and exit statuses, on real processes. */
+/**
+ * These tests check the key-value store's commands, pipes, terminal and exit statuses on real
+ * processes.
+ */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { assertFails, eventually, freeAddress, processes, skippedIf } from "./harness.ts";
@@ -11,7 +14,7 @@ const withTerminal = skippedIf(script === null);
 const KIB = 1_024;
 const MIB = KIB * KIB;
 
-processes.test("set, get, delete, cas and list do what they say and exit with their status", async (harness) => {
+processes.test("set, get, delete, cas and list work and return the right exit status", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
   const run = async (...words: string[]) => {
     const { code, stdout } = await cluster.run(["k1"], words);
@@ -32,10 +35,10 @@ processes.test("set, get, delete, cas and list do what they say and exit with th
   assertEquals(await run("set", "color"), [2, ""]);
 });
 
-processes.test("a get of a missing key prints nothing anywhere, other failures say why", async (harness) => {
+processes.test("a get of a missing key prints nothing, and other failures print their reason", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
   assertEquals(await cluster.run(["k1"], ["get", "x"]), { code: 1, stdout: "", stderr: "" });
-  const { ok, code } = await cluster.ask(["k1"], "get", "x");
+  const { ok, code } = await cluster.send(["k1"], "get", "x");
   assertEquals([ok, code], [false, "no_such_key"]);
   const long = await cluster.run(["k1"], ["set", "k".repeat(4 * KIB + 1), "x"]);
   assertFails(long, 1, "a key has at most 4KiB, not 4097 bytes");
@@ -44,7 +47,7 @@ processes.test("a get of a missing key prints nothing anywhere, other failures s
 });
 
 threeNodes.test(
-  "a pipe gives the same lines; large and binary values return as they went in",
+  "a pipe prints the same lines, and large and binary values are returned unchanged",
   async (cluster, harness) => {
     await cluster.leader();
     const { address } = cluster.node("k1");
@@ -77,29 +80,29 @@ threeNodes.test(
   },
 );
 
-threeNodes.test("a key with a time to live ends on every node by itself", async (cluster) => {
+threeNodes.test("a key with a time to live expires on every node", async (cluster) => {
   await cluster.leader();
-  await cluster.done(cluster.names, "set", "short", "x", "--ttl", "6s");
-  await cluster.done(cluster.names, "set", "long", "x", "--ttl", "1h");
-  assertEquals((await cluster.done(["k2"], "get", "short")).value, "x");
+  await cluster.sendOk(cluster.names, "set", "short", "x", "--ttl", "6s");
+  await cluster.sendOk(cluster.names, "set", "long", "x", "--ttl", "1h");
+  assertEquals((await cluster.sendOk(["k2"], "get", "short")).value, "x");
   for (const name of cluster.names) {
-    const keys = async () => (await cluster.done([name], "list")).entries.length;
+    const keys = async () => (await cluster.sendOk([name], "list")).entries.length;
     await eventually("the end of the key", async () => await keys() === 1);
   }
-  assert("expiresAt" in await cluster.done(["k3"], "get", "long"));
+  assert("expiresAt" in await cluster.sendOk(["k3"], "get", "long"));
 });
 
 threeNodes.test(
-  "a watcher sees every change of its prefix in order, also over a change of leader",
+  "a watcher sees every change of its prefix in order, even across a leader change",
   async (cluster, harness) => {
     const leader = await cluster.leader();
-    await cluster.done(cluster.names, "set", "a0", "before");
+    await cluster.sendOk(cluster.names, "set", "a0", "before");
     const addresses = cluster.addresses();
     const words = ["kv", "--connect", addresses, "--json", "--", "watch", "a"];
     const watcher = harness.start(...words, "--after", "1", "--max", "7");
-    await cluster.done(cluster.names, "set", "a1", "x");
-    await cluster.done(cluster.names, "set", "b", "not mine");
-    await cluster.done(cluster.names, "delete", "a0");
+    await cluster.sendOk(cluster.names, "set", "a1", "x");
+    await cluster.sendOk(cluster.names, "set", "b", "not mine");
+    await cluster.sendOk(cluster.names, "delete", "a0");
     await watcher.line("stdout", /"delete"/);
     await cluster.kill(leader);
     const others = cluster.others(leader);
@@ -116,7 +119,7 @@ threeNodes.test(
   },
 );
 
-withTerminal.test("a client at a prompt prints its results, and Ctrl-D leaves", async (harness) => {
+withTerminal.test("an interactive client prints its results, and exits on Ctrl-D", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
   const words = `${harness.binary} kv --connect ${cluster.node("k1").address}`;
   const terminal = harness.startCommand(script!, "-qefc", words, "/dev/null");
@@ -124,13 +127,13 @@ withTerminal.test("a client at a prompt prints its results, and Ctrl-D leaves", 
   await terminal.write("set a 1\r");
   await eventually("the result", () => /\bok\b/.test(terminal.text("stdout")));
   await terminal.write("get a\r");
-  // Before the next prompt the terminal is not raw, and takes Ctrl-D for itself.
+  // Before the next prompt, the terminal is not in raw mode and would handle Ctrl-D itself.
   await eventually("the value", () => /^1\r?\n.*kv> /ms.test(terminal.text("stdout")));
   await terminal.write("\x04");
   assertEquals(await terminal.status(), 0);
 });
 
-processes.test("flags that do not go together are wrong usage", async (harness) => {
+processes.test("incompatible flags are a usage error", async (harness) => {
   const node = ["kv", "--id", "k1", "--listen", "127.0.0.1:0", "--peers", "k1=127.0.0.1:6001"];
   const server = [...node, "--data", harness.temporaryPath("k1")];
   const refused = async (expected: string, ...words: string[]) =>
@@ -145,15 +148,15 @@ processes.test("flags that do not go together are wrong usage", async (harness) 
     "--lease",
     "60ms",
   );
-  await refused("--base64 is for clients", ...server, "--base64");
-  await refused("leave out --id", "kv", "--connect", "127.0.0.1:1", "--id", "k1");
+  await refused("--base64 applies only to clients", ...server, "--base64");
+  await refused("so --id does not apply", "kv", "--connect", "127.0.0.1:1", "--id", "k1");
   await refused("--timeout must be at least", "kv", "--connect", "127.0.0.1:1", "--timeout", "1ms");
 });
 
-withTerminal.test("a value cannot play tricks on a terminal", async (harness) => {
+withTerminal.test("a value cannot inject control sequences into a terminal", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
   const { address } = cluster.node("k1");
-  await cluster.done(["k1"], "set", "a", "\x1b[31mred");
+  await cluster.sendOk(["k1"], "set", "a", "\x1b[31mred");
   const words = `${harness.binary} kv --connect ${address} -- get a`;
   const terminal = harness.startCommand(script!, "-qefc", words, "/dev/null");
   assertEquals(await terminal.status(), 0);

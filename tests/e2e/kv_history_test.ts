@@ -1,4 +1,7 @@
-/** Clients of the store record what they do with `--record`, and the checker judges it. */
+/**
+ * These tests record the operations of key-value clients with `--record`, and check that the
+ * history is linearizable.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { eventually, type Harness, processes, sleep } from "./harness.ts";
@@ -8,11 +11,11 @@ import { KvCluster } from "./kv_cluster.ts";
 const KEYS = ["a", "b", "c"];
 const CLIENTS = 4;
 const PAUSE_MS = 15;
-/** What a client may be answered while nodes are killed and stopped. */
+/** The error codes that a client may receive while nodes are killed and suspended. */
 const FAILURES = ["value_differs", "unavailable", "outcome_unknown"];
 
-/** Clients that ask one thing after another, all of which record in one file. */
-class Crowd {
+/** A set of clients that each send one request at a time and record to the same file. */
+class RecordingClients {
   readonly history: string;
   succeeded = 0;
   private stopped = false;
@@ -36,13 +39,13 @@ class Crowd {
   }
 
   private async work(client: number): Promise<void> {
-    // Each client prefers another node, and goes on to the next when that one is gone.
+    // Each client prefers a different node, and fails over to the next node if that one is down.
     const nodes = this.cluster.nodes.map((_, at, all) => all[(at + client) % all.length].address);
     const words = ["kv", "--connect", nodes.join(","), "--json", "--record", this.history];
     const running = this.harness.start(...words);
     const terminal = new Terminal(running);
-    for (let turn = client; !this.stopped; turn += 1) {
-      const { ok, code, message } = await terminal.ask(this.next(turn));
+    for (let sequence = client; !this.stopped; sequence += 1) {
+      const { ok, code, message } = await terminal.send(this.next(sequence));
       if (ok || code === "no_such_key") this.succeeded += 1;
       else assert(FAILURES.includes(code), `${code}: ${message}`);
       await sleep(PAUSE_MS);
@@ -51,12 +54,12 @@ class Crowd {
     await running.status();
   }
 
-  private next(turn: number): string {
-    const key = KEYS[turn % KEYS.length];
-    if (turn % 2 === 0) return `get ${key}`;
+  private next(sequence: number): string {
+    const key = KEYS[sequence % KEYS.length];
+    if (sequence % 2 === 0) return `get ${key}`;
     this.written += 1;
     const value = `v${this.written}`;
-    if (turn % 7 === 0) return `cas ${key} v${this.written - 1} ${value}`;
+    if (sequence % 7 === 0) return `cas ${key} v${this.written - 1} ${value}`;
     return `set ${key} ${value}`;
   }
 }
@@ -67,7 +70,7 @@ for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as
   processes.test(`reads ${how} are linearizable while leaders are killed and stopped`, async (harness) => {
     const cluster = await KvCluster.start(harness, 3, ["--log-level", "warn", ...flags]);
     await cluster.leader();
-    const crowd = new Crowd(harness, cluster);
+    const crowd = new RecordingClients(harness, cluster);
     await crowd.progress(100);
     const killed = await cluster.leader();
     await cluster.kill(killed);
@@ -79,7 +82,7 @@ for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as
     cluster.process(stopped).signal("SIGCONT");
     await crowd.progress(100);
     await crowd.stop();
-    await harness.done(["check", crowd.history, "--model", "kv"]);
+    await harness.runOk(["check", crowd.history, "--model", "kv"]);
   });
 }
 
@@ -89,14 +92,14 @@ processes.test("bench kv deletes its keys, and its record is a linearizable hist
   const path = harness.temporaryPath("history.jsonl");
   const { address } = cluster.nodes[0];
   const words = ["bench", "kv", "--connect", address, "--messages", "300", "--json"];
-  assert(JSON.parse(await harness.done([...words, "--record", path])).setPerSecond > 0);
-  assertEquals((await cluster.done(["k1"], "list")).entries, []);
-  // 300 sets, 300 gets and 300 deletions, each with its answer.
+  assert(JSON.parse(await harness.runOk([...words, "--record", path])).setPerSecond > 0);
+  assertEquals((await cluster.sendOk(["k1"], "list")).entries, []);
+  // The history has 300 sets, 300 gets and 300 deletions, each with its response.
   assertEquals(Deno.readTextFileSync(path).trim().split("\n").length, 1_800);
-  await harness.done(["check", path, "--model", "kv"]);
+  await harness.runOk(["check", path, "--model", "kv"]);
 });
 
-processes.test("the checker would find an old value", async (harness) => {
+processes.test("the checker detects a stale read", async (harness) => {
   const events = [
     ["1", "invoke", "set", "v1"],
     ["1", "ok", "set", "v1"],

@@ -1,11 +1,14 @@
-/** Runs the procedure of docs/operations.md that moves a cluster of `trilog up` to `trilog server`. */
+/**
+ * This test runs the procedure in docs/operations.md that migrates a cluster from `trilog up` to
+ * `trilog server`.
+ */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
 import { assertFails, binary, portBlock, processes, ROOT } from "./harness.ts";
 import { asText, numberedLines } from "./queue_cluster.ts";
 
-/** The shell blocks of the section, with the test's ports in the place of 9001 to 9013. */
+/** Returns the shell blocks of that section, with the test's ports instead of 9001 to 9013. */
 function documentedBlocks(basePort: number): string[] {
   const text = Deno.readTextFileSync(join(ROOT, "docs", "operations.md"));
   const [section] = text.split("## Move to trilog server")[1].split("\n## ");
@@ -19,12 +22,12 @@ processes.test("the documented move from up to servers keeps messages and commit
   const data = join(directory, "trilog-data");
   const base = portBlock();
   const up = harness.start("up", "--data", data, "--base-port", String(base));
-  await up.line("stdout", /^ready/, { patienceMs: 60_000 });
+  await up.line("stdout", /^ready/, { timeoutMs: 60_000 });
   const before = ["--bootstrap", `127.0.0.1:${base + 1}`];
   const lines = numberedLines(1, 20);
-  await harness.done(["topic", "create", "t", ...before]);
-  await harness.done(["produce", "t", ...before], asText(lines));
-  await harness.done(["consume", "t", "--group", "g", "--max", "8", ...before]);
+  await harness.runOk(["topic", "create", "t", ...before]);
+  await harness.runOk(["produce", "t", ...before], asText(lines));
+  await harness.runOk(["consume", "t", "--group", "g", "--max", "8", ...before]);
   const mistake = await harness.run([
     "server",
     "--listen",
@@ -55,10 +58,10 @@ processes.test("the documented move from up to servers keeps messages and commit
   Deno.removeSync(data, { recursive: true });
 
   const after = ["--bootstrap", `127.0.0.1:${base + 11}`];
-  assertEquals(await harness.done(["consume", "t", ...after]), asText(lines));
-  const rest = await harness.done(["consume", "t", "--group", "g", ...after]);
+  assertEquals(await harness.runOk(["consume", "t", ...after]), asText(lines));
+  const rest = await harness.runOk(["consume", "t", "--group", "g", ...after]);
   assertEquals(rest, asText(lines.slice(8)));
-  const status = await harness.done(["cluster", "status", "--wait", "--json", ...after]);
+  const status = await harness.runOk(["cluster", "status", "--wait", "--json", ...after]);
   const { managers, brokers } = JSON.parse(status);
   assertEquals([...managers, ...brokers].map(({ id }) => id).join(), "s1,s2,s3,s1,s2,s3");
   assertStringIncludes(status, '"anyServerMayFail":true');

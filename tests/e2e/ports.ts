@@ -1,29 +1,30 @@
 /**
- * Ports for real processes. Several test files run side by side, and a killed server's port must
- * still be free when it is started again: so each test file has a range of ports of its own, below
- * those that the system hands out by itself, and a lock keeps the others away from it.
+ * This module allocates ports for real processes. Several test files run in parallel, and the port
+ * of a killed server must still be free when it restarts. Each test file therefore locks its own
+ * range of ports, below the system's ephemeral ports.
  */
 
 import { join } from "@std/path";
 
 /**
- * The servers of tests/releases/RELEASE/stored had the block of ports that begins here. Opened at
- * other addresses, they dial these for a moment, so no test listens there.
+ * The first port of the block that the servers in tests/releases/RELEASE/stored used. When their
+ * data is opened at other addresses, they briefly connect to the old ones, so no test may listen
+ * there.
  */
 export const STORED_PORTS = 11_600;
 
 const FIRST_PORT = 12_000;
 const RANGE_PORTS = 2_000;
 const RANGES = 10;
-/** Ports in a row that `trilog up` may use. */
+/** The number of consecutive ports that `trilog up` may use. */
 const BLOCK_PORTS = 400;
 
-// Taken when the file is loaded, outside of any test, and held until it ends.
+// The range is locked when the test file is loaded, and stays locked until the file finishes.
 const first = takeRange();
 let next = first;
 let end = first + RANGE_PORTS;
 
-/** A port of loopback without a listener now and that was not given out before. */
+/** Returns a free loopback port that has not been returned before. */
 export function freePort(): number {
   while (next < end) {
     const port = next++;
@@ -32,12 +33,12 @@ export function freePort(): number {
   throw new Error("this test file has used up its ports");
 }
 
-/** The same as `host:port`. */
+/** Returns a free address as `host:port`. */
 export function freeAddress(): string {
   return `127.0.0.1:${freePort()}`;
 }
 
-/** The first of {@link BLOCK_PORTS} ports in a row that are all the caller's. */
+/** Reserves {@link BLOCK_PORTS} consecutive ports and returns the first. */
 export function portBlock(): number {
   end -= BLOCK_PORTS;
   if (next > end) throw new Error("this test file has used up its ports");
@@ -54,7 +55,7 @@ function takeRange(): number {
     if (file.tryLockSync(true)) return FIRST_PORT + range * RANGE_PORTS;
     file.close();
   }
-  // A machine with many cores runs more test files at a time than there are ranges.
+  // All ranges are in use, which happens on a machine with many cores. Wait for one of them.
   const range = Deno.pid % RANGES;
   open(range).lockSync(true);
   return FIRST_PORT + range * RANGE_PORTS;

@@ -1,37 +1,40 @@
-/** Managers and brokers as real processes, killed and started again one by one. */
+/**
+ * This module runs managers and brokers as real processes, which tests can kill and restart
+ * individually.
+ */
 
 import { join } from "@std/path";
 import {
   eventually,
-  type Finished,
   freeAddress,
   type Harness,
-  type Running,
+  type ProcessResult,
+  type RunningProcess,
   startingWith,
 } from "./harness.ts";
 
-/** Six processes start at once, and the machine may be busy. */
+/** The time limit for startup. Six processes start at once, and the machine may be busy. */
 const START_MS = 120_000;
 
 export interface Server {
   readonly role: "manager" | "broker";
   readonly id: string;
   readonly address: string;
-  /** Address of a manager's HTTP API. */
+  /** The address of a manager's HTTP API, or null if it has none. */
   readonly http: string | null;
   readonly args: readonly string[];
-  process: Running;
+  process: RunningProcess;
 }
 
-export interface ClusterShape {
+export interface ClusterOptions {
   readonly managers?: number;
   readonly brokers?: number;
-  /** Words for every manager, every broker. */
+  /** Additional flags for every manager and for every broker. */
   readonly managerFlags?: readonly string[];
   readonly brokerFlags?: readonly string[];
-  /** Words for every client command. */
+  /** Additional flags for every client command. */
   readonly clientFlags?: readonly string[];
-  /** Whether managers serve HTTP. */
+  /** Whether the managers serve HTTP. */
   readonly http?: boolean;
 }
 
@@ -39,43 +42,43 @@ export class QueueCluster {
   readonly managers: Server[] = [];
   readonly brokers: Server[] = [];
   readonly data: string;
-  /** Managers that clients and new brokers are started with. */
+  /** The addresses of the managers with which clients and new brokers are started. */
   bootstrap: string;
   private readonly clientFlags: readonly string[];
-  private watch: { readonly bootstrap: string; readonly process: Running } | null = null;
-  /** Callers that wait for a line of `watch`. */
-  private looks = 0;
+  private watch: { readonly bootstrap: string; readonly process: RunningProcess } | null = null;
+  /** The number of callers that are waiting for a line from `watch`. */
+  private statusWaiters = 0;
 
-  constructor(private readonly harness: Harness, shape: ClusterShape = {}) {
+  constructor(private readonly harness: Harness, options: ClusterOptions = {}) {
     this.data = harness.temporaryDirectory();
-    this.clientFlags = shape.clientFlags ?? [];
-    const { managers = 3, brokers = 3, managerFlags = [], brokerFlags = [] } = shape;
+    this.clientFlags = options.clientFlags ?? [];
+    const { managers = 3, brokers = 3, managerFlags = [], brokerFlags = [] } = options;
     const members = Array.from({ length: managers }, (_, at) => `m${at + 1}`)
       .map((id) => ({ id, address: freeAddress() }));
     this.bootstrap = members.map(({ address }) => address).join(",");
     const peers = members.map(({ id, address }) => `${id}=${address}`).join(",");
     for (const { id, address } of members) {
-      const http = shape.http ? freeAddress() : null;
+      const http = options.http ? freeAddress() : null;
       const flags = ["--peers", peers, ...(http === null ? [] : ["--http", http]), ...managerFlags];
       this.managers.push({ ...this.launch("manager", id, address, flags), http });
     }
     for (let at = 1; at <= brokers; at += 1) this.addBroker(`b${at}`, brokerFlags);
   }
 
-  /** One that is `ready`. */
-  static async started(harness: Harness, shape: ClusterShape = {}): Promise<QueueCluster> {
-    const cluster = new QueueCluster(harness, shape);
+  /** Starts a cluster and waits until it is ready. */
+  static async started(harness: Harness, options: ClusterOptions = {}): Promise<QueueCluster> {
+    const cluster = new QueueCluster(harness, options);
     await cluster.ready();
     return cluster;
   }
 
-  /** The same with a topic `t`. */
+  /** Starts a cluster and creates the topic `t`. */
   static async withTopic(
     harness: Harness,
     partitions = 1,
-    shape: ClusterShape = {},
+    options: ClusterOptions = {},
   ): Promise<QueueCluster> {
-    const cluster = await QueueCluster.started(harness, shape);
+    const cluster = await QueueCluster.started(harness, options);
     await cluster.createTopic("t", partitions);
     return cluster;
   }
@@ -84,7 +87,7 @@ export class QueueCluster {
     return [...this.managers, ...this.brokers];
   }
 
-  /** As Kafka's clients take them. */
+  /** The brokers' addresses in the format that Kafka clients expect. */
   get brokerAddresses(): string {
     return this.brokers.map(({ address }) => address).join(",");
   }
@@ -96,7 +99,7 @@ export class QueueCluster {
     return broker;
   }
 
-  /** Starts a manager whose `--peers` names the others but for `unknown`. */
+  /** Starts a manager whose `--peers` lists all managers except `unknown`. */
   addManager(id: string, unknown?: Server): Server {
     const address = freeAddress();
     const members = [...this.managers.filter((manager) => manager !== unknown), { id, address }];
@@ -106,14 +109,14 @@ export class QueueCluster {
     return manager;
   }
 
-  /** Clients are started with these managers only, from now on. */
-  turnTo(managers: readonly Server[]): void {
+  /** Makes all later clients bootstrap from these managers only. */
+  useManagers(managers: readonly Server[]): void {
     this.bootstrap = managers.map(({ address }) => address).join(",");
   }
 
-  private launch(role: Server["role"], id: string, address: string, more: string[]): Server {
+  private launch(role: Server["role"], id: string, address: string, extraFlags: string[]): Server {
     const data = join(this.data, id);
-    const args = [role, "--id", id, "--listen", address, "--data", data, ...more];
+    const args = [role, "--id", id, "--listen", address, "--data", data, ...extraFlags];
     return { role, id, address, http: null, args, process: this.harness.start(...args) };
   }
 
@@ -125,13 +128,13 @@ export class QueueCluster {
     for (const server of servers) server.process = this.harness.start(...server.args);
   }
 
-  /** The same, and waits until it listens. */
+  /** Restarts a server and waits until it listens. */
   async restarted(server: Server): Promise<void> {
     this.restart(server);
     await server.process.line("stderr", /^listening on/);
   }
 
-  /** kill -9 of all servers at once; waits until they are ready again. */
+  /** Kills all servers at once with SIGKILL, restarts them, and waits until they are ready. */
   async crashAll(): Promise<void> {
     await this.kill(...this.servers);
     this.restart(...this.servers);
@@ -139,28 +142,28 @@ export class QueueCluster {
   }
 
   /** Runs a client command. */
-  run(args: readonly string[], input = ""): Promise<Finished> {
+  run(args: readonly string[], input = ""): Promise<ProcessResult> {
     return this.harness.run([...args, "--bootstrap", this.bootstrap, ...this.clientFlags], input);
   }
 
-  /** Starts a client command that goes on. */
-  start(...args: string[]): Running {
+  /** Starts a long-running client command. */
+  start(...args: string[]): RunningProcess {
     return this.harness.start(...args, "--bootstrap", this.bootstrap, ...this.clientFlags);
   }
 
-  /** Runs a client command that must succeed; gives what it printed. */
-  done(args: readonly string[], input = ""): Promise<string> {
-    return this.harness.done([...args, "--bootstrap", this.bootstrap, ...this.clientFlags], input);
+  /** Runs a client command, asserts that it succeeds, and returns its output. */
+  runOk(args: readonly string[], input = ""): Promise<string> {
+    return this.harness.runOk([...args, "--bootstrap", this.bootstrap, ...this.clientFlags], input);
   }
 
-  /** The same with `--json`, for a command that prints one object. */
+  /** Runs a client command with `--json` and parses the single object that it prints. */
   async json(...args: string[]) {
-    return JSON.parse(await this.done([...args, "--json"]));
+    return JSON.parse(await this.runOk([...args, "--json"]));
   }
 
-  /** Waits until every server that runs listens, and every broker is registered and alive. */
+  /** Waits until every running server listens, and every broker is registered and alive. */
   async ready(): Promise<void> {
-    // One that was started again counts as alive all along.
+    // Check the logs too, because the status shows a quickly restarted server as alive throughout.
     const isUp = ({ process }: Server) =>
       process.exited || process.lines("stderr").some((line) => line.includes("listening on "));
     await eventually("all servers to listen", () => this.servers.every(isUp), START_MS);
@@ -172,68 +175,74 @@ export class QueueCluster {
     }, START_MS);
   }
 
-  /** What the leading manager says of a moment after this call. */
+  /** Returns the cluster status from the leading manager, as of a time after this call. */
   async status(): Promise<ClusterStatus> {
     if (this.watch?.bootstrap !== this.bootstrap || this.watch.process.exited) {
-      // One process that looks ten times a second costs less than one for each look.
+      // One process that polls ten times per second is cheaper than a new process for each query.
       const process = this.start("cluster", "status", "--watch", "--every", "100ms", "--json");
       this.watch = { bootstrap: this.bootstrap, process };
     }
     const { process } = this.watch;
     const from = process.lines("stdout").length;
     process.signal("SIGCONT");
-    this.looks += 1;
+    this.statusWaiters += 1;
     try {
-      // The first line that comes may be of a look that began earlier.
-      const { place } = await process.line("stdout", /^\{/, { from });
-      const { text } = await process.line("stdout", /"stale":false/, { from: place + 1 });
+      // Skip the first line, which may come from a poll that began before this call.
+      const { lineIndex } = await process.line("stdout", /^\{/, { from });
+      const { text } = await process.line("stdout", /"stale":false/, { from: lineIndex + 1 });
       return JSON.parse(text);
     } finally {
-      this.looks -= 1;
-      // Unwatched, it would go on asking all servers for as long as the test runs.
-      if (this.looks === 0) process.signal("SIGSTOP");
+      this.statusWaiters -= 1;
+      // Suspend the idle watcher, which would otherwise poll all servers until the test ends.
+      if (this.statusWaiters === 0) process.signal("SIGSTOP");
     }
   }
 
   async createTopic(name: string, partitions = 1): Promise<void> {
-    await this.done(["topic", "create", name, "--partitions", String(partitions)]);
+    await this.runOk(["topic", "create", name, "--partitions", String(partitions)]);
   }
 
-  /** Waits until `holds` gives something for the status, and gives that. */
-  until<T>(what: string, holds: (status: ClusterStatus) => T | false | undefined): Promise<T> {
-    return eventually(what, async () => holds(await this.status()));
+  /** Waits until `predicate` returns a result for the cluster status, and returns that result. */
+  until<T>(what: string, predicate: (status: ClusterStatus) => T | false | undefined): Promise<T> {
+    return eventually(what, async () => predicate(await this.status()));
   }
 
-  /** Waits until the partitions, those in `homes` too, are led by their first replicas. */
+  /**
+   * Waits until all partitions, including the coordinator partitions, are led by their first
+   * replicas.
+   */
   async leadersSettled(): Promise<void> {
     await this.until("every partition to be led by its first replica", ({ partitions, homes }) => {
       return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]);
     });
   }
 
-  /** Waits for the homes of groups, which come ten seconds after the start where no group asks. */
-  async homesMade(): Promise<void> {
+  /**
+   * Waits for the coordinator partitions. Unless a group needs them earlier, they are created ten
+   * seconds after the start.
+   */
+  async waitForCoordinatorPartitions(): Promise<void> {
     await this.until("the homes of groups", ({ homes }) => {
       return homes.length > 0 && homes.every(({ state }) => state === "ok");
     });
   }
 
-  /** Waits until every partition is on the wanted brokers, all of them alive. */
+  /** Waits until every partition is on its assigned brokers and all of those are alive. */
   async allOk(): Promise<void> {
     await this.until("every partition to be ok", ({ partitions }) => {
       return partitions.every(({ state }) => state === "ok");
     });
   }
 
-  /** Waits until a broker has that many replicas of topics on its disk. */
-  async hosts(broker: Server, replicas: number): Promise<void> {
+  /** Waits until a broker has this many topic replicas on its disk. */
+  async waitForReplicaCount(broker: Server, replicas: number): Promise<void> {
     const directory = join(this.data, broker.id, "groups");
     const isOfTopic = ({ name }: Deno.DirEntry) => {
       try {
         const notes = Deno.readFileSync(join(directory, name, "hosting"));
         return !new TextDecoder("latin1").decode(notes).includes("trilog.internal.groups");
       } catch (thrown) {
-        // It is being made or removed.
+        // The replica is being created or removed.
         if (thrown instanceof Deno.errors.NotFound) return true;
         throw thrown;
       }
@@ -243,7 +252,7 @@ export class QueueCluster {
     });
   }
 
-  /** The broker that leads a partition, as the managers know. */
+  /** Returns the broker that leads a partition, according to the managers. */
   async leader(topic: string, partition = 0): Promise<Server> {
     return await this.until(`a leader of ${topic}/${partition}`, ({ partitions }) => {
       const found = partitions.find((one) => one.topic === topic && one.partition === partition);
@@ -251,7 +260,7 @@ export class QueueCluster {
     });
   }
 
-  /** The manager that leads. */
+  /** Returns the leading manager. */
   async leadingManager(): Promise<Server> {
     return await this.until("a leading manager", ({ managers }) => {
       const leader = managers.find(({ role }) => role === "leader");
@@ -260,10 +269,10 @@ export class QueueCluster {
   }
 }
 
-/** Tests on a cluster of their own that has a topic `t`. */
+/** Declares tests that each get a new cluster with the topic `t`. */
 export const withTopic = startingWith((harness) => QueueCluster.withTopic(harness));
 
-/** The part of `cluster status --json` that tests look at. */
+/** The part of the output of `cluster status --json` that the tests use. */
 export interface ClusterStatus {
   readonly managers: readonly { readonly id: string; readonly role: string }[];
   readonly brokers: readonly {
@@ -285,16 +294,16 @@ export interface ClusterStatus {
     readonly endOffset: number;
   }[];
   readonly homes: ClusterStatus["partitions"];
-  /** Replicas that brokers have yet to delete. */
+  /** The number of replicas that brokers still have to delete. */
   readonly tombstones: number;
 }
 
-/** `count` numbered lines from `first` on. */
+/** Returns `count` numbered lines, starting at `first`. */
 export function numberedLines(first: number, count: number): string[] {
   return Array.from({ length: count }, (_, at) => `line ${first + at}`);
 }
 
-/** As a command reads and prints them. */
+/** Joins lines into text, as commands read and print it. */
 export function asText(lines: readonly string[]): string {
   return lines.map((line) => `${line}\n`).join("");
 }

@@ -1,3 +1,5 @@
+/** These tests check the `produce`, `consume` and `topic` commands on real processes. */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertFails, eventually, type Harness, jsonLines, processes } from "./harness.ts";
@@ -6,14 +8,14 @@ import { sharedCluster } from "./shared_cluster.ts";
 
 const test = sharedCluster();
 
-/** Runs a shell pipeline in which `trilog` is the binary and finds the cluster. */
+/** Runs a shell pipeline in which `trilog` runs the binary against the cluster. */
 async function shell(harness: Harness, cluster: QueueCluster, script: string): Promise<number> {
   const full = `trilog() { '${harness.binary}' "$@"; }; set -o pipefail; ${script}`;
   const variable = `TRILOG_BOOTSTRAP=${cluster.bootstrap}`;
   return await harness.startCommand("env", variable, "bash", "-c", full).status();
 }
 
-test("what is piped into produce comes out of consume byte for byte", async ({ harness, cluster }) => {
+test("input that is piped into produce comes out of consume byte for byte", async ({ harness, cluster }) => {
   const directory = harness.temporaryDirectory();
   const strange = [0x61, 13, 10, 10, 10, 0xff, 0xfe, 0, 0x80, 10, 13, 10, 0xc3, 0x28, 10];
   const samples: Record<string, Uint8Array> = {
@@ -35,19 +37,19 @@ test("what is piped into produce comes out of consume byte for byte", async ({ h
   }
 });
 
-test("a line that had no newline is still a line when more follows", async ({ cluster, topic }) => {
+test("a line without a trailing newline stays a separate line when more messages follow", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], "a\nb");
-  await cluster.done(["produce", topic], "c\n");
-  assertEquals(await cluster.done(["consume", topic]), "a\nb\nc\n");
+  await cluster.runOk(["produce", topic], "a\nb");
+  await cluster.runOk(["produce", topic], "c\n");
+  assertEquals(await cluster.runOk(["consume", topic]), "a\nb\nc\n");
 });
 
-test("consume starts and stops where its options say", async ({ cluster, topic }) => {
+test("consume starts and stops at the positions that its options specify", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], "zero\none\ntwo\n");
+  await cluster.runOk(["produce", topic], "zero\none\ntwo\n");
   const between = new Date().toISOString();
-  await cluster.done(["produce", topic], "three\n");
-  const consume = (...flags: string[]) => cluster.done(["consume", topic, ...flags]);
+  await cluster.runOk(["produce", topic], "three\n");
+  const consume = (...flags: string[]) => cluster.runOk(["consume", topic, ...flags]);
   assertEquals(await consume("--from", "2"), "two\nthree\n");
   assertEquals(await consume("--from", "latest"), "");
   assertEquals(await consume("--from", between), "three\n");
@@ -61,24 +63,24 @@ test("consume starts and stops where its options say", async ({ cluster, topic }
 
 test("consume --follow prints what arrives and ends on Ctrl-C", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], "old\n");
+  await cluster.runOk(["produce", topic], "old\n");
   const follower = cluster.start("consume", topic, "--follow");
   await follower.line("stdout", /^old$/);
-  await cluster.done(["produce", topic], "new\n");
+  await cluster.runOk(["produce", topic], "new\n");
   await follower.line("stdout", /^new$/);
   assertEquals(await follower.interrupt(), 130);
 });
 
-test("keys keep their partition and produce --json prints the place of each message", async ({ cluster, topic }) => {
+test("keys keep their partition, and produce --json prints the partition and offset of each message", async ({ cluster, topic }) => {
   await cluster.createTopic(topic, 4);
   const lines = Array.from({ length: 40 }, (_, at) => `key${at % 8}:${at}`).join("\n");
   const flags = ["--key-separator", ":", "--compression", "gzip"];
-  const printed = await cluster.done(["produce", topic, ...flags, "--json"], `${lines}\n`);
+  const printed = await cluster.runOk(["produce", topic, ...flags, "--json"], `${lines}\n`);
   const places = jsonLines(printed);
   assertEquals(places.length, 40);
   assert(new Set(places.map(({ partition }) => partition)).size > 1);
   const seen = new Map<string, number>();
-  const records = jsonLines(await cluster.done(["consume", topic, "--json"]));
+  const records = jsonLines(await cluster.runOk(["consume", topic, "--json"]));
   assertEquals(records.length, 40);
   for (const { key, partition } of records) {
     assertEquals(seen.get(key) ?? partition, partition, `${key} stays on one partition`);
@@ -91,9 +93,9 @@ test("keys keep their partition and produce --json prints the place of each mess
 test("headers, templates and the last messages go through produce and consume", async ({ cluster, topic }) => {
   await cluster.createTopic(topic, 2);
   const headers = ["--header", "source=web", "--header", "trace=a=b"];
-  await cluster.done(["produce", topic, "--key-separator", ":", ...headers], "k:one\n");
-  await cluster.done(["produce", topic, "--partition", "1"], "two\nthree\n");
-  const consume = (...flags: string[]) => cluster.done(["consume", topic, ...flags]);
+  await cluster.runOk(["produce", topic, "--key-separator", ":", ...headers], "k:one\n");
+  await cluster.runOk(["produce", topic, "--partition", "1"], "two\nthree\n");
+  const consume = (...flags: string[]) => cluster.runOk(["consume", topic, ...flags]);
   const lines = (await consume("--format", "%t %k %s [%h]\\n")).split("\n").sort();
   const expected = [" three []", " two []", "k one [source=web,trace=a=b]"];
   assertEquals(lines, ["", ...expected.map((line) => `${topic} ${line}`)]);
@@ -102,16 +104,16 @@ test("headers, templates and the last messages go through produce and consume", 
   assertFails(await cluster.run(["consume", topic, "--format", "%q"]), 2, "%q");
 });
 
-test("messages are copied whole through JSON, whatever compressed them", async ({ cluster }) => {
+test("messages are copied unchanged through JSON, whatever their compression", async ({ cluster }) => {
   await cluster.createTopic("from", 2);
   await cluster.createTopic("to", 2);
   const lines = Array.from({ length: 50 }, (_, at) => `key${at}:the value ${at}\n`).join("");
   for (const compression of ["snappy", "lz4"]) {
     const flags = ["--key-separator", ":", "--header", "by=me", "--compression", compression];
-    await cluster.done(["produce", "from", ...flags], lines);
+    await cluster.runOk(["produce", "from", ...flags], lines);
   }
   const consume = async (topic: string) => {
-    const messages = jsonLines(await cluster.done(["consume", topic, "--json"]));
+    const messages = jsonLines(await cluster.runOk(["consume", topic, "--json"]));
     return messages.sort((a, b) => a.partition - b.partition || a.offset - b.offset);
   };
   const sent = await consume("from");
@@ -119,7 +121,7 @@ test("messages are copied whole through JSON, whatever compressed them", async (
   assertEquals(new Set(sent.map(({ compression }) => compression)), new Set(["snappy", "lz4"]));
   const copied = [{ value: null, key: "gone", partition: 0 }, ...sent];
   const input = copied.map((message) => `${JSON.stringify(message)}\n`).join("");
-  await cluster.done(["produce", "to", "--input", "json"], `\ufeff${input}`);
+  await cluster.runOk(["produce", "to", "--input", "json"], `\ufeff${input}`);
   const [deletion, ...received] = await consume("to");
   assertEquals([deletion.key, deletion.value], ["gone", null]);
   const content = ({ partition, time, key, value, headers }: typeof deletion) =>
@@ -127,30 +129,30 @@ test("messages are copied whole through JSON, whatever compressed them", async (
   assertEquals(received.map(content), sent.map(content));
 });
 
-test("produce says at once that a message was refused, and what it did on Ctrl-C", async ({ cluster, topic }) => {
+test("produce reports a refused message at once, and reports its progress on Ctrl-C", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
   const producer = cluster.start("produce", topic);
   await producer.write("one\ntwo\n");
   await eventually("both messages", async () => {
-    return await cluster.done(["consume", topic]) === "one\ntwo\n";
+    return await cluster.runOk(["consume", topic]) === "one\ntwo\n";
   });
   producer.signal("SIGINT");
-  await producer.fails(130, "2 messages produced");
+  await producer.assertExitsWith(130, "2 messages produced");
   const refused = cluster.start("produce", topic);
   await refused.write("three\n");
   await eventually("the third message", async () => {
-    return (await cluster.done(["consume", topic])).endsWith("three\n");
+    return (await cluster.runOk(["consume", topic])).endsWith("three\n");
   });
-  await cluster.done(["topic", "delete", topic]);
-  // Brokers take messages until they have heard of it.
+  await cluster.runOk(["topic", "delete", topic]);
+  // Brokers accept messages until they are notified of the deletion.
   await cluster.until("the brokers to have deleted it", ({ tombstones }) => tombstones === 0);
   await refused.write("four\n");
-  // Its input stays open, and no other line comes.
-  await refused.fails(1, "no_such_topic");
+  // The producer must exit although its input stays open and no further line arrives.
+  await refused.assertExitsWith(1, "no_such_topic");
   assertStringIncludes(refused.text("stderr"), "1 message produced");
 });
 
-test("wrong requests are refused with the contract's codes", async ({ cluster, topic }) => {
+test("invalid requests are refused with the documented error codes", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
   const refused = async (code: string, status: number, args: string[], input = "x\n") => {
     const result = await cluster.run([...args, "--json"], input);
@@ -165,7 +167,7 @@ test("wrong requests are refused with the contract's codes", async ({ cluster, t
   await refused("invalid_topic", 1, ["topic", "create", "../x"]);
   await refused("message_too_large", 1, ["produce", topic], "y".repeat(1024 * 1024 + 1));
   const [{ address }] = cluster.brokers;
-  await refused("names the cluster that the topics are in", 1, ["mirror", "--to", address, topic]);
+  await refused("names the source cluster", 1, ["mirror", "--to", address, topic]);
   await refused("usage", 2, ["consume", topic, "--from", "yesterday"]);
   await refused("usage", 2, ["produce", topic, "--compresion", "gzip"]);
 });
@@ -190,7 +192,7 @@ processes.test("a manager that waits for the others gives its clients the reason
   }
 });
 
-processes.test("without any manager a client says so with status 3", async (harness) => {
+processes.test("a client that reaches no manager reports that and exits with status 3", async (harness) => {
   const args = ["topic", "list", "--bootstrap", "127.0.0.1:1"];
   const { code, stderr } = await harness.run(args);
   assertEquals(code, 3, stderr);

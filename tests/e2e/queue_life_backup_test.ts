@@ -1,14 +1,14 @@
-/** Backups of a whole cluster, and what is made from them elsewhere. */
+/** These tests back up a whole cluster and restore it into another cluster. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { assertFails, eventually, type Harness, processes } from "./harness.ts";
-import { asText, type ClusterShape, numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { asText, type ClusterOptions, numberedLines, QueueCluster } from "./queue_cluster.ts";
 import { Servers } from "./servers.ts";
 
-/** Everything a topic holds: offsets, keys, times, headers and values. */
-async function everything(cluster: QueueCluster, topic: string): Promise<string[]> {
-  const printed = await cluster.done(["consume", topic, "--with-metadata", "--json"]);
+/** Returns all messages of a topic with their offsets, keys, timestamps, headers and values. */
+async function allMessages(cluster: QueueCluster, topic: string): Promise<string[]> {
+  const printed = await cluster.runOk(["consume", topic, "--with-metadata", "--json"]);
   return printed.trim().split("\n").sort();
 }
 
@@ -17,32 +17,32 @@ async function settings(cluster: QueueCluster, topic: string): Promise<unknown> 
   return { ...rest, partitions: partitions.length };
 }
 
-function started(harness: Harness, shape: ClusterShape = {}): Promise<QueueCluster> {
+function started(harness: Harness, shape: ClusterOptions = {}): Promise<QueueCluster> {
   return QueueCluster.started(harness, { managers: 1, ...shape });
 }
 
 processes.test("topics, messages and offsets are the same in a cluster restored from a backup", async (harness) => {
   const source = await started(harness);
   const flags = ["--partitions", "2", "--retention-time", "7d", "--retention-bytes", "1GiB"];
-  await source.done(["topic", "create", "orders", ...flags]);
-  await source.done(["topic", "create", "empty"]);
+  await source.runOk(["topic", "create", "orders", ...flags]);
+  await source.runOk(["topic", "create", "empty"]);
   const lines = numberedLines(0, 5_000).map((line, at) => `key${at % 7}:${line}`);
   const produce = ["produce", "orders", "--key-separator", ":", "--compression", "gzip"];
-  await source.done(produce, asText(lines) + "no newline at the end");
+  await source.runOk(produce, asText(lines) + "no newline at the end");
   const consume = ["consume", "orders", "--group", "billing", "--max", "1000"];
-  assertEquals((await source.done(consume)).split("\n").length, 1_001);
-  await source.done(["topic", "create", "deleted"]);
-  await source.done(["consume", "deleted", "--group", "gone"]);
-  await source.done(["topic", "delete", "deleted"]);
+  assertEquals((await source.runOk(consume)).split("\n").length, 1_001);
+  await source.runOk(["topic", "create", "deleted"]);
+  await source.runOk(["consume", "deleted", "--group", "gone"]);
+  await source.runOk(["topic", "delete", "deleted"]);
   const file = harness.temporaryPath("all.backup");
-  const printed = await source.done(["cluster", "backup", file, "--with-data"]);
+  const printed = await source.runOk(["cluster", "backup", file, "--with-data"]);
   assertEquals(printed, "2 topics and 5,001 messages backed up\n");
 
   const copy = await started(harness);
-  const restored = await copy.done(["cluster", "restore", file, "--json"]);
+  const restored = await copy.runOk(["cluster", "restore", file, "--json"]);
   assertEquals(JSON.parse(restored), { file, topics: 2, messages: 5_001 });
-  assertEquals(await everything(copy, "orders"), await everything(source, "orders"));
-  assertEquals(await copy.done(["consume", "empty"]), "");
+  assertEquals(await allMessages(copy, "orders"), await allMessages(source, "orders"));
+  assertEquals(await copy.runOk(["consume", "empty"]), "");
   assertEquals(await settings(copy, "orders"), await settings(source, "orders"));
   const lag = async (cluster: QueueCluster) => {
     const { partitions } = await cluster.json("group", "describe", "billing");
@@ -54,77 +54,77 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
   assertFails(await copy.run(["cluster", "restore", file]), 1, "topic_exists");
 });
 
-processes.test("a log that no longer began at 0 has its offsets after a restore", async (harness) => {
+processes.test("a log that no longer starts at offset 0 keeps its offsets after a restore", async (harness) => {
   const source = await started(harness, { brokerFlags: ["--segment-bytes", "64KiB"] });
-  await source.done(["topic", "create", "t", "--retention-bytes", "64KiB"]);
+  await source.runOk(["topic", "create", "t", "--retention-bytes", "64KiB"]);
   for (let at = 0; at < 6; at += 1) {
-    await source.done(["produce", "t"], asText(numberedLines(at * 2_000, 2_000)));
+    await source.runOk(["produce", "t"], asText(numberedLines(at * 2_000, 2_000)));
   }
   const first = async (cluster: QueueCluster) => (await cluster.status()).partitions[0];
   await eventually("retention to drop the first messages", async () => {
-    await source.done(["produce", "t"], asText(numberedLines(0, 2_000)));
+    await source.runOk(["produce", "t"], asText(numberedLines(0, 2_000)));
     return (await first(source)).startOffset > 0;
   });
-  // Nothing is dropped any more, once the leader has heard of this.
-  await source.done(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
+  // Once the leader receives the new limit, it deletes no more messages.
+  await source.runOk(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
   const { file, expected } = await eventually("a backup of a log that stays", async () => {
     const file = harness.temporaryPath("t.backup");
-    const expected = await everything(source, "t");
-    await source.done(["cluster", "backup", file, "--with-data"]);
-    return (await everything(source, "t")).length === expected.length ? { file, expected } : null;
+    const expected = await allMessages(source, "t");
+    await source.runOk(["cluster", "backup", file, "--with-data"]);
+    return (await allMessages(source, "t")).length === expected.length ? { file, expected } : null;
   });
   const copy = await started(harness);
-  await copy.done(["cluster", "restore", file]);
-  assertEquals(await everything(copy, "t"), expected);
+  await copy.runOk(["cluster", "restore", file]);
+  assertEquals(await allMessages(copy, "t"), expected);
 });
 
-processes.test("without data only topics are restored, and a damaged backup is refused whole", async (harness) => {
+processes.test("a backup without data restores only topics, and a damaged backup is refused entirely", async (harness) => {
   const cluster = await started(harness);
   await cluster.createTopic("t", 3);
-  await cluster.done(["produce", "t"], asText(numberedLines(0, 10)));
+  await cluster.runOk(["produce", "t"], asText(numberedLines(0, 10)));
   const file = harness.temporaryPath("topics.backup");
   assertEquals(
-    await cluster.done(["cluster", "backup", file]),
+    await cluster.runOk(["cluster", "backup", file]),
     "1 topic and 0 messages backed up\n",
   );
-  await cluster.done(["topic", "delete", "t"]);
+  await cluster.runOk(["topic", "delete", "t"]);
   const bytes = Deno.readFileSync(file);
   const damaged = bytes.slice();
   damaged[30] ^= 1;
   const faults: [Uint8Array, string][] = [
     [bytes.subarray(0, bytes.length - 1), "its end is missing"],
     [damaged, "fails its checksum"],
-    [new TextEncoder().encode("something else"), "it is no backup"],
+    [new TextEncoder().encode("something else"), "it is not a trilog backup"],
   ];
   for (const [content, reason] of faults) {
     Deno.writeFileSync(`${file}.bad`, content);
     assertFails(await cluster.run(["cluster", "restore", `${file}.bad`]), 1, reason);
   }
-  assertEquals(await cluster.done(["topic", "list"]), "");
-  await cluster.done(["cluster", "restore", file]);
+  assertEquals(await cluster.runOk(["topic", "list"]), "");
+  await cluster.runOk(["cluster", "restore", file]);
   await cluster.allOk();
   const { partitions } = await cluster.status();
   assertEquals(partitions.filter(({ topic }) => topic === "t").length, 3);
-  assertEquals(await cluster.done(["consume", "t"]), "");
+  assertEquals(await cluster.runOk(["consume", "t"]), "");
   const nowhere = await cluster.run(["cluster", "backup", "/no/such/place"]);
   assertEquals([nowhere.code, existsSync("/no/such/place")], [1, false]);
 });
 
-processes.test("settings of topics and work groups come back; a cluster of a lower level refuses all of it", async (harness) => {
+processes.test("settings of topics and work groups are restored, and a cluster at a lower feature level refuses the backup", async (harness) => {
   const source = await started(harness);
-  await source.done(["topic", "create", "jobs", "--auto-create", "off"]);
-  await source.done(["produce", "jobs"], asText(["a", "fails", "c"]));
+  await source.runOk(["topic", "create", "jobs", "--auto-create", "off"]);
+  await source.runOk(["produce", "jobs"], asText(["a", "fails", "c"]));
   const work = (cluster: QueueCluster, jobs: number, script: string) => {
     const flags = ["--bootstrap", cluster.bootstrap, "--group", "mail", "--max", String(jobs)];
     return harness.run(["work", "jobs", ...flags, "--retries", "0", "--", "sh", "-c", script]);
   };
   assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
-  await source.done(["produce", "jobs"], asText(["later"]));
+  await source.runOk(["produce", "jobs"], asText(["later"]));
   const file = harness.temporaryPath("work.backup");
-  await source.done(["cluster", "backup", file, "--with-data"]);
+  await source.runOk(["cluster", "backup", file, "--with-data"]);
 
   const copy = await started(harness);
-  await copy.done(["cluster", "restore", file]);
+  await copy.runOk(["cluster", "restore", file]);
   assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
   const described = async (cluster: QueueCluster) => {
     const { settings, lanes } = await cluster.json("group", "describe", "mail");
@@ -143,15 +143,15 @@ processes.test("settings of topics and work groups come back; a cluster of a low
   const low = await started(harness, { brokerFlags: first, managerFlags: first });
   const refused = await low.run(["cluster", "restore", file]);
   assertFails(refused, 1, "the cluster is of level 1, which does not have that yet");
-  assertEquals(await low.done(["topic", "list"]), "");
+  assertEquals(await low.runOk(["topic", "list"]), "");
 });
 
-processes.test("programs of a lost cluster end with an error, and its backup is checked and restored", async (harness) => {
+processes.test("clients of a lost cluster exit with an error, and its backup is checked and restored", async (harness) => {
   const servers = new Servers(harness);
   const { cluster, addresses: [address] } = servers;
   const lost = await servers.started(1);
-  await cluster.done(["topic", "create", "prices", "--compact"]);
-  await cluster.done(["produce", "prices", "--key-separator", ":"], "a:1\n");
+  await cluster.runOk(["topic", "create", "prices", "--compact"]);
+  await cluster.runOk(["produce", "prices", "--key-separator", ":"], "a:1\n");
   const programs = [
     cluster.start("consume", "prices", "--follow"),
     cluster.start("consume", "prices", "--follow", "--group", "readers"),
@@ -171,19 +171,19 @@ processes.test("programs of a lost cluster end with an error, and its backup is 
   const [file, settings] = ["all.backup", "settings.backup"].map((name) =>
     harness.temporaryPath(name)
   );
-  await cluster.done(["cluster", "backup", file, "--with-data"]);
+  await cluster.runOk(["cluster", "backup", file, "--with-data"]);
   const { stderr } = await cluster.run(["cluster", "backup", settings]);
   assertStringIncludes(stderr, "this backup holds no messages");
   await lost.kill();
-  const checked = await harness.done(["cluster", "restore", file, "--check"]);
+  const checked = await harness.runOk(["cluster", "restore", file, "--check"]);
   assertStringIncludes(checked, "can be restored: 1 topic and 1 message");
   await programs[2].line("stderr", /^waiting: /);
 
   const data = harness.temporaryDirectory();
   await harness.start("server", "--listen", address, "--data", data).line("stderr", /registered/);
-  for (const program of programs) await program.fails(1, "wrong_cluster");
+  for (const program of programs) await program.assertExitsWith(1, "wrong_cluster");
   const abandoned = await cluster.json("cluster", "restore", file, "--abandon");
   assertEquals(abandoned, { file, deleted: [] });
-  await cluster.done(["cluster", "restore", file]);
-  assertEquals(await cluster.done(["consume", "prices"]), "1\n");
+  await cluster.runOk(["cluster", "restore", file]);
+  assertEquals(await cluster.runOk(["consume", "prices"]), "1\n");
 });

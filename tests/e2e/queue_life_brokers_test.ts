@@ -1,4 +1,7 @@
-/** Brokers that join, leave, die for good and return, without a restart of any other process. */
+/**
+ * These tests check brokers that join, leave, fail permanently and return, while no other process
+ * restarts.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { assertAllThere, Feed } from "./feed.ts";
@@ -18,7 +21,7 @@ async function started(
   return cluster;
 }
 
-/** What each broker holds and leads of the topic, by name. */
+/** Returns, for each broker, the number of the topic's replicas that it hosts and that it leads. */
 async function loads(cluster: QueueCluster): Promise<Record<string, [number, number]>> {
   const { brokers, partitions } = await cluster.status();
   return Object.fromEntries(brokers.map(({ id }) => {
@@ -28,8 +31,8 @@ async function loads(cluster: QueueCluster): Promise<Record<string, [number, num
   }));
 }
 
-/** Waits until the brokers' numbers of replicas, and of leaders, differ by at most one. */
-async function evenedOut(cluster: QueueCluster): Promise<void> {
+/** Waits until the brokers' replica counts, and their leader counts, differ by at most one. */
+async function waitUntilBalanced(cluster: QueueCluster): Promise<void> {
   await eventually("even loads", async () => {
     const all = Object.values(await loads(cluster));
     for (const counts of [0, 1].map((at) => all.map((load) => load[at]))) {
@@ -39,39 +42,39 @@ async function evenedOut(cluster: QueueCluster): Promise<void> {
   });
 }
 
-processes.test("a fourth and fifth broker that join under load get their share by themselves", async (harness) => {
+processes.test("a fourth and a fifth broker that join under load automatically get their share of replicas", async (harness) => {
   const cluster = await started(harness, 3, 10);
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   cluster.addBroker("b4");
   cluster.addBroker("b5");
   await cluster.ready();
-  await evenedOut(cluster);
+  await waitUntilBalanced(cluster);
   await cluster.allOk();
   await feed.progress(100);
   await feed.finish();
   assertEquals((await loads(cluster)).b5[0], 6);
-  await assertAllThere(cluster, feed.given);
+  await assertAllThere(cluster, feed.sentCount);
 });
 
-processes.test("with --rebalance off only the command evens out, and it moves what was placed by hand", async (harness) => {
+processes.test("with --rebalance off only the command rebalances, and it also moves manually placed replicas", async (harness) => {
   const cluster = await started(harness, 3, 4, ["--rebalance", "off"]);
-  await cluster.done(["cluster", "move", "t/0", "--to", "b3,b2,b1"]);
+  await cluster.runOk(["cluster", "move", "t/0", "--to", "b3,b2,b1"]);
   cluster.addBroker("b4");
   await cluster.ready();
   assertEquals((await loads(cluster)).b4, [0, 0]);
-  const printed = await cluster.done(["cluster", "rebalance", "--json"]);
+  const printed = await cluster.runOk(["cluster", "rebalance", "--json"]);
   const hosted = jsonLines(printed).map(({ broker, hosted }) => [broker, hosted]);
   assertEquals(hosted, [["b1", 3], ["b2", 3], ["b3", 3], ["b4", 3]]);
-  await evenedOut(cluster);
-  // Nothing is left to do, so that the same command again ends at once.
-  await cluster.done(["cluster", "rebalance"]);
+  await waitUntilBalanced(cluster);
+  // The cluster is balanced, so a second run of the command returns at once.
+  await cluster.runOk(["cluster", "rebalance"]);
 });
 
-processes.test("what was placed by hand stays there, however uneven", async (harness) => {
+processes.test("manually placed replicas are not moved automatically, even if they are unbalanced", async (harness) => {
   const cluster = await started(harness, 3, 3);
   for (const at of [0, 1, 2]) {
-    await cluster.done(["cluster", "move", `t/${at}`, "--to", "b1,b2,b3"]);
+    await cluster.runOk(["cluster", "move", `t/${at}`, "--to", "b1,b2,b3"]);
   }
   cluster.addBroker("b4");
   await cluster.ready();
@@ -90,40 +93,41 @@ processes.test("a broker is drained under load, interrupted and repeated, and th
   const interrupted = cluster.start("cluster", "drain", leaving.id);
   await interrupted.line("stderr", /b1 leads \d+ partitions? and holds \d+ replica/);
   await interrupted.interrupt();
-  assertEquals(await cluster.done(["cluster", "drain", leaving.id]), "b1 is empty\n");
-  await cluster.hosts(leaving, 0);
+  assertEquals(await cluster.runOk(["cluster", "drain", leaving.id]), "b1 is empty\n");
+  await cluster.waitForReplicaCount(leaving, 0);
   assertEquals((await loads(cluster)).b1, [0, 0]);
   await feed.progress(100);
-  assertEquals(await cluster.done(["cluster", "remove", leaving.id]), "b1 is removed\n");
-  await leaving.process.fails(1, "removed from the cluster");
+  assertEquals(await cluster.runOk(["cluster", "remove", leaving.id]), "b1 is removed\n");
+  await leaving.process.assertExitsWith(1, "removed from the cluster");
   assertEquals(Object.keys(await loads(cluster)), ["b2", "b3", "b4"]);
   assertFails(await cluster.run(["cluster", "drain", second.id]), 1, "not_enough_brokers");
   await feed.finish();
   await cluster.allOk();
-  await assertAllThere(cluster, feed.given);
+  await assertAllThere(cluster, feed.sentCount);
 });
 
-processes.test("a drain ends when another command cancels it, a move says for which dead broker it waits", async (harness) => {
-  // The drain must begin while the stopped broker still counts as alive.
+processes.test("a drain ends when another command cancels it, and a move names the dead broker that it waits for", async (harness) => {
+  // The drain must begin while the suspended broker is still considered alive.
   const cluster = await started(harness, 3, 2, ["--rebalance", "off"], "25s");
   cluster.addBroker("b4");
   await cluster.ready();
   const [, , , joined] = cluster.brokers;
   joined.process.signal("SIGSTOP");
   const drain = cluster.start("cluster", "drain", "b1");
-  // The two of the topic, and those of the homes of groups once these are there.
+  // The broker has two replicas of the topic, plus replicas of the coordinator partitions once
+  // those exist.
   await drain.line("stderr", /b1 leads \d+ partitions? and holds [1-9]\d* replicas/);
-  assertEquals(await cluster.done(["cluster", "drain", "b1", "--cancel"]), "b1 is in use\n");
-  await drain.fails(1, "another command has cancelled it (superseded)");
+  assertEquals(await cluster.runOk(["cluster", "drain", "b1", "--cancel"]), "b1 is in use\n");
+  await drain.assertExitsWith(1, "another command has cancelled the drain (superseded)");
   const words = ["cluster", "move", "t/0", "--to", "b2,b1,b4"];
   const move = cluster.start(...words);
-  await move.line("stderr", /it waits for b4: dead/);
+  await move.line("stderr", /waiting for b4 \(dead\)/);
   assertEquals(await move.interrupt(), 130);
   joined.process.signal("SIGCONT");
-  assertEquals(await cluster.done(words), "t/0 is on b2, b1, b4\n");
+  assertEquals(await cluster.runOk(words), "t/0 is on b2, b1, b4\n");
 });
 
-processes.test("a broker that stays dead is replaced, learns that when it returns, and may be removed", async (harness) => {
+processes.test("a broker that stays dead is replaced, is notified when it returns, and can be removed", async (harness) => {
   const flags = ["--replace-after", "1s", "--rebalance", "off"];
   const cluster = await started(harness, 4, 4, flags, "3s");
   const feed = new Feed(cluster, "t");
@@ -136,22 +140,23 @@ processes.test("a broker that stays dead is replaced, learns that when it return
   });
   await feed.progress(100);
   cluster.restart(victim);
-  await cluster.hosts(victim, 0);
+  await cluster.waitForReplicaCount(victim, 0);
   await feed.finish();
-  await assertAllThere(cluster, feed.given);
+  await assertAllThere(cluster, feed.sentCount);
   await victim.process.kill();
-  // It may have got replicas of the homes of groups meanwhile.
-  await eventually("its removal", () => cluster.done(["cluster", "remove", victim.id]));
+  // Retry, because the broker may have received replicas of the coordinator partitions in the
+  // meantime.
+  await eventually("its removal", () => cluster.runOk(["cluster", "remove", victim.id]));
   cluster.restart(victim);
-  await victim.process.fails(1, "removed from the cluster");
-  // With an empty disk it is a new broker that happens to have the name.
+  await victim.process.assertExitsWith(1, "removed from the cluster");
+  // With an empty disk, it is a new broker that only has the same name.
   Deno.removeSync(`${cluster.data}/${victim.id}`, { recursive: true });
   cluster.restart(victim);
   await cluster.ready();
   assertEquals((await loads(cluster)).b1, [0, 0]);
 });
 
-processes.test("leaders are spread, and return to a broker that was away", async (harness) => {
+processes.test("leaders are balanced, and return to a broker that was down", async (harness) => {
   const cluster = await started(harness, 3, 6);
   const spread = { b1: [6, 2], b2: [6, 2], b3: [6, 2] };
   const isSpread = async () => JSON.stringify(await loads(cluster)) === JSON.stringify(spread);

@@ -1,4 +1,7 @@
-/** Where replicas live: joining, moving, losing a disk, deleting, and which brokers are declared dead. */
+/**
+ * These tests check replica placement when brokers join, partitions move, disks are lost and topics
+ * are deleted. They also check when brokers are declared dead.
+ */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
@@ -24,76 +27,79 @@ withTopic.test("a partition moves to brokers that joined later, while messages f
   const lines = numberedLines(0, 20_000);
   const producing = (async () => {
     for (let at = 0; at < lines.length; at += 1_000) {
-      await cluster.done(["produce", "t"], asText(lines.slice(at, at + 1_000)));
+      await cluster.runOk(["produce", "t"], asText(lines.slice(at, at + 1_000)));
     }
   })();
-  await cluster.done(["cluster", "move", "t/0", "--to", "b4,b2,b3"]);
-  await cluster.done(["cluster", "move", "t/0", "--to", "b5,b6,b4"]);
+  await cluster.runOk(["cluster", "move", "t/0", "--to", "b4,b2,b3"]);
+  await cluster.runOk(["cluster", "move", "t/0", "--to", "b5,b6,b4"]);
   await producing;
-  for (const broker of former) await cluster.hosts(broker, 0);
-  for (const broker of joined) await cluster.hosts(broker, 1);
+  for (const broker of former) await cluster.waitForReplicaCount(broker, 0);
+  for (const broker of joined) await cluster.waitForReplicaCount(broker, 1);
   for (const broker of former) await broker.process.kill();
-  assertEquals(await cluster.done(["consume", "t"]), asText(lines));
+  assertEquals(await cluster.runOk(["consume", "t"]), asText(lines));
 });
 
-processes.test("a partition that was moved away and back is whole", async (harness) => {
+processes.test("a partition that was moved away and back has all its messages", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 1, { brokers: 4 });
   const moves = ["b2,b3,b4", "b3,b4,b1", "b1,b2,b3", "b4,b1,b2"];
   const lines = numberedLines(0, 100 * moves.length);
   for (const [round, to] of moves.entries()) {
-    await cluster.done(["produce", "t"], asText(lines.slice(100 * round, 100 * round + 100)));
-    // A broker that still deletes its former replica refuses a new one for a moment.
-    await eventually("the move", () => cluster.done(["cluster", "move", "t/0", "--to", to]));
+    await cluster.runOk(["produce", "t"], asText(lines.slice(100 * round, 100 * round + 100)));
+    // Retry, because a broker refuses a new replica while it is still deleting the previous one.
+    await eventually("the move", () => cluster.runOk(["cluster", "move", "t/0", "--to", to]));
   }
   assertEquals((await describe(cluster, "t"))[0].voters.toSorted(), ["b1", "b2", "b4"]);
   await (await cluster.leader("t")).process.kill();
-  assertEquals(await cluster.done(["consume", "t"]), asText(lines));
+  assertEquals(await cluster.runOk(["consume", "t"]), asText(lines));
 });
 
-processes.test("a broker that lost its disk returns as another and has everything again", async (harness) => {
+processes.test("a broker that lost its disk returns with a new identity and receives all data again", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 3);
   const lines = numberedLines(0, 1_000);
-  await cluster.done(["produce", "t", "--partition", "1"], asText(lines));
+  await cluster.runOk(["produce", "t", "--partition", "1"], asText(lines));
   const [victim, other] = cluster.brokers;
   await victim.process.kill();
   Deno.removeSync(join(cluster.data, victim.id), { recursive: true });
   cluster.restart(victim);
-  await cluster.hosts(victim, 3);
+  await cluster.waitForReplicaCount(victim, 3);
   await allOk(cluster, "t");
   await other.process.kill();
-  assertEquals(await cluster.done(["consume", "t", "--partition", "1"]), asText(lines));
+  assertEquals(await cluster.runOk(["consume", "t", "--partition", "1"]), asText(lines));
 });
 
-processes.test("a second broker of a name that is alive is kept out", async (harness) => {
+processes.test("a second broker with the name of a live broker is refused", async (harness) => {
   const cluster = await QueueCluster.started(harness);
   const first = cluster.brokers[0];
   const args = [...first.args];
   args[args.indexOf("--data") + 1] = harness.temporaryDirectory();
   args[args.indexOf("--listen") + 1] = "127.0.0.1:0";
   const second = harness.start(...args);
-  const { text: line } = await second.line("stderr", /broker of that name is still heard/);
+  const { text: line } = await second.line(
+    "stderr",
+    /broker with that name is still sending heartbeats/,
+  );
   assertStringIncludes(line, "b1");
   await cluster.createTopic("t");
   await allOk(cluster, "t");
   assertEquals(first.process.exited, false);
 });
 
-processes.test("a deleted topic leaves every disk, also that of a broker that was away", async (harness) => {
+processes.test("a deleted topic is removed from every disk, including that of a broker that was down", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 2);
-  await cluster.done(["produce", "t"], asText(numberedLines(0, 100)));
+  await cluster.runOk(["produce", "t"], asText(numberedLines(0, 100)));
   const [away, ...present] = cluster.brokers;
-  await cluster.hosts(away, 2);
+  await cluster.waitForReplicaCount(away, 2);
   await away.process.kill();
-  await cluster.done(["topic", "delete", "t"]);
-  for (const broker of present) await cluster.hosts(broker, 0);
+  await cluster.runOk(["topic", "delete", "t"]);
+  for (const broker of present) await cluster.waitForReplicaCount(broker, 0);
   await cluster.createTopic("t");
-  assertEquals(await cluster.done(["consume", "t"]), "", "the name is the same, the topic not");
+  assertEquals(await cluster.runOk(["consume", "t"]), "", "the name is the same, the topic not");
   cluster.restart(away);
-  await cluster.hosts(away, 1);
+  await cluster.waitForReplicaCount(away, 1);
   assertFails(await cluster.run(["topic", "delete", "other"]), 1, "no_such_topic");
 });
 
-processes.test("a silent broker is declared dead in time, and is alive again when it returns", async (harness) => {
+processes.test("a broker that sends no heartbeats is declared dead in time, and is alive again when it returns", async (harness) => {
   const managerFlags = ["--heartbeat-interval", "200ms", "--time-to-dead", "2s"];
   const cluster = await QueueCluster.started(harness, { managerFlags });
   const alive = async () =>
@@ -109,8 +115,8 @@ processes.test("a silent broker is declared dead in time, and is alive again whe
   await eventually("b3 to be alive again", async () => (await alive()).length === 3);
 });
 
-/** Damages the middle of a manager's log, far below what was synced. */
-function rot(directory: string): void {
+/** Corrupts the middle of a manager's log, well before the synced position. */
+function corruptLog(directory: string): void {
   const [group] = [...Deno.readDirSync(join(directory, "groups"))].map(({ name }) => name);
   const files = [...Deno.readDirSync(join(directory, "groups", group))].map(({ name }) => name);
   const segment = join(directory, "groups", group, files.filter((f) => f.endsWith("segment"))[0]);
@@ -119,7 +125,7 @@ function rot(directory: string): void {
   Deno.writeFileSync(segment, bytes);
 }
 
-/** A manager as the leader sees it. */
+/** Returns a manager's status according to the leader. */
 async function manager(cluster: QueueCluster, server: Server) {
   const { managers } = JSON.parse((await cluster.run(["cluster", "status", "--json"])).stdout);
   return managers.find(({ id }: { id: string }) => id === server.id);
@@ -127,8 +133,8 @@ async function manager(cluster: QueueCluster, server: Server) {
 
 const lose = (directory: string) => Deno.removeSync(directory, { recursive: true });
 
-for (const [fault, damage] of [["lost", lose], ["rotted", rot]] as const) {
-  processes.test(`a manager whose disk is ${fault} is taken in again and counts`, async (harness) => {
+for (const [fault, damage] of [["lost", lose], ["rotted", corruptLog]] as const) {
+  processes.test(`a manager whose disk is ${fault} rejoins and counts towards the majority`, async (harness) => {
     const cluster = await QueueCluster.withTopic(harness, 3);
     const [victim, other] = cluster.managers;
     const former = await manager(cluster, victim);
@@ -139,10 +145,11 @@ for (const [fault, damage] of [["lost", lose], ["rotted", rot]] as const) {
       const { replicaId, role } = await manager(cluster, victim);
       return (replicaId !== former.replicaId && role === "follower");
     });
-    // It is shown so from the joint change on, which needs the other one: a write comes after that.
+    // The manager is shown as a voter from the start of the joint configuration, which still needs
+    // the other manager. A successful write shows that the change is complete.
     await cluster.createTopic("u");
     await other.process.kill();
-    assertEquals(await cluster.done(["topic", "list"]), "t\nu\n");
+    assertEquals(await cluster.runOk(["topic", "list"]), "t\nu\n");
     await cluster.createTopic("more");
     await allOk(cluster, "t");
   });

@@ -1,9 +1,9 @@
-/** Runs the commands of docs/recipes.md as they are written. */
+/** These tests run the commands of docs/recipes.md exactly as written. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { findProgram } from "../programs.ts";
-import { eventually, type Harness, type Running } from "./harness.ts";
+import { eventually, type Harness, type RunningProcess } from "./harness.ts";
 import type { QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
@@ -11,20 +11,23 @@ const test = sharedCluster();
 const setsid = findProgram("setsid");
 const page = Deno.readTextFileSync(join(import.meta.dirname!, "../../docs/recipes.md"));
 
-/** The page's blocks under a heading that are in a language. */
+/** Returns the code blocks in a given language under a heading of the page. */
 function blocks(heading: string, language = "sh"): string[] {
   const [, section] = page.split(`\n## ${heading}\n`);
   const fences = section.split("\n## ")[0].matchAll(/^```(\w*)\n(.*?)^```/gms);
   return [...fences].filter(([, name]) => name === language).map(([, , text]) => text);
 }
 
-/** A directory in which `trilog` is this build, and what starts scripts there. */
+/**
+ * Creates a directory in which `trilog` is this build, and returns functions that run scripts
+ * there.
+ */
 function shellOf(harness: Harness, cluster: QueueCluster) {
   const directory = harness.temporaryDirectory();
   Deno.symlinkSync(harness.binary, join(directory, "trilog"));
   const setup = 'cd "$0" && export PATH="$0:$PATH" TRILOG_BOOTSTRAP="$1"\n';
-  const start = (script: string): Running =>
-    // A session of its own: a signal to its group ends the loop and what it runs.
+  const start = (script: string): RunningProcess =>
+    // Use a new session, so that a signal to the process group stops the loop and its children.
     harness.startCommand(setsid!, "bash", "-c", setup + script, directory, cluster.bootstrap);
   const run = async (script: string) => {
     const process = start(script);
@@ -67,7 +70,7 @@ test("jq reads and writes messages", async ({ harness, cluster, topic, group }) 
   const text = orders.map(([customer, total]) => JSON.stringify({ customer, total })).join("\n");
   Deno.writeTextFileSync(join(directory, "orders.json"), text);
   await cluster.createTopic(topic);
-  await cluster.done(["consume", topic, "--group", group]);
+  await cluster.runOk(["consume", topic, "--group", group]);
   const [commands] = blocks("jq");
   const printed = await run(commands.replace("describe report", `describe ${group}`));
   assertStringIncludes(printed, "\n22.5\n12.5\n7\n0\n");

@@ -1,4 +1,4 @@
-/** `trilog server`: alone, and from one to three. */
+/** These tests check `trilog server`, both as a single server and as it grows to three. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
@@ -6,31 +6,31 @@ import { assertAllThere, Feed } from "./feed.ts";
 import { eventually, freeAddress, isRunning, processes } from "./harness.ts";
 import { Servers } from "./servers.ts";
 
-processes.test("one server has topics at once, for every kind of client at one address, and keeps them", async (harness) => {
+processes.test("a single server accepts topics at once, serves every kind of client at one address, and keeps its data", async (harness) => {
   const servers = new Servers(harness);
   const { cluster, addresses: [address] } = servers;
   const first = await servers.started(1);
   await cluster.createTopic("t");
-  await cluster.done(["produce", "t"], "kept\n");
+  await cluster.runOk(["produce", "t"], "kept\n");
   const page = await fetch(`http://${address}/`, { headers: { accept: "text/html" } });
   assertStringIncludes(await page.text(), "<html");
   const health = await fetch(`http://${address}/health/ready`);
   assertEquals((await health.json()).ready, true);
   const [hostname, port] = address.split(":");
   const kafka = await Deno.connect({ hostname, port: Number(port) });
-  // ApiVersions, version 0.
+  // This is an ApiVersions request of version 0.
   await kafka.write(Uint8Array.of(0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 255, 255));
   const answer = new Uint8Array(8);
   await kafka.read(answer);
   kafka.close();
   assertEquals(answer[7], 7, "the number of the request comes back");
-  // It is busy for the moment in which it makes the homes of groups.
+  // The server is briefly busy while it creates the coordinator partitions.
   await eventually("a healthy server", async () => {
-    return (await cluster.done(["cluster", "status"])).startsWith("HEALTHY");
+    return (await cluster.runOk(["cluster", "status"])).startsWith("HEALTHY");
   });
   await first.kill();
   const again = await servers.started(1);
-  assertEquals(await cluster.done(["consume", "t"]), "kept\n");
+  assertEquals(await cluster.runOk(["consume", "t"]), "kept\n");
   assertEquals(await again.terminate(), 0);
 });
 
@@ -42,37 +42,37 @@ processes.test("one server becomes three under load, and then any of them may be
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   const second = servers.start(2, "--join", addresses[0]);
-  await servers.grown(2, 1);
+  await servers.waitForSize(2, 1);
   const early = await cluster.run(["cluster", "status", "--wait", "--timeout", "5s"]);
   assertEquals(early.code, 1);
-  assertStringIncludes(early.stdout.split("\n")[0], "may not fail yet");
+  assertStringIncludes(early.stdout.split("\n")[0], "must not fail yet");
   assertStringIncludes(early.stderr, "a third server has to join");
   await feed.progress(100);
   await second.kill();
   await feed.progress(100);
   servers.start(2, "--join", addresses[0]);
   servers.start(3, "--join", addresses[0]);
-  await cluster.done(["cluster", "status", "--wait"]);
-  await servers.grown(3, 3);
+  await cluster.runOk(["cluster", "status", "--wait"]);
+  await servers.waitForSize(3, 3);
   await feed.progress(100);
   await first.line("stderr", /from now on start this server with --join/);
   await first.kill();
   await feed.progress(100);
   await feed.finish();
   cluster.bootstrap = addresses.slice(1).join(",");
-  await assertAllThere(cluster, feed.given);
+  await assertAllThere(cluster, feed.sentCount);
 });
 
-processes.test("without the first of two servers, recover goes on from the copy of the second", async (harness) => {
+processes.test("without the first of two servers, recover resumes from the replica on the second", async (harness) => {
   const servers = new Servers(harness);
   const { cluster, addresses } = servers;
   const quick = ["--heartbeat-interval", "200ms", "--time-to-dead", "1s"];
   const first = await servers.started(1, ...quick);
   await cluster.createTopic("t");
-  await cluster.done(["produce", "t"], "kept\n");
+  await cluster.runOk(["produce", "t"], "kept\n");
   const second = servers.start(2, ...quick, "--join", addresses[0]);
-  await servers.grown(2, 1);
-  await cluster.done(["produce", "t"], "copied\n");
+  await servers.waitForSize(2, 1);
+  await cluster.runOk(["produce", "t"], "copied\n");
   await eventually("the copy to have all", async () => {
     const answer = await fetch(`http://${addresses[0]}/dashboard/raft?subject=t/0&after=`);
     const { nodes } = await answer.json();
@@ -85,20 +85,21 @@ processes.test("without the first of two servers, recover goes on from the copy 
   servers.start(2, ...quick);
   cluster.bootstrap = addresses[1];
   await eventually("the first to be given up", async () => {
-    // By name: homes of groups that were made just now have no copy.
+    // Name the partition, because newly created coordinator partitions have no replica on this
+    // server.
     const { code, stdout } = await cluster.run(["cluster", "recover", "t/0", "--accept-loss"]);
-    return code === 0 && stdout.includes("goes on in epoch 2");
+    return code === 0 && stdout.includes("continues in epoch 2");
   });
-  assertEquals(await cluster.done(["consume", "t"]), "kept\ncopied\n");
+  assertEquals(await cluster.runOk(["consume", "t"]), "kept\ncopied\n");
 });
 
-processes.test("three servers with one command line found one cluster, and a cluster of one joins none", async (harness) => {
+processes.test("three servers with the same command line bootstrap one cluster, and a single-server cluster joins no other", async (harness) => {
   const servers = new Servers(harness);
   const { cluster, addresses } = servers;
   const all = ["--join", addresses.join(",")];
   for (const number of [1, 2, 3]) servers.start(number, ...all);
   await cluster.ready();
-  await servers.grown(3, 3);
+  await servers.waitForSize(3, 3);
   await cluster.createTopic("t");
   const apart = freeAddress();
   const alone = ["server", "--listen", apart, "--data", join(cluster.data, "alone")];
@@ -106,12 +107,12 @@ processes.test("three servers with one command line found one cluster, and a clu
   await founder.line("stderr", /registered/);
   assertEquals(await founder.terminate(), 0);
   const wrong = harness.start(...alone, "--join", addresses[0]);
-  await wrong.fails(1, "this server has founded a cluster of its own");
+  await wrong.assertExitsWith(1, "this server has already bootstrapped its own cluster");
   Deno.removeSync(join(cluster.data, "alone", "manager"), { recursive: true });
-  await harness.start(...alone).fails(1, "its manager has none");
+  await harness.start(...alone).assertExitsWith(1, "its manager has none");
 });
 
-processes.test("a server with three cores has a broker on each, started again alone; fewer are emptied first", async (harness) => {
+processes.test("a server with three cores runs three brokers, restarts each separately, and drains them before it uses fewer", async (harness) => {
   const servers = new Servers(harness);
   const { cluster } = servers;
   const alive = (names: readonly string[]) =>
@@ -129,8 +130,8 @@ processes.test("a server with three cores has a broker on each, started again al
   const pidOf = () => Number(Deno.readTextFileSync(join(cluster.data, "1", "broker-2", "lock")));
   const killed = pidOf();
   Deno.kill(killed, "SIGKILL");
-  await first.line("stderr", /started again.*s-2/);
-  // The file is empty for a moment.
+  await first.line("stderr", /being restarted.*s-2/);
+  // The process id file is briefly empty.
   const last = await eventually("another process", () => {
     const pid = pidOf();
     return pid > 0 && pid !== killed ? pid : null;
@@ -143,7 +144,7 @@ processes.test("a server with three cores has a broker on each, started again al
   await alive(["s"]);
   await feed.progress(100);
   await feed.finish();
-  await assertAllThere(cluster, feed.given);
+  await assertAllThere(cluster, feed.sentCount);
   const parts = [...Deno.readDirSync(join(cluster.data, "1"))].map(({ name }) => name);
   assertEquals(parts.sort(), ["broker", "manager"]);
   assertEquals(await fewer.terminate(), 0);

@@ -1,12 +1,12 @@
-/** Up to three `trilog server` processes. */
+/** This module runs up to three `trilog server` processes. */
 
 import { join } from "@std/path";
-import { freeAddress, type Harness, type Running } from "./harness.ts";
+import { freeAddress, type Harness, type RunningProcess } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 export class Servers {
   readonly addresses = [1, 2, 3].map(freeAddress);
-  /** Clients of the servers. */
+  /** Runs client commands against the servers. */
   readonly cluster: QueueCluster;
 
   constructor(private readonly harness: Harness) {
@@ -14,21 +14,24 @@ export class Servers {
     this.cluster.bootstrap = this.addresses[0];
   }
 
-  start(number: number, ...flags: string[]): Running {
+  start(number: number, ...flags: string[]): RunningProcess {
     const data = join(this.cluster.data, String(number));
     const listen = this.addresses[number - 1];
     return this.harness.start("server", "--listen", listen, "--data", data, ...flags);
   }
 
-  /** The same, and its broker belongs to the cluster. */
-  async started(number: number, ...flags: string[]): Promise<Running> {
+  /** Starts a server and waits until its broker has registered. */
+  async started(number: number, ...flags: string[]): Promise<RunningProcess> {
     const server = this.start(number, ...flags);
     await server.line("stderr", /registered/);
     return server;
   }
 
-  /** Waits for so many brokers and voting managers, and copies and voters of every partition. */
-  async grown(servers: number, voters: number): Promise<void> {
+  /**
+   * Waits until the cluster has this many brokers and voting managers, and every partition has this
+   * many replicas and voters.
+   */
+  async waitForSize(servers: number, voters: number): Promise<void> {
     const what = `${servers} servers, of which ${voters} vote`;
     await this.cluster.until(what, ({ managers, brokers, partitions }) => {
       const voting = managers.filter(({ role }) => role !== "learner").length;

@@ -1,22 +1,25 @@
-/** One cluster for the tests of a file that do not harm it: its start takes longer than such a test. */
+/**
+ * This module shares one cluster among the non-destructive tests of a file, because starting a
+ * cluster takes longer than such a test.
+ */
 
 import { binary, Harness } from "./harness.ts";
-import { type ClusterShape, QueueCluster } from "./queue_cluster.ts";
+import { type ClusterOptions, QueueCluster } from "./queue_cluster.ts";
 
 export interface Shared {
   readonly harness: Harness;
   readonly cluster: QueueCluster;
-  /** Names that are this test's own. */
+  /** A topic name and a group name that are unique to this test. */
   readonly topic: string;
   readonly group: string;
 }
 
 /**
- * Gives a function that declares a test. The first one that runs starts the cluster; it is stopped
- * after the last.
+ * Returns a function that declares a test. The first test that runs starts the cluster, which is
+ * stopped after the last test.
  */
 export function sharedCluster(
-  shape: ClusterShape = {},
+  shape: ClusterOptions = {},
 ): (name: string, test: (shared: Shared) => Promise<void>) => void {
   let harness: Harness | null = null;
   let started: Promise<QueueCluster> | null = null;
@@ -33,7 +36,8 @@ export function sharedCluster(
       const cluster = await (started ??= start());
       await test({ harness: harness!, cluster, ...names });
     };
-    // The servers outlive each test, and so does the reading of what they print.
+    // The sanitizers are off because the servers, and the readers of their output, outlive each
+    // test.
     Deno.test({ name, fn, sanitizeOps: false, sanitizeResources: false });
   };
 }

@@ -1,6 +1,7 @@
 /**
- * `dist/trilog`, the single file: first starts at once, a first start that is killed, a damaged
- * copy. What concerns unpacking is skipped, visibly, where the file is a compiled one.
+ * These tests check the binary `dist/trilog` with concurrent first starts, an interrupted first
+ * start and a damaged copy. The tests of self-extraction are reported as skipped if the binary was
+ * built by `deno compile`.
  */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
@@ -10,7 +11,7 @@ import { binary, processes, skippedIf, sleep } from "./harness.ts";
 
 const FILE = await binary();
 
-/** A user other than root, for a test that root runs. */
+/** The id of an unprivileged user, for use when the test runs as root. */
 const UNPRIVILEGED = 65_534;
 
 const selfExtracting = firstBytes(FILE) === "#!";
@@ -38,14 +39,14 @@ async function run(cache: string, words: readonly string[], file = FILE) {
   return { code, stdout: decoder.decode(stdout), stderr: decoder.decode(stderr) };
 }
 
-/** What lies in the cache, but for what deno keeps there itself. */
+/** Returns the files in the cache, except for Deno's own files. */
 function unpacked(cache: string): string[] {
   return [...Deno.readDirSync(join(cache, "trilog"))].map(({ name }) => name)
     .filter((name) => name !== "runtime").map((name) => name.replace(/[0-9a-f]{16}/, "HASH"))
     .sort();
 }
 
-processes.test("six first starts at once all work, and leave one copy of everything", async (harness) => {
+processes.test("six concurrent first starts all work, and leave one copy of each file", async (harness) => {
   const cache = harness.temporaryDirectory();
   const runs = await Promise.all(Array.from({ length: 6 }, () => run(cache, ["--version"])));
   for (const { code, stdout, stderr } of runs) {
@@ -65,7 +66,7 @@ processes.test("the single file keeps exit statuses, streams and arguments with 
   assertStringIncludes(script.stdout, "complete -F _trilog trilog");
 });
 
-processes.test("the single file has the page of the lab in it", async (harness) => {
+processes.test("the single file contains the page of the lab", async (harness) => {
   const cache = harness.temporaryDirectory();
   const page = join(cache, "lab.html");
   assertEquals((await run(cache, ["lab", "--export", page])).code, 0);
@@ -100,21 +101,22 @@ processes.test("a user without privileges starts a server again in its data dire
     stderr: "piped",
     ...(isRoot ? { uid: UNPRIVILEGED, gid: UNPRIVILEGED } : {}),
   }).spawn();
-  let said = "";
+  let output = "";
   for await (const text of server.stderr.pipeThrough(new TextDecoderStream())) {
-    const listened = said.includes("listening on");
-    said += text;
-    if (!listened && said.includes("listening on")) server.kill("SIGTERM");
+    const listened = output.includes("listening on");
+    output += text;
+    if (!listened && output.includes("listening on")) server.kill("SIGTERM");
   }
-  assertStringIncludes(said, "listening on");
+  assertStringIncludes(output, "listening on");
   assertEquals((await server.status).code, 0);
 });
 
-unpacking.test("a first start killed in the middle leaves nothing that a later one trips over", async (harness) => {
+unpacking.test("a first start that is killed midway does not break a later start", async (harness) => {
   const cache = harness.temporaryDirectory();
   for (let round = 0; round < 3; round += 1) {
     const child = start(cache, ["--version"]);
-    // Killed once the directory is there: before, in or after the unpacking.
+    // Kill the process once the directory exists, which may be before, during or after the
+    // extraction.
     while (!existsSync(join(cache, "trilog"))) await sleep(1);
     for (let wait = 0; wait < round * 10; wait += 1) await sleep(1);
     child.kill("SIGKILL");
@@ -125,18 +127,18 @@ unpacking.test("a first start killed in the middle leaves nothing that a later o
   assertEquals(whole, ["deno-HASH", "trilog-HASH"]);
 });
 
-unpacking.test("a copy that lost its last bytes says so and unpacks nothing half", async (harness) => {
+unpacking.test("a truncated copy reports the damage and leaves no partial files", async (harness) => {
   const cache = harness.temporaryDirectory();
   const damaged = join(cache, "damaged");
   await Deno.copyFile(FILE, damaged);
   await Deno.truncate(damaged, (await Deno.stat(damaged)).size - 1);
   const { code, stdout, stderr } = await run(cache, ["--version"], damaged);
   assertEquals([code, stdout], [1, ""]);
-  assertStringIncludes(stderr, "the bytes on disk are not those written");
+  assertStringIncludes(stderr, "the unpacked files have a wrong checksum");
   assertEquals(unpacked(cache), ["trilog-HASH"]);
 });
 
-unpacking.test("a cache that cannot be written is named", async (harness) => {
+unpacking.test("an unwritable cache directory is named in the error", async (harness) => {
   const cache = harness.temporaryDirectory();
   const occupied = join(cache, "file");
   await Deno.writeTextFile(occupied, "");
@@ -145,7 +147,7 @@ unpacking.test("a cache that cannot be written is named", async (harness) => {
   assertStringIncludes(stderr, `Cannot unpack into ${occupied}/trilog: no permission`);
 });
 
-unpacking.test("without a home it unpacks into a temporary directory of this user", async (harness) => {
+unpacking.test("without a home directory the binary unpacks into a temporary directory of this user", async (harness) => {
   const directory = harness.temporaryDirectory();
   const env = { PATH: Deno.env.get("PATH")!, TMPDIR: directory };
   const options = { args: ["--version"], env, clearEnv: true };
@@ -164,7 +166,7 @@ unpacking.test("attack: files that lie in the cache already are run", async (har
   const runtime = join(directory, names.find((name) => name.startsWith("deno-"))!);
   const main = join(program, "main.js");
   for (const file of [main, runtime]) {
-    // An emptied program made every command exit with 0, in silence.
+    // If a truncated program were run, every command would exit with status 0 and print nothing.
     Deno.truncateSync(file);
     assertMatch((await run(cache, ["--version"])).stdout, /^trilog /);
   }

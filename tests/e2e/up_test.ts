@@ -1,3 +1,5 @@
+/** These tests check `trilog up`, which runs a whole cluster on one machine. */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import {
   assertFails,
@@ -7,12 +9,12 @@ import {
   onLinux,
   portBlock,
   processes,
-  type Running,
+  type RunningProcess,
   withHarness,
 } from "./harness.ts";
 
 interface Up {
-  readonly running: Running;
+  readonly running: RunningProcess;
   readonly bootstrap: string;
   readonly processes: readonly { id: string; address: string; http?: string; pid: number }[];
 }
@@ -20,11 +22,11 @@ interface Up {
 async function up(harness: Harness, data: string, base: number, ...more: string[]): Promise<Up> {
   const flags = ["--data", data, "--base-port", String(base), "--json", ...more];
   const running = harness.start("up", ...flags);
-  const { text } = await running.line("stdout", /^\{/, { patienceMs: 60_000 });
+  const { text } = await running.line("stdout", /^\{/, { timeoutMs: 60_000 });
   return { running, ...JSON.parse(text) };
 }
 
-processes.test("up brings a cluster, stops it cleanly, and finds everything again", async (harness) => {
+processes.test("up starts a cluster, stops it cleanly, and finds all data after a restart", async (harness) => {
   const data = harness.temporaryDirectory();
   const base = portBlock();
   const first = await up(harness, data, base);
@@ -33,11 +35,11 @@ processes.test("up brings a cluster, stops it cleanly, and finds everything agai
   assertEquals(first.processes[0].http, `127.0.0.1:${base + 201}`);
   assertEquals(first.processes[3].http, undefined);
   assertEquals(first.processes[3].address, `127.0.0.1:${base + 101}`);
-  await harness.done(["topic", "create", "t", "--bootstrap", first.bootstrap]);
-  await harness.done(["produce", "t", "--bootstrap", first.bootstrap], "kept\n");
+  await harness.runOk(["topic", "create", "t", "--bootstrap", first.bootstrap]);
+  await harness.runOk(["produce", "t", "--bootstrap", first.bootstrap], "kept\n");
   assertEquals(await first.running.terminate(), 0);
   for (const { pid } of first.processes) assert(!isRunning(pid), `${pid} has ended`);
-  // Every server is at a new address now, and the metadata hold the old ones.
+  // Every server now has a new address, while the metadata still holds the old addresses.
   const second = await up(harness, data, base + 10);
   const moved = ["--bootstrap", second.bootstrap];
   const addresses = second.processes.map(({ address }) => address);
@@ -54,7 +56,8 @@ processes.test("up brings a cluster, stops it cleanly, and finds everything agai
 Deno.test("up prints how to start a server that died, or starts it itself", async () => {
   const base = portBlock();
   await withHarness(async (harness) => {
-    // A broker is late only until it is dead, and a look may take seconds.
+    // Use a long timeout, because a broker is shown as late only until it is dead and a check may
+    // take seconds.
     const data = harness.temporaryDirectory();
     const { running, processes, bootstrap } = await up(harness, data, base, "--time-to-dead", "5m");
     const broker = processes.find(({ id }) => id === "b2")!;
@@ -94,27 +97,27 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
   });
 });
 
-processes.test("up prints a table and the word ready; a second one on its ports names server and address", async (harness) => {
+processes.test("up prints a table and the word ready, and a second up on the same ports names the server and address", async (harness) => {
   const data = harness.temporaryDirectory();
   const base = ["--base-port", String(portBlock())];
   const running = harness.start("up", "--data", data, ...base);
-  await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
+  await running.line("stdout", /^ready$/, { timeoutMs: 60_000 });
   const table = running.lines("stdout");
   assert(/^ROLE +ID +ADDRESS +HTTP +PID$/.test(table[0]), table[0]);
   assertEquals(table.filter((line) => line.startsWith("broker")).length, 3);
   const second = await harness.run(["up", "--data", harness.temporaryDirectory(), ...base]);
   // On a busy machine `up` first prints which servers it waits for.
-  const complaint = new RegExp(
+  const expectedError = new RegExp(
     "^data and logs: .*\n(?:waiting: .*\n)?" +
       "trilog: Cannot start [mb][123]: cannot listen on 127\\.0\\.0\\.1:\\d+: " +
-      "the address is in use; --base-port takes other ports \\(address_in_use\\)\n$",
+      "the address is in use; use --base-port to choose other ports \\(address_in_use\\)\n$",
   );
-  assert(complaint.test(second.stderr), second.stderr);
+  assert(expectedError.test(second.stderr), second.stderr);
   assertEquals([second.code, second.stdout], [1, ""]);
   assertEquals(await running.terminate(), 0);
 });
 
-processes.test("after kill -9 of up the next one names its servers, and adds the managers it has more", async (harness) => {
+processes.test("after kill -9 of up, the next up names the leftover servers, and adds any additional managers", async (harness) => {
   const data = harness.temporaryDirectory();
   const base = portBlock();
   const first = await up(harness, data, base);
@@ -126,7 +129,7 @@ processes.test("after kill -9 of up the next one names its servers, and adds the
   for (const { id, pid } of first.processes) {
     assertStringIncludes(refused.stderr, `${id} (process ${pid})`);
   }
-  const pids = /this ends them: kill ([\d ]+) \(/.exec(refused.stderr)![1].split(" ").map(Number);
+  const pids = /stop them with: kill ([\d ]+) \(/.exec(refused.stderr)![1].split(" ").map(Number);
   assertEquals(pids.sort(), first.processes.map(({ pid }) => pid).sort());
   for (const pid of pids) Deno.kill(pid, "SIGTERM");
   await eventually("its servers to end", () => pids.some(isRunning) ? null : true);
@@ -134,14 +137,14 @@ processes.test("after kill -9 of up the next one names its servers, and adds the
   const { stdout } = await harness.run(["cluster", "status", "--json", "--bootstrap", bootstrap]);
   const ids = JSON.parse(stdout).managers.map(({ id }: { id: string }) => id);
   assertEquals(ids, ["m1", "m2", "m3", "m4"]);
-  await harness.done(["cluster", "remove-manager", "m4", "--bootstrap", bootstrap]);
+  await harness.runOk(["cluster", "remove-manager", "m4", "--bootstrap", bootstrap]);
   assertEquals(await running.terminate(), 0);
-  // A manager that was removed stays so.
+  // A removed manager stays removed.
   const last = await up(harness, data, base, "--managers", "4");
   assertEquals(await last.running.terminate(), 0);
 });
 
-/** Process whose command line holds `text`, or null. */
+/** Returns the process whose command line contains `text`, or null if there is none. */
 function processWith(text: string): number | null {
   for (const { name } of Deno.readDirSync("/proc")) {
     if (!/^\d+$/.test(name)) continue;
@@ -149,13 +152,13 @@ function processWith(text: string): number | null {
       const words = Deno.readTextFileSync(`/proc/${name}/cmdline`).split("\0").join(" ");
       if (words.includes(text)) return Number(name);
     } catch {
-      // It has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
   return null;
 }
 
-onLinux.test("up says which server it waits for while that one does not start", async (harness) => {
+onLinux.test("up reports which server it is waiting for while that server does not start", async (harness) => {
   const base = portBlock();
   const flags = ["--data", harness.temporaryDirectory(), "--base-port", String(base)];
   const running = harness.start("up", ...flags);
@@ -164,6 +167,6 @@ onLinux.test("up says which server it waits for while that one does not start", 
   Deno.kill(pid, "SIGSTOP");
   await running.line("stderr", /^waiting: (b3|.* and b3) not (listening|registered) yet$/);
   Deno.kill(pid, "SIGCONT");
-  await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
+  await running.line("stdout", /^ready$/, { timeoutMs: 60_000 });
   assertEquals(await running.terminate(), 0);
 });

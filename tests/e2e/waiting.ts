@@ -1,9 +1,9 @@
-/** Waiting for conditions, by default on the machine's clock. */
+/** This module waits for conditions, by default on the real clock. */
 
-/** How long a test waits for something that should take a moment; the machine may be busy. */
-export const PATIENCE_MS = 60_000;
+/** The default time limit for something that should be quick. It allows for a busy machine. */
+export const TIMEOUT_MS = 60_000;
 
-/** Milliseconds of the monotonic clock, for durations. */
+/** Returns the monotonic time in milliseconds, for measuring durations. */
 export function nowMs(): number {
   return performance.now();
 }
@@ -15,14 +15,16 @@ export function sleep(delayMs: number): Promise<void> {
 type NotYet = false | null | undefined;
 export type Attempt<T> = () => Promise<T | NotYet> | T | NotYet;
 
-/** Tries until `attempt` gives something else than false, null or undefined, and does not throw. */
+/**
+ * Retries `attempt` until it returns a value other than false, null or undefined without throwing.
+ */
 export async function eventually<T>(
   what: string,
   attempt: Attempt<T>,
-  patienceMs: number = PATIENCE_MS,
+  timeoutMs: number = TIMEOUT_MS,
   time = { nowMs, sleep },
 ): Promise<T> {
-  const endMs = time.nowMs() + patienceMs;
+  const endMs = time.nowMs() + timeoutMs;
   let last: unknown = null;
   while (time.nowMs() < endMs) {
     const startMs = time.nowMs();
@@ -32,9 +34,9 @@ export async function eventually<T>(
     } catch (thrown) {
       last = thrown;
     }
-    // An attempt may be a process of its own: what is waited for needs the processor too.
+    // Wait at least as long as the attempt took, so that the awaited work also gets CPU time.
     await time.sleep(Math.max(15, time.nowMs() - startMs));
   }
   const reason = last instanceof Error ? `; last: ${last.message}` : "";
-  throw new Error(`${what} did not happen within ${patienceMs} ms${reason}`);
+  throw new Error(`${what} did not happen within ${timeoutMs} ms${reason}`);
 }

@@ -1,14 +1,17 @@
-/** Work groups: a command for each message, shared by workers that are killed like everything else. */
+/**
+ * These tests check work groups, in which workers run a command for each message, while workers and
+ * servers are killed.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { eventually, type Harness, processes } from "./harness.ts";
 import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 /**
- * A command that appends a line for each job that it finishes to a file. Of a worker that is killed it
- * may get none.
+ * Returns a command that appends a line to a file for each job that it completes. If its worker is
+ * killed, the command may receive no job.
  */
-function noting(harness: Harness) {
+function recordingCommand(harness: Harness) {
   const file = harness.temporaryPath("done");
   Deno.writeTextFileSync(file, "");
   const lines = () => Deno.readTextFileSync(file).split("\n").slice(0, -1);
@@ -19,9 +22,9 @@ function noting(harness: Harness) {
 
 processes.test("every job is done while workers, brokers and managers are killed (-9)", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 2);
-  const wanted = numberedLines(0, 400);
-  await cluster.done(["produce", "t"], asText(wanted));
-  const { command, lines } = noting(harness);
+  const expected = numberedLines(0, 400);
+  await cluster.runOk(["produce", "t"], asText(expected));
+  const { command, lines } = recordingCommand(harness);
   const flags = ["--group", "g", "--parallel", "4", "--lease", "2s", "--backoff", "100ms"];
   const managers = ["--bootstrap", cluster.bootstrap];
   const hire = () => harness.start("work", "t", ...flags, ...managers, "--", ...command("true"));
@@ -45,10 +48,11 @@ processes.test("every job is done while workers, brokers and managers are killed
     await cluster.ready();
   }
   await eventually("all jobs to be done", () => new Set(lines()).size === 400);
-  assertEquals([...new Set(lines())].sort(), [...wanted].sort());
-  // Only what was in the hands of those that were killed may come twice.
+  assertEquals([...new Set(lines())].sort(), [...expected].sort());
+  // Only jobs that were held by killed workers may run twice.
   assert(lines().length < 500, `${lines().length} commands for 400 jobs`);
-  // A command has written its line before its worker says so, and that may have been killed.
+  // A command writes its line before its worker acknowledges the job, and that worker may have been
+  // killed.
   await eventually("all jobs to be finished", async () => {
     const { lanes } = await cluster.json("group", "describe", "g");
     const left = lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead);
@@ -56,11 +60,11 @@ processes.test("every job is done while workers, brokers and managers are killed
   });
 });
 
-processes.test("a job that fails is tried again, then its copy is among the dead letters", async (harness) => {
+processes.test("a job that fails is retried, and is then copied to the dead-letter topic", async (harness) => {
   const cluster = await QueueCluster.started(harness);
-  for (const topic of ["t", "dead"]) await cluster.done(["topic", "create", topic]);
-  await cluster.done(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
-  const { command, lines } = noting(harness);
+  for (const topic of ["t", "dead"]) await cluster.runOk(["topic", "create", topic]);
+  await cluster.runOk(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
+  const { command, lines } = recordingCommand(harness);
   const verdict = 'case "$line" in bad) exit 1;; hopeless) exit 9;; esac';
   const summary = await harness.run([
     ...["work", "t", "--group", "g", "--retries", "2", "--backoff", "50ms"],
@@ -72,7 +76,7 @@ processes.test("a job that fails is tried again, then its copy is among the dead
   assertStringIncludes(summary.stderr, "t/0 offset 1: attempt 3 ended with status 1");
   assertEquals(lines().sort(), ["busy", "good"]);
   const dead = await eventually("both copies", async () => {
-    const copies = (await cluster.done(["consume", "dead", "--json"])).split("\n").slice(0, -1);
+    const copies = (await cluster.runOk(["consume", "dead", "--json"])).split("\n").slice(0, -1);
     return copies.length === 2 ? copies.map((line) => JSON.parse(line)) : null;
   });
   assertEquals(dead.map(({ value }) => value).sort(), ["bad", "hopeless"]);
@@ -80,17 +84,17 @@ processes.test("a job that fails is tried again, then its copy is among the dead
   await eventually("no dead job to be left", async () => (await lane()).dead === 0);
   const refused = await cluster.run(["consume", "t", "--group", "g"]);
   assert(refused.code !== 0 && refused.stderr.includes("trilog work"), refused.stderr);
-  // It has left no consumer group of that name.
-  assertEquals((await cluster.done(["group", "list"])).match(/^g /gm)?.length, 1);
-  await cluster.done(["group", "reset", "g", "--topic", "t", "--to", "2"]);
+  // No consumer group of that name was left behind.
+  assertEquals((await cluster.runOk(["group", "list"])).match(/^g /gm)?.length, 1);
+  await cluster.runOk(["group", "reset", "g", "--topic", "t", "--to", "2"]);
   const once = ["t", "--group", "g", "--max", "1", "--parallel", "4", "--", "cat"];
   const { stdout } = await harness.run(["work", "--bootstrap", cluster.bootstrap, ...once]);
   assertEquals([stdout.trim(), (await lane()).open], ["busy", 1]);
 });
 
-processes.test("over HTTP a job is taken, renewed and finished; one that is not comes again", async (harness) => {
+processes.test("over HTTP a job is taken, renewed and finished, and an unfinished job is redelivered", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 1, { http: true });
-  await cluster.done(["produce", "t"], "one\ntwo\n");
+  await cluster.runOk(["produce", "t"], "one\ntwo\n");
   const ask = async (act: string, fields: object) => {
     const body = JSON.stringify(fields);
     const headers = { "content-type": "application/json" };

@@ -1,7 +1,7 @@
 /**
- * Feeds decoders with inputs that are almost right. An input that a decoder refuses in a way not seen
- * before is kept and changed further, so that the fuzzer works itself through one check after the
- * other. Equal seeds give equal inputs.
+ * This fuzzer feeds decoders with inputs that are almost valid. An input that a decoder refuses in
+ * a new way is kept and mutated further, so that the fuzzer gets past one check after another.
+ * Equal seeds give equal inputs.
  */
 
 import { concatBytes } from "../../lib/base/bytes.ts";
@@ -9,13 +9,13 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 
-/** A decoder of bytes, or of values that came in MessagePack. */
+/** A decoder of bytes or of MessagePack values. */
 export interface Target {
   readonly name: string;
-  /** Inputs to begin with; bytes where `decode` takes bytes. */
+  /** The initial inputs. They are bytes if `decode` takes bytes. */
   readonly seeds: readonly Packable[];
   readonly takes: "bytes" | "values";
-  /** May throw a `TrilogError` only. */
+  /** The decoder, which may throw only `TrilogError`. */
   readonly decode: (input: Packable) => unknown;
 }
 
@@ -26,9 +26,9 @@ export interface Finding {
   readonly fault: string;
 }
 
-/** Inputs that are kept of each target. */
-const MOST_KEPT = 256;
-/** An input that keeps a process busy for longer is a fault. */
+/** The maximum number of inputs that are kept for each target. */
+const MAX_CORPUS_SIZE = 256;
+/** An input that takes longer than this to decode counts as a fault. */
 const SLOW_MS = 2_000;
 
 const ODD_VALUES: readonly Packable[] = [
@@ -72,7 +72,7 @@ export async function fuzz(
       const base = random.pick(corpus);
       const input = round < target.seeds.length
         ? target.seeds[round]
-        : changed(random, base, target);
+        : mutate(random, base, target);
       const startedMs = performance.now();
       const outcome = await outcomeOf(target, input);
       const slow = performance.now() - startedMs > SLOW_MS;
@@ -83,8 +83,8 @@ export async function fuzz(
       }
       if (outcomes.has(outcome.kind)) continue;
       outcomes.add(outcome.kind);
-      if (corpus.length < MOST_KEPT) corpus.push(input);
-      else corpus[random.below(MOST_KEPT)] = input;
+      if (corpus.length < MAX_CORPUS_SIZE) corpus.push(input);
+      else corpus[random.below(MAX_CORPUS_SIZE)] = input;
     }
   }
   return findings;
@@ -106,17 +106,17 @@ async function outcomeOf(
   }
 }
 
-function changed(random: Prng, input: Packable, { takes }: Target): Packable {
+function mutate(random: Prng, input: Packable, { takes }: Target): Packable {
   let result = input;
   for (let change = random.between(1, 3); change > 0; change -= 1) {
     result = takes === "bytes"
-      ? changedBytes(random, result as Uint8Array)
-      : changedValue(random, result);
+      ? mutateBytes(random, result as Uint8Array)
+      : mutateValue(random, result);
   }
   return result;
 }
 
-function changedBytes(random: Prng, bytes: Uint8Array): Uint8Array {
+function mutateBytes(random: Prng, bytes: Uint8Array): Uint8Array {
   const at = random.below(bytes.length + 1);
   const length = random.below(9);
   const noise = Uint8Array.from(
@@ -124,25 +124,25 @@ function changedBytes(random: Prng, bytes: Uint8Array): Uint8Array {
     () => random.pick([0, 1, 0x7f, 0x80, 0xff, random.below(256)]),
   );
   const [rest, shorter] = [bytes.subarray(at), bytes.subarray(at + length)];
-  // Cut off, inserted, left out, overwritten.
+  // Truncate, insert, delete or overwrite bytes.
   const behind = [[], [noise, rest], [shorter], [noise, shorter]][random.below(4)];
   return concatBytes([bytes.subarray(0, at), ...behind]);
 }
 
-/** Changes the value or, more often, something inside of it. */
-function changedValue(random: Prng, value: Packable): Packable {
-  if (value instanceof Uint8Array && random.chance(0.7)) return changedBytes(random, value);
+/** Mutates the value or, more often, something inside it. */
+function mutateValue(random: Prng, value: Packable): Packable {
+  if (value instanceof Uint8Array && random.chance(0.7)) return mutateBytes(random, value);
   if (!Array.isArray(value) || random.chance(0.1)) return random.pick(ODD_VALUES);
   const items = [...value as readonly Packable[]];
   const at = random.below(items.length + 1);
   const choice = random.below(10);
   if (choice === 0) items.splice(at, 1);
   else if (choice <= 3 || at === items.length) items.splice(at, 0, random.pick(ODD_VALUES));
-  else items[at] = changedValue(random, items[at]);
+  else items[at] = mutateValue(random, items[at]);
   return items;
 }
 
-/** The input of a finding. */
+/** Decodes the input of a finding. */
 export function inputOf(finding: Finding): Packable {
   return unpack(Uint8Array.fromHex(finding.input));
 }

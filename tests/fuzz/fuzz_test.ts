@@ -1,15 +1,17 @@
+/** These tests run the fuzzer briefly on every decoder, and check that it can find a hidden bug. */
+
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { fuzz, inputOf, type Target } from "./fuzz.ts";
 import { targets } from "./targets.ts";
 
-Deno.test("20,000 inputs to every decoder that a socket or a file reaches end in values or refusals", async () => {
+Deno.test("every decoder of socket or file data returns a value or a refusal for 20,000 inputs", async () => {
   const names = Object.getOwnPropertyNames(Object.prototype);
   assertEquals(await fuzz(targets, 20_000, 1), []);
   assertEquals(Object.getOwnPropertyNames(Object.prototype), names, "nothing was planted");
 });
 
-Deno.test("the fuzzer finds a decoder that stumbles behind its third check, and says by what", async () => {
+Deno.test("the fuzzer finds a bug behind a decoder's third check and reports the input", async () => {
   const target: Target = {
     name: "stumbling",
     takes: "values",

@@ -1,4 +1,7 @@
-/** `deno task fuzz`: many inputs for every decoder that a socket or a file reaches. */
+/**
+ * This script implements `deno task fuzz`, which feeds many inputs to every decoder of socket or
+ * file data.
+ */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { fuzz } from "./fuzz.ts";

@@ -1,4 +1,4 @@
-/** Every decoder that a socket or a file reaches, with an input to begin with. */
+/** This module lists every decoder of socket or file data, each with an initial input. */
 
 import type { Codec } from "../../lib/base/codec.ts";
 import { utf8 } from "../../lib/base/bytes.ts";
@@ -26,13 +26,15 @@ import { compress, compressions, decompress } from "../../lib/queue/batch/compre
 import { batchOfMessageSet } from "../../lib/queue/batch/message_set.ts";
 import {
   apiNameOf,
-  isSpoken,
+  isSupported,
   readRequestBody,
   readRequestHeader,
 } from "../../lib/queue/kafka/frames.ts";
 import { WireReader } from "../../lib/queue/kafka/wire.ts";
 import * as partition from "../../lib/queue/partition/commands.ts";
 import * as methods from "../../lib/queue/protocol/mod.ts";
+import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
 import { batchWith } from "../queue/batch/support.ts";
 import type { Target } from "./fuzz.ts";
@@ -53,14 +55,14 @@ function isCodec(value: unknown): value is Codec<unknown> {
   return typeof value === "object" && value !== null && "decode" in value && "encode" in value;
 }
 
-/** The codecs that a module exports. */
+/** Returns targets for the codecs that a module exports. */
 function codecsOf(module: Readonly<Record<string, unknown>>): Target[] {
   return Object.entries(module).flatMap(([name, value]) =>
     isCodec(value) ? [ofCodec(name, value)] : []
   );
 }
 
-/** Requests and answers of the remote methods that a module exports. */
+/** Returns targets for the requests and responses of the remote methods that a module exports. */
 function methodsOf(module: Readonly<Record<string, unknown>>): Target[] {
   return Object.values(module).flatMap((value) => {
     const method = value as { name: string; request?: unknown; answer?: unknown } | null;
@@ -78,17 +80,17 @@ const HELLO = ["trilog", 4, 1, "nonce", "fuzz", null];
 const CHALLENGE = ["trilog", 4, null, "nonce", new Uint8Array(16), 4_096];
 
 const handshakes: readonly Target[] = [
-  ofBytes("hello", pack(HELLO), (bytes) => newAcceptor().take(bytes)),
+  ofBytes("hello", pack(HELLO), (bytes) => newAcceptor().receive(bytes)),
   ofValues("proof", [pack([null, null, 0, null]), null], async (value) => {
     const handshake = newAcceptor();
-    await handshake.take(pack(HELLO));
-    await handshake.take(pack(value));
+    await handshake.receive(pack(HELLO));
+    await handshake.receive(pack(value));
   }),
-  ofValues("challenge", CHALLENGE, (value) => dialled().take(pack(value))),
+  ofValues("challenge", CHALLENGE, (value) => dialled().receive(pack(value))),
   ofValues("answer", [pack([null, "c1", "r1", "n1", 1]), new Uint8Array(32)], async (value) => {
     const handshake = dialled();
-    await handshake.take(pack(CHALLENGE));
-    await handshake.take(pack(value));
+    await handshake.receive(pack(CHALLENGE));
+    await handshake.receive(pack(value));
   }),
 ];
 
@@ -98,7 +100,7 @@ function dialled(): DialHandshake {
   return handshake;
 }
 
-/** Frames as they come in chunks. */
+/** Decodes frames from bytes that arrive in chunks. */
 function decodeFrames(bytes: Uint8Array): void {
   const decoder = new FrameDecoder(limits.clientFrameBytes);
   for (let at = 0; at < bytes.length; at += 7) {
@@ -113,10 +115,10 @@ function kafkaRequest(bytes: Uint8Array): void {
   const reader = new WireReader(bytes);
   const { key, version } = readRequestHeader(reader);
   const name = apiNameOf(key);
-  if (name !== undefined && isSpoken(name, version)) readRequestBody(reader, name, version);
+  if (name !== undefined && isSupported(name, version)) readRequestBody(reader, name, version);
 }
 
-/** One request with zeros behind its header for each api that Kafka's clients may ask. */
+/** One request for each Kafka API key, with zeros after its header. */
 const kafkaSeeds = Array.from({ length: 70 }, (_, key) => {
   const bytes = new Uint8Array(64);
   bytes.set([0, key, 0, 3]);
@@ -153,13 +155,13 @@ export const targets: readonly Target[] = [
   ofBytes("membership", membership, decodeMembership),
   ...codecsOf(replicaFrames),
   ...codecsOf(nodeMethods),
-  ...methodsOf(methods),
+  ...methodsOf({ ...methods, ...brokerRegistrations, ...managerRegistrations }),
   ofBytes("bank command", new Uint8Array(0), bankApp.decodeCommand),
-  ofBytes("bank question", new Uint8Array(0), bankApp.decodeQuestion),
-  ofBytes("bank answer", new Uint8Array(0), bankApp.decodeAnswer),
+  ofBytes("bank question", new Uint8Array(0), bankApp.decodeQuery),
+  ofBytes("bank answer", new Uint8Array(0), bankApp.decodeResponse),
   ofBytes("kv command", new Uint8Array(0), kvApp.decodeCommand),
-  ofBytes("kv question", new Uint8Array(0), kvApp.decodeQuestion),
-  ofBytes("kv answer", new Uint8Array(0), kvApp.decodeAnswer),
+  ofBytes("kv question", new Uint8Array(0), kvApp.decodeQuery),
+  ofBytes("kv answer", new Uint8Array(0), kvApp.decodeResponse),
   ofBytes("partition command", new Uint8Array(0), partition.decodeCommand),
   ofBytes("record batch", batch, (bytes) => {
     validateBatch(bytes);

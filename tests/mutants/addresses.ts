@@ -1,4 +1,4 @@
-/** Mutants of port mappings and of servers that change their addresses. */
+/** These mutants affect port mappings and servers that change their addresses. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -10,13 +10,13 @@ export const addressMutants: readonly Mutant[] = [
     file: "lib/consensus/net/mapped_client.ts",
     find: "this.routes.set(advertised, dialled);",
     put: "",
-    breaks: "A client outside a port mapping dials the inner addresses.",
+    breaks: "A client outside a port mapping connects to the internal addresses.",
     killers: [ADDRESSES],
   },
   {
     name: "mapped-address-not-checked",
     file: "lib/consensus/net/mapped_client.ts",
-    find: "throw this.forget(route, address);",
+    find: "throw this.discardRoute(route, address);",
     put: "return;",
     breaks: "A call goes to whichever server answers at a published port after a reconnect.",
     killers: [ADDRESSES],
@@ -34,7 +34,8 @@ export const addressMutants: readonly Mutant[] = [
     file: "lib/queue/broker/manager_link.ts",
     find: "!this.registered || canPublish",
     put: "!this.registered",
-    breaks: "A broker that started below level 3 has no public address until it is restarted.",
+    breaks: "A broker that started below feature level 3 has no public address until it is " +
+      "restarted.",
     killers: [ADDRESSES],
   },
   {
@@ -42,15 +43,15 @@ export const addressMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/process.ts",
     find: "address === this.address ? this.bound : options.siblings?.get(address)",
     put: "options.siblings?.get(address)",
-    breaks: "A server that advertises the outer side of a port mapping never becomes ready.",
+    breaks: "A server that advertises the external side of a port mapping never becomes ready.",
     killers: ["tests/server/ready_test.ts"],
   },
   {
     name: "moved-member-address-discarded",
     file: "lib/consensus/node/node.ts",
-    find: "if (isMember) this.process.peers.noteAddress(id, address);",
+    find: "if (isMember) this.process.peers.addReportedAddress(id, address);",
     put: "if (isMember) return;",
-    breaks: "Servers that have all moved elect no leader.",
+    breaks: "Servers that have all changed their addresses elect no leader.",
     killers: [ADDRESSES],
   },
   {

@@ -1,23 +1,28 @@
-/** Mutants of backups and restores: the cut, pins, closed topics, and the planner. */
+/**
+ * These mutants affect backups and restores. The cut is the set of end offsets that a backup copies
+ * up to, and a pin keeps compaction from removing messages that a backup needs.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
-const CUT = "tests/tools/backup/cut_slow_test.ts";
-const RESTORE = "tests/tools/backup/restore_slow_test.ts";
+const CUT = "tests/cli/backup/cut_slow_test.ts";
+const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
 export const backupMutants: readonly Mutant[] = [
   {
     name: "commit-ignores-backup",
-    file: "lib/queue/groups/commit_barrier.ts",
+    file: "lib/queue/coordinator/transactions/commit_barrier.ts",
     find: "return this.leases.size > 0;",
     put: "return false;",
-    breaks: "A transaction commits between the cuts of two partitions, and the backup has half.",
+    breaks:
+      "A transaction commits between the cuts of two partitions, so the backup contains half " +
+      "of it.",
     killers: [CUT],
     filter: "a commit waits for the cut",
   },
   {
     name: "cut-before-commits-arrive",
-    file: "lib/queue/groups/commit_barrier.ts",
+    file: "lib/queue/coordinator/transactions/commit_barrier.ts",
     find: "this.isDelivered(id, ended!.decision.index)",
     put: "true",
     breaks: "A committed transaction is still open in one partition at the cut.",
@@ -26,16 +31,16 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "cut-without-lease",
-    file: "lib/tools/operations/backup_cut.ts",
-    find: "lease === held[number]",
+    file: "lib/cli/backup/backup_cut.ts",
+    find: "lease === leasesAtRelease[coordinatorPartition]",
     put: "true",
-    breaks: "A cut counts although commits resumed while it was taken.",
+    breaks: "A cut is accepted although commits resumed while it was taken.",
     killers: [CUT],
     filter: "the cut is retaken",
   },
   {
     name: "backup-copies-open-transaction",
-    file: "lib/tools/operations/backup_cut.ts",
+    file: "lib/cli/backup/backup_cut.ts",
     find: "return wasOpen ?",
     put: "return false ?",
     breaks: "A restore shows messages of a transaction that was not committed at the cut.",
@@ -56,7 +61,7 @@ export const backupMutants: readonly Mutant[] = [
     file: "lib/queue/broker/partition_backups.ts",
     find: "this.needsPin(partition) && !machine.backups.hasPin(backupId)",
     put: "false",
-    breaks: "A backup succeeds although compaction has removed what it needed.",
+    breaks: "A backup succeeds although compaction has removed messages that it needed.",
     killers: [CUT],
     filter: "a pin expires",
   },

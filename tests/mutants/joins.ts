@@ -1,4 +1,4 @@
-/** Mutants of founding, joining and replacing members. */
+/** These mutants affect bootstrapping a cluster, and adding and replacing its members. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -12,7 +12,7 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/bootstrap.ts",
     find: "    if (store.isMember()) {\n      throw",
     put: "    if (store === null) {\n      throw",
-    breaks: "A node that belongs to a cluster takes part in founding another one.",
+    breaks: "A node that belongs to a cluster helps to bootstrap another cluster.",
     killers: [BOOTSTRAP],
   },
   {
@@ -20,7 +20,7 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/bootstrap.ts",
     find: "if (!decoded.voters.includes(store.replicaId)) {",
     put: "if (decoded.voters.length === 0) {",
-    breaks: "A node stores a founding that it is not in.",
+    breaks: "A node stores a bootstrap configuration that does not include it.",
     killers: [BOOTSTRAP],
   },
   {
@@ -28,7 +28,8 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/bootstrap.ts",
     find: 'if (missing.length > 0) return this.report(`waiting for ${missing.join(", ")}`);',
     put: "",
-    breaks: "A cluster is founded without hearing every node: another one may exist already.",
+    breaks: "A cluster is bootstrapped before every node has responded, although one may already " +
+      "exist.",
     killers: [BOOTSTRAP],
   },
   {
@@ -36,48 +37,49 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/bootstrap.ts",
     find: "hellos.find((hello) => hello.peers.join() !== names);",
     put: "hellos.find((hello) => hello.peers === null);",
-    breaks: "Nodes with different --peers found different clusters.",
+    breaks: "Nodes with different --peers bootstrap different clusters.",
     killers: [BOOTSTRAP],
   },
   {
     name: "join-does-not-follow-the-leader",
     file: "lib/consensus/node/bootstrap.ts",
-    find: "next = [...new Set(named)].filter((address) => !asked.has(address));",
+    find: "next = [...new Set(leaderAddresses)].filter((address) => !triedAddresses.has(address));",
     put: "next = [];",
-    breaks: "A node that joins needs the leader in its --peers.",
+    breaks: "A node can join only if its --peers includes the leader.",
     killers: [BOOTSTRAP],
   },
   {
     name: "moved-member-not-dialled",
     file: "lib/consensus/net/peers.ts",
-    find: "this.announced = address;",
+    find: "this.reportedAddress = address;",
     put: "if (this.addresses.length > 0) return;",
-    breaks: "Two living members of three elect no leader because one of them has moved.",
+    breaks:
+      "Two live members of three elect no leader because one of them has changed its address.",
     killers: ["tests/consensus/node/node_test.ts"],
     filter: "at another address",
   },
   {
     name: "unnamed-leader-not-dialled",
     file: "lib/consensus/net/peers.ts",
-    find: "this.announced = address;",
+    find: "this.reportedAddress = address;",
     put: "if (this.addresses.length === 0) return;",
-    breaks: "A replica that lags never answers a leader that its log does not name yet.",
+    breaks: "A lagging replica never responds to a leader that is not yet a member in its log.",
     killers: ["tests/consensus/net/peers_test.ts"],
   },
   {
     name: "name-taken-after-a-short-pause",
     file: "lib/consensus/node/member_plan.ts",
-    find: "silentMs(id, view) >= view.takeoverMs",
+    find: "msSinceLastContact(id, view) >= view.takeoverMs",
     put: "true",
-    breaks: "A second process takes the name of a living node that paused for seconds.",
+    breaks: "A second process takes the name of a live node that paused for a few seconds.",
     killers: [JOIN],
   },
   {
     name: "one-predecessor-stays",
     file: "lib/consensus/node/member_plan.ts",
-    find: "{ voting: [id], leaving: others }",
-    put: "{ voting: [id], leaving: others.slice(0, 1) }",
-    breaks: "A replacement leaves other identities of its name behind as dead voters.",
+    find: "{ newVoters: [id], removedIds: others }",
+    put: "{ newVoters: [id], removedIds: others.slice(0, 1) }",
+    breaks: "A replacement leaves older identities with the same name behind as dead voters.",
     killers: [JOIN],
   },
   {
@@ -91,7 +93,7 @@ export const joinMutants: readonly Mutant[] = [
   {
     name: "join-during-a-change",
     file: "lib/consensus/node/member_plan.ts",
-    find: 'if (!isSettled(view.status)) return { kind: "wait" };',
+    find: 'if (!isMembershipStable(view.status)) return { kind: "wait" };',
     put: "",
     breaks: "A join is planned from a membership that is not committed.",
     killers: [JOIN],
@@ -101,13 +103,13 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/member_plan.ts",
     find: 'if (!hasCaughtUp(id, view)) return { kind: "wait" };',
     put: "",
-    breaks: "A blank learner becomes a voter at once.",
+    breaks: "An empty learner becomes a voter before it has caught up.",
     killers: [JOIN],
   },
   {
     name: "uninvited-node-joins",
     file: "lib/consensus/node/member_plan.ts",
-    find: "if (holders.length === 0 && !isWelcome) return refuseUninvited(request, invited);",
+    find: "if (holders.length === 0 && !isAllowed) return refuseUninvited(request, invited);",
     put: "",
     breaks: "Any node may join without an invitation.",
     killers: [JOIN],
@@ -115,9 +117,10 @@ export const joinMutants: readonly Mutant[] = [
   {
     name: "leader-removes-itself",
     file: "lib/consensus/node/member_plan.ts",
-    find: 'if (leaving.includes(status.id) && voters.length > 1) return { kind: "hand_over" };',
+    find: "if (removedIds.includes(status.id) && voters.length > 1) return { kind: " +
+      '"transfer_leadership" };',
     put: "",
-    breaks: "A leader removes itself, and the others cannot learn how it ended.",
+    breaks: "A leader removes itself, and the other members cannot determine the outcome.",
     killers: [MEMBERS],
   },
   {
@@ -125,7 +128,7 @@ export const joinMutants: readonly Mutant[] = [
     file: "lib/consensus/node/member_plan.ts",
     find: ", record: revokeContent(name)",
     put: "",
-    breaks: "A removed node is taken in again by its old invitation.",
+    breaks: "A removed node rejoins with its old invitation.",
     killers: [MEMBERS],
   },
 ];

@@ -1,4 +1,4 @@
-/** Mutants of the journal: what it makes durable, when it is overwritten, and what is replayed. */
+/** These mutants affect the journal's durability, the reuse of its files, and its replay. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -11,15 +11,15 @@ export const journalMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/journal_replay.ts",
     find: "    part: (part) => {\n",
     put: "    part: (part) => {\n      if (part.length > 0) return;\n",
-    breaks: "A start forgets what only the journal had made durable.",
+    breaks: "A restart loses data that was durable only in the journal.",
     killers: [DISK, CRASH],
   },
   {
     name: "journal-file-without-a-durable-name",
     file: "lib/consensus/storage/journal_ring.ts",
-    find: "      syncNames(this.disk, JOURNAL_DIRECTORY);\n",
-    put: "      if (!isThere) syncNames(this.disk, JOURNAL_DIRECTORY);\n",
-    breaks: "A power failure takes a file of the journal, and what it had made durable.",
+    find: "      syncDirectoryChain(this.disk, JOURNAL_DIRECTORY);\n",
+    put: "      if (!exists) syncDirectoryChain(this.disk, JOURNAL_DIRECTORY);\n",
+    breaks: "A power failure loses a journal file and the data that was durable in it.",
     killers: [DISK, "tests/crashpoints/crashpoints_test.ts"],
   },
   {
@@ -34,7 +34,7 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "journal-replayed-onto-a-newer-segment",
     file: "lib/consensus/storage/journal_replay.ts",
-    find: "return newest?.place.number === segment ? newest : null;",
+    find: "return newest?.segmentId.number === segment ? newest : null;",
     put: "return newest;",
     breaks: "Bytes of a closed segment are written into its successor.",
     killers: [CRASH],
@@ -44,7 +44,7 @@ export const journalMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/journal_replay.ts",
     find: "return part.position === before.position + before.length;",
     put: "return part.position >= before.position;",
-    breaks: "Bytes that do not follow each other are written as if they did.",
+    breaks: "Bytes that are not contiguous are written as if they were.",
     killers: [DISK],
   },
   {
@@ -53,7 +53,7 @@ export const journalMutants: readonly Mutant[] = [
     find:
       "  if (view.getUint32(4, true) !== crc32(bytes.subarray(HEAD_BYTES, length), seed)) return null;\n",
     put: "",
-    breaks: "A batch whose write was cut off by a power failure is written into segments.",
+    breaks: "A batch that was torn by a power failure is written into segments.",
     killers: [CRASH],
   },
   {
@@ -61,7 +61,7 @@ export const journalMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/journal_batch.ts",
     find: "\\0journal\\0${startCounter}\\0",
     put: "\\0journal\\0",
-    breaks: "What an earlier start has left is replayed over what was written since.",
+    breaks: "Batches from an earlier start are replayed over newer data.",
     killers: [CRASH],
   },
   {
@@ -69,32 +69,36 @@ export const journalMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/journal_reader.ts",
     find: "const { oldest } = found.get(newest)!;",
     put: "const oldest = Math.min(...found.keys(), found.get(newest)!.oldest);",
-    breaks: "Batches that were partly overwritten pass for rot, or are replayed for nothing.",
+    breaks:
+      "Partly overwritten batches are mistaken for corruption, or are replayed unnecessarily.",
     killers: [DISK, CRASH],
   },
   {
     name: "journal-rot-unnoticed",
     file: "lib/consensus/storage/journal_replay.ts",
-    find: "lost: (row) => segmentOf(row)?.miss(row),",
+    find: "lost: (row) => segmentOf(row)?.addLost(row),",
     put: "lost: () => {},",
-    breaks: "A segment that lacks bytes of a damaged batch passes for whole.",
+    breaks: "A segment that lacks the bytes of a damaged batch is considered complete.",
     killers: [DISK],
   },
   {
     name: "journal-closes-a-segment-unsynced",
     file: "lib/consensus/storage/journaled_disk.ts",
-    find: "file.segment.segment < newer!.segment) file.settleNow();",
-    put: "file.segment.segment < 0) file.settleNow();",
-    breaks: "A newer segment gets its name while the journal alone holds the end of the older one.",
+    find: "file.segment.segment < newer!.segment) file.syncDirectlyNow();",
+    put: "file.segment.segment < 0) file.syncDirectlyNow();",
+    breaks: "A newer segment is created while the end of the older one is durable only in the " +
+      "journal.",
     killers: [DISK, CRASH],
   },
   {
     name: "journal-resurrects-a-deleted-group",
     file: "lib/consensus/storage/journal_replay.ts",
-    find: "const place = listSegments(disk, directory).at(-1);",
-    put:
-      "const found = listSegments(disk, directory).at(-1);\n      const place = found ?? { number: segment, first: 1 };\n      if (found === undefined) disk.makeDirectory(directory);\n      if (found === undefined) disk.open(segmentPath(directory, place), 'create');",
-    breaks: "The directory of a removed group returns.",
+    find: "const segmentId = listSegments(disk, directory).at(-1);",
+    put: "const found = listSegments(disk, directory).at(-1);\n" +
+      "      const segmentId = found ?? { number: segment, first: 1 };\n" +
+      "      if (found === undefined) disk.makeDirectory(directory);\n" +
+      "      if (found === undefined) disk.open(segmentPath(directory, segmentId), 'create');",
+    breaks: "The directory of a removed Raft group is recreated.",
     killers: [DISK],
   },
   {
@@ -102,15 +106,16 @@ export const journalMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/journaled_disk.ts",
     find: "    if (this.failure !== null) throw this.failure;\n",
     put: "",
-    breaks: "After a failed sync of the journal a later one calls lost bytes durable.",
+    breaks: "After a failed sync of the journal, a later sync reports lost bytes as durable.",
     killers: [DISK],
   },
   {
     name: "journal-forgets-direct-writes",
     file: "lib/consensus/storage/journaled_disk.ts",
-    find: "    if (!isSmall || this.isLoose) this.lastLoose = this.writes;\n",
-    put: "    if (!isSmall && this.isLoose) this.lastLoose = this.writes;\n",
-    breaks: "A large write is called durable with the journal's sync, which does not hold it.",
+    find: "    if (!isSmall || this.needsDirectSync) this.lastUnjournaledWrite = this.writes;\n",
+    put: "    if (!isSmall && this.needsDirectSync) this.lastUnjournaledWrite = this.writes;\n",
+    breaks: "A large write that bypassed the journal is reported as durable after the journal's " +
+      "sync.",
     killers: [DISK],
   },
 ];

@@ -1,6 +1,9 @@
-/** What a mutant is: a small change of the code that the tests must notice. */
+/**
+ * This module defines a mutant, which is a small deliberate bug that the tests must detect. A test
+ * that fails because of a mutant is said to kill it.
+ */
 
-/** Seeds of one system of the simulator, counting up. */
+/** A range of consecutive seeds for one system of the simulator. */
 export interface Seeds {
   readonly system: "atm" | "kv" | "queue" | "cluster";
   readonly first: number;
@@ -8,20 +11,23 @@ export interface Seeds {
 }
 
 export interface Mutant {
-  /** Unique; words joined by hyphens. */
+  /** A unique name, made of words joined by hyphens. */
   readonly name: string;
-  /** From the root of the repository. */
+  /** The path of the file to change, relative to the repository root. */
   readonly file: string;
-  /** Text that the file contains exactly once. */
+  /** The text to replace, which must occur exactly once in the file. */
   readonly find: string;
-  /** What is put in its place. Mutants are not type checked. */
+  /** The replacement text. Mutants are not type checked. */
   readonly put: string;
-  /** What is wrong then, in a sentence. */
+  /** A sentence that describes the resulting bug. */
   readonly breaks: string;
-  /** Test files that kill it, asked first; then the other fast tests of its area are. */
+  /** The test files that kill the mutant. They run before the other fast tests of its area. */
   readonly killers: readonly string[];
-  /** Of the tests in these files only those whose names contain this text, where others take long. */
+  /** If set, only the tests whose names contain this text are run, because the others are slow. */
   readonly filter?: string;
-  /** Asked where no named test kills it; without them, at last, some seeds of every system. */
+  /**
+   * The seeds to run if no named test kills the mutant. If they are absent, default seeds run as
+   * the last step.
+   */
   readonly seeds?: readonly Seeds[];
 }

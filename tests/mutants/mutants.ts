@@ -1,4 +1,4 @@
-/** All mutants. */
+/** This module lists all mutants. */
 
 import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";

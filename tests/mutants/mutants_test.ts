@@ -1,4 +1,7 @@
-/** Mutants must not rot: each changes what is there, and names tests that are there. */
+/**
+ * These tests check that the mutants are up to date. Each must change existing code and name
+ * existing tests.
+ */
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -13,7 +16,7 @@ Deno.test("the text of every mutant is found exactly once in its file", () => {
   assertEquals(lost.map(({ name, file }) => `${name} in ${file}`), []);
 });
 
-Deno.test("every mutant changes something, has a name of its own, and names killers that exist", () => {
+Deno.test("every mutant changes something, has a unique name, and names test files that exist", () => {
   assertEquals(MUTANTS.filter(({ find, put }) => find === put), []);
   assertEquals(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
   const missing = MUTANTS.flatMap(({ killers }) => killers)
@@ -21,7 +24,7 @@ Deno.test("every mutant changes something, has a name of its own, and names kill
   assertEquals(missing, []);
 });
 
-Deno.test("no mutant names a member that its file lacks: it would die of a TypeError", () => {
+Deno.test("no mutant uses a member that its file lacks, which would kill it with a TypeError", () => {
   const unknown = MUTANTS.flatMap(({ name, file, put }) => {
     const text = Deno.readTextFileSync(join(ROOT, file));
     const isThere = (member: string) =>

@@ -1,4 +1,7 @@
-/** Mutants of what operators rely on: the status, pauses of all servers, data directories. */
+/**
+ * These mutants affect the cluster status, the handling of pauses of all servers, and the checks of
+ * data directories.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -8,10 +11,10 @@ const PAUSED = "tests/server/paused_test.ts";
 export const operationsMutants: readonly Mutant[] = [
   {
     name: "healthy-during-growth",
-    file: "lib/tools/explain/cluster_state.ts",
+    file: "lib/monitor/explain/cluster_state.ts",
     find: " || growthOf(status) !== null",
     put: "",
-    breaks: "The status says HEALTHY while the first server is the only voter.",
+    breaks: "The status is HEALTHY while the first server is the only voter.",
     killers: [GROWTH],
   },
   {
@@ -24,7 +27,7 @@ export const operationsMutants: readonly Mutant[] = [
   },
   {
     name: "wait-trusts-old-heartbeats",
-    file: "lib/tools/admin/status_wait.ts",
+    file: "lib/cli/cluster/status_wait.ts",
     find: "faultToleranceOf(evidence, waitedMs)",
     put: "faultToleranceOf(evidence)",
     breaks: "--wait returns at once after a disk was replaced, before anything is rebuilt.",
@@ -32,28 +35,28 @@ export const operationsMutants: readonly Mutant[] = [
   },
   {
     name: "pause-taken-for-work",
-    file: "lib/queue/broker/steering.ts",
-    find: "Math.min(busyMs, LONGEST_REST_MS)",
+    file: "lib/queue/broker/reconciler.ts",
+    find: "Math.min(busyMs, MAX_TOTAL_PAUSE_MS)",
     put: "busyMs",
     breaks: "After a pause a broker creates no replicas for as long as the pause lasted.",
-    killers: ["tests/tools/sim/regressions_test.ts"],
+    killers: ["tests/verify/sim/regressions_test.ts"],
     filter: "paused",
   },
   {
     name: "pause-taken-for-running-time",
     file: "lib/base/running_time.ts",
-    find: "if (gapMs > LONGEST_GAP_MS) {",
+    find: "if (gapMs > MAX_GAP_MS) {",
     put: "if (false) {",
-    breaks:
-      "After a pause servers are replaced and the feature level rises without the waiting time.",
+    breaks: "After a pause, servers are replaced and the feature level is raised without the " +
+      "required delay.",
     killers: [PAUSED],
   },
   {
     name: "other-directory-accepted",
-    file: "lib/tools/launch/server.ts",
+    file: "lib/cli/server/server.ts",
     find: 'refuseOtherKind("server", flags.data);',
     put: "",
     breaks: "A server starts an empty cluster in the directory of a manager.",
-    killers: ["tests/tools/cli/directory_kind_test.ts"],
+    killers: ["tests/cli/directory_kind_test.ts"],
   },
 ];

@@ -1,4 +1,4 @@
-/** Mutants of the permission checks, and of the streams of the HTTP API. */
+/** These mutants affect the permission checks and the streams of the HTTP API. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -12,7 +12,7 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "gateway-acts-as-server",
     file: "lib/queue/access/delegation.ts",
-    find: "return await send(enveloped(method, asker));",
+    find: "return await send(wrapForDelegation(method, requester));",
     put: "return await send(method);",
     breaks:
       "A user writes into another group's dead-letter topic over HTTP or as a share consumer.",
@@ -20,8 +20,8 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "stranger-adds-topic",
-    file: "lib/queue/broker/work_permissions.ts",
-    find: "this.requireConsume(present);",
+    file: "lib/queue/coordinator/service/work_permissions.ts",
+    find: "this.requireConsume(current);",
     put: "",
     breaks: "A user adds its own topic to a work group, and the group's owner is locked out.",
     killers: [GROUPS],
@@ -37,14 +37,14 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "stream-outlives-grant",
     file: "lib/queue/http/router.ts",
-    find: "whileAuthorized(reauthorize, given.parts)",
-    put: "whileAuthorized(() => {}, given.parts)",
+    find: "whileAuthorized(reauthorize, result.parts)",
+    put: "whileAuthorized(() => {}, result.parts)",
     breaks: "A revoked user keeps reading an open stream.",
     killers: [WAITING],
   },
   {
     name: "waiting-worker-outlives-grant",
-    file: "lib/queue/broker/homes.ts",
+    file: "lib/queue/coordinator/service/coordinator_service.ts",
     find: "call.signal.aborted || isRevoked()",
     put: "call.signal.aborted",
     breaks: "A worker that waits gets a job that was produced after its grant was revoked.",
@@ -52,8 +52,8 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "namesake-inherits-transaction",
-    file: "lib/queue/broker/transaction_owners.ts",
-    find: "owner === user.name || owner === labelOf(user)",
+    file: "lib/queue/coordinator/service/transaction_owners.ts",
+    find: "owner === user.name || owner === storedOwnerOf(user)",
     put: 'owner.split(":")[0] === user.name',
     breaks: "A new user commits the open transaction of a removed user of the same name.",
     killers: [OWNERS],

@@ -1,4 +1,6 @@
-/** Mutants of the Raft core: among them the classic mistakes in implementations of Raft. */
+/**
+ * These mutants affect the Raft core. They include the classic mistakes in Raft implementations.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -13,7 +15,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/commit.ts",
     find: "if (index <= log.commit || log.termAt(index) !== core.term) return;",
     put: "if (index <= log.commit) return;",
-    breaks: "A leader commits an entry of an older term by counting its copies (figure 8).",
+    breaks: "A leader commits an entry of an older term by counting its replicas (figure 8).",
     killers: [LOG],
   },
   {
@@ -21,15 +23,15 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/election.ts",
     find: "core.sendAfterSync(voteResponse(core, request, granted));",
     put: "core.send(voteResponse(core, request, granted));",
-    breaks: "A vote leaves before term and vote are durable.",
+    breaks: "A vote is sent before the term and the vote are durable.",
     killers: [LOG],
   },
   {
     name: "vote-request-before-sync",
     file: "lib/consensus/raft/election.ts",
-    find: "askVoters(core, false, (request) => core.sendAfterSync(request));",
-    put: "askVoters(core, false, (request) => core.send(request));",
-    breaks: "A candidate asks for votes in a term that a crash may make it forget.",
+    find: "requestVotes(core, false, (request) => core.sendAfterSync(request));",
+    put: "requestVotes(core, false, (request) => core.send(request));",
+    breaks: "A candidate requests votes in a term that is not yet durable.",
     killers: [LOG],
   },
   {
@@ -55,16 +57,16 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/core.ts",
     find: "      this.vote = null;\n    }\n",
     put: "    }\n    this.vote = null;\n",
-    breaks: "Stepping down within a term frees the vote that was given in it.",
+    breaks: "Stepping down within a term clears the vote that was cast in that term.",
     killers: [LOG],
   },
   {
     name: "pre-vote-counts-as-vote",
     file: "lib/consensus/raft/election.ts",
-    find:
-      'if (core.role !== (response.preVote ? "pre_candidate" : "candidate")) return;\n  const asked = response.preVote ? core.term + 1 : core.term;',
-    put:
-      'if (core.role !== "pre_candidate" && core.role !== "candidate") return;\n  const asked = core.role === "pre_candidate" ? core.term + 1 : core.term;',
+    find: 'if (core.role !== (response.preVote ? "pre_candidate" : "candidate")) return;\n' +
+      "  const campaignTerm = response.preVote ? core.term + 1 : core.term;",
+    put: 'if (core.role !== "pre_candidate" && core.role !== "candidate") return;\n' +
+      '  const campaignTerm = core.role === "pre_candidate" ? core.term + 1 : core.term;',
     breaks: "A granted pre-vote counts as a vote.",
     killers: [LOG],
   },
@@ -74,7 +76,7 @@ export const raftMutants: readonly Mutant[] = [
     find: "request.term > core.term && core.log.isUpToDate(request.last);\n    core.send(",
     put:
       "request.term > core.term && core.log.isUpToDate(request.last);\n    if (granted) core.becomeFollower(request.term, null);\n    core.send(",
-    breaks: "A pre-vote moves the term of the replica that grants it.",
+    breaks: "A pre-vote increases the term of the replica that grants it.",
     killers: [LOG],
   },
   {
@@ -82,10 +84,10 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/election.ts",
     find:
       "core.votes.set(response.from, response.granted || core.votes.get(response.from) === true);",
-    put: `const voter = core.votes.get(response.from) === true
-    ? core.membership.voters.find((id) => !core.votes.has(id)) ?? response.from
-    : response.from;
-  core.votes.set(voter, response.granted || core.votes.get(response.from) === true);`,
+    put: "const voter = core.votes.get(response.from) === true\n" +
+      "    ? core.membership.voters.find((id) => !core.votes.has(id)) ?? response.from\n" +
+      "    : response.from;\n" +
+      "  core.votes.set(voter, response.granted || core.votes.get(response.from) === true);",
     breaks: "A vote that arrives twice counts twice.",
     killers: [LOG],
   },
@@ -102,7 +104,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/follower.ts",
     find: "if (prev.index > log.commit && !log.matches(prev)) {",
     put: "if (!log.matches(prev)) {",
-    breaks: "A previous index that is compacted is taken for a conflict.",
+    breaks: "A compacted previous index is mistaken for a conflict.",
     killers: [LOG],
   },
   {
@@ -116,7 +118,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: "late-answer-of-another-term",
     file: "lib/consensus/raft/raft.ts",
-    find: "if (current) onAppendResponse(core, message);",
+    find: "if (isCurrentTerm) onAppendResponse(core, message);",
     put: "onAppendResponse(core, message);",
     breaks: "An acknowledgement of an older term moves the progress of a follower.",
     killers: [LOG],
@@ -124,17 +126,17 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: "snapshot-drops-what-follows",
     file: "lib/consensus/raft/log.ts",
-    find: "const kept = this.matches(last);",
-    put: "const kept = false;",
+    find: "const keepsSuffix = this.matches(last);",
+    put: "const keepsSuffix = false;",
     breaks: "An installed snapshot removes the entries that follow it and match.",
     killers: [LOG],
   },
   {
     name: "snapshot-keeps-what-conflicts",
     file: "lib/consensus/raft/log.ts",
-    find: "const kept = this.matches(last);",
-    put: "const kept = last.index <= this.last.index;",
-    breaks: "An installed snapshot keeps entries of another leader behind it.",
+    find: "const keepsSuffix = this.matches(last);",
+    put: "const keepsSuffix = last.index <= this.last.index;",
+    breaks: "Installing a snapshot keeps later entries that conflict with it.",
     killers: [LOG],
   },
   {
@@ -142,7 +144,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/leader.ts",
     find: 'if (commit < leadership.noop && !busy) return core.reject(requestId, "not_ready");',
     put: "",
-    breaks: "A leader changes its members before its own no-op is committed.",
+    breaks: "A leader changes the membership before its own no-op is committed.",
     killers: [LEADER],
   },
   {
@@ -150,7 +152,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/leader.ts",
     find: 'if (busy) return core.reject(requestId, "membership_change_in_progress");',
     put: "",
-    breaks: "A second change of members begins before the first one is committed.",
+    breaks: "A second membership change begins before the first is committed.",
     killers: [LEADER],
   },
   {
@@ -158,7 +160,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/core.ts",
     find: "return this.memberships.current;",
     put: "return this.memberships.committedAt(this.log.commit).membership;",
-    breaks: "A membership counts when it is committed, not when it is in the log.",
+    breaks: "A membership takes effect when it is committed instead of when it is appended.",
     killers: [LEADER],
   },
   {
@@ -172,9 +174,10 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: "read-confirmed-by-earlier-round",
     file: "lib/consensus/raft/reads.ts",
-    find: "round: leadership.rounds.latest + 1 }",
+    find: "round: leadership.rounds.latest + 1,\n    }",
     put: "round: leadership.rounds.latest }",
-    breaks: "A read is confirmed by answers to a round that was sent before it arrived.",
+    breaks: "A read is confirmed by responses to a heartbeat round that was sent before the read " +
+      "arrived.",
     killers: [LEADER, "tests/consensus/raft/paper_services_test.ts"],
   },
   {
@@ -198,35 +201,36 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/leader.ts",
     find: "if (core.nowMs < leadership.leaseWaitUntilMs) return;",
     put: "",
-    breaks:
-      "A leader that was handed the leadership commits while an older lease may still be valid.",
+    breaks: "After a leadership transfer, the new leader commits while an older lease may still " +
+      "be valid.",
     killers: [LEADER],
   },
   {
     name: "lease-of-others-ignored",
     file: "lib/consensus/raft/leader.ts",
-    find: "core.nowMs, core.votesLeaseUntilMs);",
-    put: "core.nowMs, core.options.leaseMs > 0 ? core.votesLeaseUntilMs : 0);",
-    breaks: "A replica without leases ignores the leases that its votes carry.",
+    find: "core.nowMs, core.reportedLeaseUntilMs);",
+    put: "core.nowMs, core.options.leaseMs > 0 ? core.reportedLeaseUntilMs : 0);",
+    breaks: "A replica with leases disabled ignores the leases that its voters report.",
     killers: [LEADER, "tests/consensus/raft/lease_random_test.ts"],
   },
   {
     name: "pre-vote-deadlock",
     file: "lib/consensus/raft/raft.ts",
-    find:
-      "default:\n      if (message.term > core.term) core.becomeFollower(message.term, null);\n      return onOther",
-    put:
-      'default:\n      if (message.term > core.term && message.kind !== "vote_response") core.becomeFollower(message.term, null);\n      return onOther',
-    breaks:
-      "A long log in a low term and a short log in a high term refuse each other's pre-votes without an end.",
+    find: "default:\n" +
+      "      if (message.term > core.term) core.becomeFollower(message.term, null);\n" +
+      "      return onOtherMessage",
+    put: "default:\n" + '      if (message.term > core.term && message.kind !== "vote_response") ' +
+      "core.becomeFollower(message.term, null);\n" + "      return onOtherMessage",
+    breaks: "A replica with a long log and a low term and one with a short log and a high term " +
+      "refuse each other's pre-votes forever.",
     killers: [LEADER],
   },
   {
     name: "deaf-leader-stays",
     file: "lib/consensus/raft/leader.ts",
-    find: "const stays = hearsQuorum(core, leadership) && ",
-    put: "const stays = ",
-    breaks: "A leader that sends but hears nothing stays leader.",
+    find: "const remainsLeader = hasActiveQuorum(core, leadership) &&",
+    put: "const remainsLeader =",
+    breaks: "A leader that can send but receives nothing does not step down.",
     killers: [LEADER],
   },
   {
@@ -234,7 +238,8 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/election.ts",
     find: "const refused = !request.transfer && isSticky(core);",
     put: "const refused = false;",
-    breaks: "A replica that hears a leader supports another candidate: removed ones disturb.",
+    breaks: "A replica with a live leader supports another candidate, so removed replicas can " +
+      "disrupt the group.",
     killers: [LEADER],
   },
   {
@@ -242,7 +247,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/election.ts",
     find: "  notifyIfRemoved(core, request.from);\n",
     put: "",
-    breaks: "A removed replica that missed its removal asks for votes without an end.",
+    breaks: "A replica that missed its own removal requests votes forever.",
     killers: ["tests/consensus/raft/removal_test.ts"],
   },
   {
@@ -250,7 +255,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/removal.ts",
     find: "if (isLater(idAt(core, core.memberships.index), notice.membership)) return;",
     put: "",
-    breaks: "A notice of a replica that lags stops one that was added again.",
+    breaks: "A removal notice from a lagging replica stops a replica that was added again.",
     killers: ["tests/consensus/raft/removal_test.ts"],
   },
   {
@@ -259,7 +264,7 @@ export const raftMutants: readonly Mutant[] = [
     find: "const index = quorumValue(core.membership, core.matchOf);",
     put:
       "const index = quorumValue({ voters: core.membership.voters, outgoing: [] }, core.matchOf);",
-    breaks: "In a joint configuration the new voters alone commit.",
+    breaks: "In a joint configuration, the new voters alone can commit.",
     killers: [RANDOM],
   },
   {
@@ -267,15 +272,15 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/election.ts",
     find: "quorumVote(core.membership, (id)",
     put: "quorumVote({ voters: core.membership.voters, outgoing: [] }, (id)",
-    breaks: "In a joint configuration the new voters alone elect.",
+    breaks: "In a joint configuration, the new voters alone can elect a leader.",
     killers: [RANDOM],
   },
   {
     name: "joint-value-of-one-half",
     file: "lib/consensus/raft/quorum.ts",
-    find: "return Math.min(incoming, majorityValue(electorate.outgoing, valueOf));",
+    find: "return Math.min(incoming, majorityValue(config.outgoing, valueOf));",
     put: "return incoming;",
-    breaks: "What a quorum has reached is counted in the new voters only.",
+    breaks: "The value that a joint quorum has reached is computed from the new voters only.",
     killers: [QUORUM],
   },
   {
@@ -299,7 +304,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/core.ts",
     find: "id === this.id ? this.durability.index : this.leadership?.progress.get(id)?.match ?? 0;",
     put: "id === this.id ? this.log.last.index : this.leadership?.progress.get(id)?.match ?? 0;",
-    breaks: "A leader counts its own copy before it is durable.",
+    breaks: "A leader counts its own entry before it is durable.",
     killers: [RANDOM],
   },
   {
@@ -307,7 +312,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/durability.ts",
     find: "    for (const ready of this.unsynced) ready.last = Math.min(ready.last, last);\n",
     put: "",
-    breaks: "A sync of a tail that was replaced meanwhile vouches for the new one.",
+    breaks: "The sync of a log tail that has since been replaced marks the new tail as durable.",
     killers: [RANDOM],
   },
   {
@@ -315,7 +320,7 @@ export const raftMutants: readonly Mutant[] = [
     file: "lib/consensus/raft/follower.ts",
     find: "  core.memberships.truncate(from);\n",
     put: "",
-    breaks: "A membership stays in force after its entry was removed.",
+    breaks: "A membership stays in effect after its entry was truncated.",
     killers: [RANDOM],
   },
   {
@@ -337,18 +342,18 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: "former-life-acknowledges",
     file: "lib/consensus/raft/replication.ts",
-    find:
-      "if (response.round < progress.sinceRound) return;\n  heard(core, leadership, progress, response.round);\n  if (response.match",
-    put: "heard(core, leadership, progress, response.round);\n  if (response.match",
-    breaks: "An acknowledgement of a replica's former life counts after it was added again.",
-    killers: ["tests/consensus/raft/former_life_test.ts"],
+    find: "if (response.round < progress.sinceRound) return;\n" +
+      "  recordContact(core, leadership, progress, response.round);\n" + "  if (response.match",
+    put: "recordContact(core, leadership, progress, response.round);\n  if (response.match",
+    breaks: "An acknowledgement from before a replica's removal counts after it was added again.",
+    killers: ["tests/consensus/raft/previous_incarnation_test.ts"],
   },
   {
     name: "leader-commits-by-heartbeat-beyond-match",
     file: "lib/consensus/raft/heartbeat.ts",
     find: "const commit = Math.min(log.commit, follower.match);",
     put: "const commit = log.commit;",
-    breaks: "A heartbeat commits entries that the follower holds of another leader.",
+    breaks: "A heartbeat commits entries that the follower received from another leader.",
     killers: [RANDOM, "tests/consensus/raft/paper_consensus_test.ts"],
   },
 ];

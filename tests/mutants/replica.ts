@@ -1,4 +1,7 @@
-/** Mutants of what runs many Raft groups in a process: snapshots, quiescence, sessions. */
+/**
+ * These mutants affect the layer that runs many Raft groups in one process, including snapshots,
+ * quiescence and sessions.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -19,24 +22,23 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/divergence.ts",
     find: '    if (verdict.kind === "wrong") {\n',
     put: '    if (verdict.kind === "wrong") {\n        return;\n',
-    breaks: "A replica whose state differs from that of a quorum goes on.",
+    breaks: "A replica whose state differs from that of a quorum keeps running.",
     killers: [DIVERGENCE],
   },
   {
     name: "new-leader-answers-unconfirmed",
     file: "lib/consensus/multiraft/divergence.ts",
-    find: 'if (isFirst && raft.role === "leader" && raft.term === term) {',
-    put: "if (isFirst && raft === null) {",
-    breaks: "A replica that diverged while it followed answers clients when it is elected.",
+    find: 'if (isFirstOfTerm && raft.role === "leader" && raft.term === term) {',
+    put: "if (isFirstOfTerm && raft === null) {",
+    breaks: "A replica that diverged as a follower serves clients when it is elected.",
     killers: [DIVERGENCE],
   },
   {
     name: "new-leader-shows-before-its-no-op",
     file: "lib/consensus/multiraft/divergence.ts",
-    find: "return this.replica.appliedIndex >= this.replica.raft.noopIndex && !this.inDoubt;",
-    put: "return !this.inDoubt;",
-    breaks:
-      "A replica that diverged while it followed shows its messages as soon as it is elected.",
+    find: "return this.replica.appliedIndex >= this.replica.raft.noopIndex && !this.isUnconfirmed;",
+    put: "return !this.isUnconfirmed;",
+    breaks: "A replica that diverged as a follower exposes its messages as soon as it is elected.",
     killers: [DIVERGENCE],
   },
   {
@@ -44,23 +46,24 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
     find: " && !replica.divergence.isDisputed",
     put: "",
-    breaks: "A wrong state is not found before the next write where an answer was lost.",
+    breaks: "If a response is lost, a diverged state is not detected until the next write.",
     killers: [DIVERGENCE],
   },
   {
     name: "log-begins-with-a-wrong-state",
     file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "const right = this.options.confirmedUpTo(index);",
-    put: "const right = Infinity;",
-    breaks: "Two replicas differ, and neither can give the third a state that is certainly right.",
+    find: "const confirmedIndex = this.options.confirmedUpTo(index);",
+    put: "const confirmedIndex = Infinity;",
+    breaks: "Two replicas differ, and neither can send the third a state that is known to be " +
+      "correct.",
     killers: [DIVERGENCE],
   },
   {
     name: "two-states-of-equal-weight-end-both",
     file: "lib/consensus/multiraft/divergence.ts",
-    find: '  if (weight(heaviest) === weight(own)) return { kind: "open" };\n',
+    find: '  if (voterCount(strongestRival) === voterCount(local)) return { kind: "open" };\n',
     put: "",
-    breaks: "Two replicas that differ while the third is away both stop, and the group with them.",
+    breaks: "Two replicas that differ while the third is down both stop, which stops the group.",
     killers: [DIVERGENCE],
   },
   {
@@ -83,9 +86,9 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "noted-base-is-not-needed",
     file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "    this.notedBase = base.last;\n",
+    find: "    this.recordedBase = base.last;\n",
     put: "",
-    breaks: "A state that a log has just noted as its base is removed when it has rotted.",
+    breaks: "A corrupt checkpoint is removed although the log has just recorded it as its base.",
     killers: [CHECKPOINTS],
   },
   {
@@ -99,25 +102,25 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "applied-twice-after-a-restore",
     file: "lib/consensus/multiraft/replica.ts",
-    find: "new AppliedState(this.machine, restored ?? blank)",
-    put: "new AppliedState(this.machine, recovered.snapshot ?? blank)",
+    find: "new AppliedState(this.machine, restored ?? empty)",
+    put: "new AppliedState(this.machine, recovered.snapshot ?? empty)",
     breaks: "After a restart commands that the restored state contains are applied again.",
     killers: [CHECKPOINTS],
   },
   {
     name: "trim-before-its-base-is-durable",
     file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "    await this.store.sync();\n    // Meanwhile",
-    put: "    // Meanwhile",
-    breaks: "The log is dropped before the record of its new beginning is durable.",
+    find: "    await this.store.sync();\n    // The log may",
+    put: "    // The log may",
+    breaks: "The log is trimmed before the record of its new start is durable.",
     killers: [STATES],
   },
   {
     name: "trim-while-a-follower-needs-the-log",
     file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "    if (this.sending > 0) return;\n",
+    find: "    if (this.outgoingTransferCount > 0) return;\n",
     put: "",
-    breaks: "The log behind a snapshot is dropped while a follower is sent that snapshot.",
+    breaks: "The log after a snapshot is trimmed while that snapshot is being sent to a follower.",
     killers: [CHECKPOINTS, SNAPSHOTS],
   },
   {
@@ -125,7 +128,7 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/checkpoints.ts",
     find: "if (!isCorrupt(error) || this.isBase(meta)) throw error;",
     put: "throw error;",
-    breaks: "Rot in a checkpoint that is not needed keeps the replica from starting.",
+    breaks: "Corruption in a checkpoint that is not needed prevents the replica from starting.",
     killers: [SNAPSHOTS],
   },
   {
@@ -139,7 +142,7 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "adopting-does-not-wait-for-room",
     file: "lib/consensus/multiraft/write_queue.ts",
-    find: "if (!fits(() => this.store.adoptSnapshot(snapshot, this.newest))) return false;",
+    find: "if (!tryWrite(() => this.store.adoptSnapshot(snapshot, this.newest))) return false;",
     put: "this.store.adoptSnapshot(snapshot, this.newest);",
     breaks: "A full disk while a snapshot is adopted ends the process.",
     killers: [QUEUE, SNAPSHOTS],
@@ -147,114 +150,122 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "acknowledgement-passes-waiting-entries",
     file: "lib/consensus/multiraft/write_queue.ts",
-    find: "const mayLeave = (message: Message) => isVote(message) && !stateWaits;",
-    put: "const mayLeave = () => true;",
+    find: "const maySend = (message: Message) => isVote(message) && !isHardStateWaiting;",
+    put: "const maySend = () => true;",
     breaks: "On a full disk a follower acknowledges entries that wait in memory.",
     killers: [QUEUE],
   },
   {
     name: "vote-passes-its-waiting-hard-state",
     file: "lib/consensus/multiraft/write_queue.ts",
-    find: "isVote(message) && !stateWaits;",
+    find: "isVote(message) && !isHardStateWaiting;",
     put: "isVote(message);",
-    breaks: "On a full disk a vote leaves while its hard state waits in memory.",
+    breaks: "On a full disk, a vote is sent while its hard state is only in memory.",
     killers: [QUEUE],
   },
   {
     name: "waiting-entries-count-as-synced",
     file: "lib/consensus/multiraft/write_queue.ts",
-    find: "this.next.sequence = this.blocked ? this.backlog[0].sequence - 1 : this.lastTaken;",
-    put: "this.next.sequence = this.lastTaken;",
-    breaks: "On a full disk the core hears that entries are durable which wait in memory.",
+    find: "this.nextBatch.sequence = this.blocked ? this.backlog[0].sequence - 1 : " +
+      "this.lastSequence;",
+    put: "this.nextBatch.sequence = this.lastSequence;",
+    breaks: "On a full disk, entries that are only in memory are reported to the Raft core as " +
+      "durable.",
     killers: [QUEUE],
   },
   {
     name: "messages-before-their-sync",
     file: "lib/consensus/multiraft/replica.ts",
-    find: "const result = this.writes.take(ready);",
-    put:
-      "for (const message of held) this.send(message);\n    const result = this.writes.take(ready);",
-    breaks: "Votes and acknowledgements leave before the sync that they promise.",
+    find: "const result = this.writes.enqueue(ready);",
+    put: "for (const message of messagesAfterSync) this.send(message);\n" +
+      "    const result = this.writes.enqueue(ready);",
+    breaks: "Votes and acknowledgements are sent before the data that they confirm is synced.",
     killers: [],
     seeds: [{ system: "kv", first: 1, count: 100 }],
   },
   {
     name: "one-sync-acknowledges-all-groups",
     file: "lib/consensus/multiraft/host.ts",
-    find: "else for (const replica of waiting) this.pacer.track(replica.syncLater());",
-    put: `else {
-      for (const [at, replica] of waiting.entries()) {
-        if (at === 0) this.pacer.track(replica.syncLater());
-        else replica["finishSync"](replica["writes"].startSync());
-      }
-    }`,
-    breaks: "The sync of one group acknowledges what other groups have only written.",
+    find: "else for (const replica of waiting) this.syncPacer.track(replica.syncInBackground());",
+    put: "else {\n" + "      for (const [at, replica] of waiting.entries()) {\n" +
+      "        if (at === 0) this.syncPacer.track(replica.syncInBackground());\n" +
+      '        else replica["finishSync"](replica["writes"].startSync());\n' + "      }\n" +
+      "    }",
+    breaks: "The sync of one group acknowledges the unsynced writes of other groups.",
     killers: [HOST],
     seeds: [{ system: "atm", first: 1, count: 200 }, { system: "kv", first: 1, count: 200 }],
   },
   {
     name: "frame-reaches-another-group",
     file: "lib/consensus/multiraft/host.ts",
-    find: "    const replica = this.groups.get(group);\n    const [kind, content] = partsOf(body);",
-    put:
-      "    const replica = this.groups.get(group) ?? this.groups.values().next().value;\n    const [kind, content] = partsOf(body);",
-    breaks: "A frame for a group that is not here reaches another one.",
+    find: "    const replica = this.groups.get(group);\n" +
+      "    const [kind, content] = splitFrame(body);",
+    put: "    const replica = this.groups.get(group) ?? this.groups.values().next().value;\n" +
+      "    const [kind, content] = splitFrame(body);",
+    breaks: "A frame for a group that is not hosted here is delivered to another group.",
     killers: [HOST],
   },
   {
     name: "closed-leader-says-nothing",
     file: "lib/consensus/multiraft/host.ts",
-    find: "    if (!groupEnds) this.announceGone(replica);\n",
+    find: "    if (!groupEnds) this.announceClosed(replica);\n",
     put: "",
-    breaks: "Members of a group whose leader's replica is closed are not told.",
+    breaks: "The members of a group are not notified when the leader's replica is closed.",
     killers: ["tests/consensus/multiraft/leaderless_test.ts"],
   },
   {
     name: "gone-group-answers-no-rest",
     file: "lib/consensus/multiraft/host.ts",
-    find: "      if (kind === FrameKind.quiesce) this.sendGone(from, group);\n",
+    find: "      if (kind === FrameKind.quiesce) this.sendReplicaClosed(from, group);\n",
     put: "",
-    breaks: "A leader is not told that the replica which it asks to quiesce is gone.",
+    breaks: "A leader is not notified that a replica that it asks to quiesce no longer exists.",
     killers: [HOST],
   },
   {
     name: "beats-not-missed",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: "if (peer.followed.size > 0 && nowMs - peer.lastBeatMs > peer.electionMs + followedMs) {",
-    put: "if (peer.followed.size < 0) {",
-    breaks: "Quiescent groups stay without a leader when their leader's process is silent.",
+    find: "if (\n" + "        peer.followedGroups.size > 0 &&\n" +
+      "        nowMs - peer.lastHeartbeatMs > peer.electionTimeoutMs + extensionMs\n" + "      ) {",
+    put: "if (peer.followedGroups.size < 0) {",
+    breaks: "Quiescent groups stay without a leader when their leader's process stops sending " +
+      "heartbeats.",
     killers: [BEATS],
   },
   {
     name: "any-frame-keeps-a-group-quiescent",
     file: "lib/consensus/multiraft/host.ts",
-    find: "    this.heardMs.set(from, nowMs);\n",
-    put: '    this.heardMs.set(from, nowMs);\n    this.beats["peer"](from).lastBeatMs = nowMs;\n',
-    breaks: "A quiescent group whose leader is gone rests while its process sends anything at all.",
+    find: "    this.lastContactMs.set(from, nowMs);\n",
+    put: "    this.lastContactMs.set(from, nowMs);\n" +
+      '    this.coalescer["peer"](from).lastHeartbeatMs = nowMs;\n',
+    breaks: "A group whose leader is gone stays quiescent as long as the leader's process sends " +
+      "any frame.",
     killers: [BEATS, DIGEST, "tests/consensus/multiraft/leaderless_test.ts", HOST],
   },
   {
     name: "replies-not-missed",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: "if (!peer.isSilent && peer.led.size > 0 && nowMs - peer.lastReplyMs > ledMs) {",
+    find: "if (!peer.isUnresponsive && peer.led.size > 0 && nowMs - peer.lastReplyMs > " +
+      "replyTimeoutMs) {",
     put: "if (peer.led.size < 0) {",
-    breaks: "A quiescent leader does not notice that its followers answer nothing.",
+    breaks: "A quiescent leader does not notice that its followers have stopped responding.",
     killers: [BEATS],
   },
   {
     name: "digest-ignored-by-the-receiver",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: "    this.wakeDoubtful(peer.followed, digest, nowMs);\n",
+    find: "    this.wakeOnDigestMismatch(peer.followedGroups, digest, nowMs);\n",
     put: "",
-    breaks: "A follower stays quiescent although its leader's beat says that the group moved on.",
+    breaks:
+      "A follower stays quiescent although the coalesced heartbeat shows that the group has " +
+      "advanced.",
     killers: [DIGEST],
   },
   {
     name: "digest-ignored-by-the-sender",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: "    this.wakeDoubtful(peer.led, digest, nowMs);\n",
+    find: "    this.wakeOnDigestMismatch(peer.led, digest, nowMs);\n",
     put: "",
-    breaks: "A leader stays quiescent although its follower does not agree.",
+    breaks: "A leader stays quiescent although its follower's digest differs.",
     killers: [DIGEST],
   },
   {
@@ -262,7 +273,7 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
     find: "  return (hash ^ (hash >>> 15)) >>> 0;",
     put: "  return hash & 0;",
-    breaks: "Beats say nothing about which groups are quiescent.",
+    breaks: "Coalesced heartbeats carry no information about which groups are quiescent.",
     killers: [DIGEST],
   },
   {
@@ -270,14 +281,14 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
     find: "      raft.lastIndex === lastIndex && ",
     put: "      ",
-    breaks: "A follower becomes quiescent with another log than its leader's.",
+    breaks: "A follower becomes quiescent although its log differs from its leader's.",
     killers: [DIGEST],
   },
   {
     name: "rest-with-a-silent-follower",
     file: "lib/consensus/raft/status.ts",
-    find: "if (answers ? !isLevel(core, progress) : !isGone(id, trackedMs)) return null;",
-    put: "if (answers && !isLevel(core, progress)) return null;",
+    find: "if (isResponding ? !isCaughtUp(core, progress) : !isDown(id, trackedMs)) return null;",
+    put: "if (isResponding && !isCaughtUp(core, progress)) return null;",
     breaks: "A group becomes quiescent although a member's replica has not answered.",
     killers: ["tests/consensus/raft/heartbeat_test.ts"],
   },
@@ -286,8 +297,8 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
     find: "Math.max(nowMs - this.timing.timeoutMs, awakeSinceMs)",
     put: "nowMs - this.timing.timeoutMs",
-    breaks:
-      "A group without a replica at a follower falls to rest again and again, and wakes others.",
+    breaks: "A group whose replica is missing on a follower quiesces repeatedly, and wakes other " +
+      "groups.",
     killers: [BEATS],
   },
   {
@@ -295,23 +306,24 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/rejoin_fence.ts",
     find: 'return rejoinFence !== undefined && input.kind === "message" &&',
     put: "return rejoinFence === null &&",
-    breaks: "A replica created again votes for candidates that lack its removal.",
+    breaks: "A recreated replica votes for candidates whose logs lack its removal.",
     killers: ["tests/consensus/multiraft/rejoin_fence_test.ts"],
   },
   {
     name: "fence-lets-it-win",
     file: "lib/consensus/multiraft/rejoin_fence.ts",
-    find: "      return isBefore(ownLast, rejoinFence);",
+    find: "      return isBefore(localLast, rejoinFence);",
     put: "      return message.term < rejoinFence.term;",
-    breaks: "A replica created again wins an election before it holds its removal.",
+    breaks: "A recreated replica wins an election before its log contains its removal.",
     killers: ["tests/consensus/multiraft/rejoin_fence_test.ts"],
   },
   {
     name: "files-put-back-not-recognised",
     file: "lib/consensus/multiraft/acknowledged.ts",
-    find: "return isHigher(claim, this.rejoinFence) && this.given.isExceededBy(claim) &&",
+    find: "return isHigher(claim, this.rejoinFence) && this.sentPromises.isExceededBy(claim) &&",
     put: "return claim === null &&",
-    breaks: "A copy of the files that was put back takes part although it forgot its promises.",
+    breaks: "A replica restored from an old copy of its files rejoins although it has lost " +
+      "acknowledged state.",
     killers: ["tests/consensus/node/rolled_back_test.ts"],
   },
   {
@@ -319,23 +331,23 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/apps/kv/machine.ts",
     find: "    this.state = new Store(this.stateBytes);\n    return this.state;",
     put: "    return this.state;",
-    breaks: "A restored snapshot is merged into the state before it.",
+    breaks: "A restored snapshot is merged into the previous state.",
     killers: ["tests/apps/kv/state_test.ts"],
   },
   {
     name: "repeated-command-runs-again",
     file: "lib/consensus/node/sessions.ts",
-    find: "    if (remembered !== undefined) return done(remembered);\n",
+    find: "    if (storedResponses !== undefined) return done(storedResponses);\n",
     put: "",
-    breaks: "A repeated command of a client has a second effect.",
+    breaks: "A retried client command is applied twice.",
     killers: [SESSIONS],
   },
   {
     name: "sessions-not-in-the-snapshot",
     file: "lib/consensus/node/sessions.ts",
-    find: "[...sessions, null, this.invitations.snapshot()]",
+    find: "[\n      ...sessions,\n      null,\n      this.invitations.snapshot(),\n    ]",
     put: "[null, this.invitations.snapshot()]",
-    breaks: "A snapshot forgets the sessions.",
+    breaks: "A snapshot omits the sessions.",
     killers: [SESSIONS],
   },
   {
@@ -343,7 +355,7 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/node/sessions.ts",
     find: "    this.invitations.restore(invitations);\n",
     put: "    this.invitations.clear();\n",
-    breaks: "Invitations are lost with a snapshot: invited nodes are refused.",
+    breaks: "Invitations are lost when a snapshot is restored, so invited nodes are refused.",
     killers: [SESSIONS, "tests/consensus/node/members_test.ts"],
   },
   {
@@ -351,7 +363,7 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/node/sessions.ts",
     find: "    this.sessions.delete(id);\n    this.sessions.set(id, session);\n",
     put: "",
-    breaks: "The session that was opened first is forgotten although it is in use.",
+    breaks: "The oldest session is evicted although it is in use.",
     killers: [SESSIONS],
   },
   {
@@ -359,7 +371,7 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/node/sessions.ts",
     find: '    if (sequence < session.lowest) return refused("stale_sequence");\n',
     put: "",
-    breaks: "A command whose answer is forgotten runs again.",
+    breaks: "A command whose result has been evicted runs again.",
     killers: [SESSIONS],
   },
   {
@@ -375,15 +387,15 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/base/retry.ts",
     find: "this.mayHaveHappened ||= error.outcomeUnknown;",
     put: "this.mayHaveHappened = false;",
-    breaks: "A command that may have happened is reported as certainly not done.",
+    breaks: "A command that may have been applied is reported as definitely not applied.",
     killers: ["tests/base/retry_test.ts"],
   },
   {
     name: "young-request-makes-room",
     file: "lib/base/recent_requests.ts",
-    find: " || this.oldestAgeMs(timeMs) > limits.requestLeastMemoryMs;",
+    find: " || this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;",
     put: " || this.oldestAgeMs(timeMs) >= 0;",
-    breaks: "A request is taken although none may be forgotten for it.",
+    breaks: "A request is accepted although no remembered request is old enough to be evicted.",
     killers: ["tests/base/recent_requests_test.ts"],
   },
   {
@@ -391,23 +403,23 @@ export const replicaMutants: readonly Mutant[] = [
     file: "lib/consensus/node/session_window.ts",
     find: "return this.last + 1 - this.lowest < this.size;",
     put: "return true;",
-    breaks: "More commands of a session are under way than the machine remembers answers.",
+    breaks: "A session has more commands in flight than the state machine keeps results for.",
     killers: ["tests/consensus/node/session_window_test.ts"],
   },
   {
     name: "clock-jump-followed-at-once",
-    file: "lib/consensus/multiraft/stamps.ts",
-    find: "if (Math.abs(wallMs - steadyMs) <= LARGEST_STEP_MS) {",
+    file: "lib/consensus/multiraft/log_clock.ts",
+    find: "if (Math.abs(wallMs - steadyMs) <= MAX_STEP_MS) {",
     put: "if (wallMs > 0) {",
-    breaks: "A jump of the leader's clock ends keys and retention times at once.",
-    killers: ["tests/consensus/multiraft/stamps_test.ts"],
+    breaks: "A jump of the leader's clock expires keys and messages at once.",
+    killers: ["tests/consensus/multiraft/log_clock_test.ts"],
   },
   {
     name: "stamps-of-the-log-ignored",
-    file: "lib/consensus/multiraft/stamps.ts",
-    find: "const slowMs = lastMs > this.stampMs",
-    put: "const slowMs = lastMs > Infinity",
-    breaks: "A leader's stamps begin before those of its log.",
-    killers: ["tests/consensus/multiraft/stamps_test.ts"],
+    file: "lib/consensus/multiraft/log_clock.ts",
+    find: "const minTimestampMs = lastMs > this.timestampMs",
+    put: "const minTimestampMs = lastMs > Infinity",
+    breaks: "A leader's timestamps start earlier than those already in its log.",
+    killers: ["tests/consensus/multiraft/log_clock_test.ts"],
   },
 ];

@@ -1,12 +1,13 @@
 /**
- * `deno task mutants`: applies one mutant at a time to a copy of the tree, and looks for what kills
- * it: the test files that it names, the seeds that it names, the other fast tests of its area, then
- * any seeds of the simulator. A whole run is noted in tests/README.md.
+ * This script (`deno task mutants`) applies one mutant at a time to a copy of the repository and
+ * searches for a test that kills it. It tries the mutant's test files, the mutant's seeds, the
+ * other fast tests of its area, and finally default seeds of the simulator. The result of a
+ * complete run is recorded in tests/README.md.
  *
- *     --only=a,b     these mutants
- *     --from=NAME    those from there on
- *     --named        only the test files that they name
- *     --trust        without running all killers first on the code as it is
+ *     --only=a,b     runs only these mutants
+ *     --from=NAME    starts at this mutant
+ *     --named        runs only the test files that the mutants name
+ *     --trust        skips the initial run of those files on the unmodified code
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -14,7 +15,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { MUTANTS } from "./mutants.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
-import { noteResult } from "../readme_table.ts";
+import { recordResult } from "../readme_table.ts";
 import { copyOfTree, mutated } from "./tree.ts";
 import { runDeno } from "../programs.ts";
 
@@ -26,43 +27,43 @@ const options = parseArgs(Deno.args, {
     Deno.exit(2);
   },
 });
-/** A mutant whose tests do not end is killed by that. */
-const LONGEST_MS = 120_000;
-/** The fast tests of an area. */
+/** The time limit for a mutant's named tests. A timeout counts as a kill. */
+const TIMEOUT_MS = 120_000;
+/** The time limit for the fast tests of an area. */
 const AREA_MS = 300_000;
-/** All killers together, before the first mutant. */
+/** The time limit for the initial run of all named tests on the unmodified code. */
 const BASELINE_MS = 900_000;
 
-/** What the fast tests of a folder of lib are, beyond those that a mutant names. */
+/** The fast tests of each folder of lib, which run after the tests that a mutant names. */
 const AREAS: Readonly<Record<string, readonly string[]>> = {
   "consensus/raft": ["tests/consensus/raft", "tests/consensus/embedded"],
   "consensus/storage": ["tests/consensus/storage", "tests/consensus/multiraft"],
-  "consensus/multiraft": ["tests/consensus/multiraft", "tests/tools/sim"],
-  "queue/broker": ["tests/queue/broker", "tests/tools/sim"],
+  "consensus/multiraft": ["tests/consensus/multiraft", "tests/verify/sim"],
+  "queue/broker": ["tests/queue/broker", "tests/verify/sim"],
   "queue/manager": ["tests/queue/manager", "tests/queue/broker"],
   "queue/client": ["tests/queue/client", "tests/queue/broker"],
 };
 
-const UNTIL_FOUND = "tests/tools/sim/until_found.ts";
-/** At most 500 seeds in all. */
+const UNTIL_FOUND = "tests/verify/sim/until_found.ts";
+/** The default seeds, of which there are at most 500 in total. */
 const SEEDS: readonly Seeds[] = [
   { system: "kv", first: 1, count: 200 },
   { system: "queue", first: 1, count: 200 },
   { system: "cluster", first: 1, count: 50 },
 ];
 
-/** Output of a deno process in the copy; null where it passed. */
-async function failureOf(args: readonly string[], longestMs = LONGEST_MS): Promise<string | null> {
-  const { success, printed, timedOut } = await runDeno(args, { cwd: copy, longestMs });
+/** Runs deno in the copy. Returns its output if it fails, and null if it succeeds. */
+async function failureOf(args: readonly string[], timeoutMs = TIMEOUT_MS): Promise<string | null> {
+  const { success, printed, timedOut } = await runDeno(args, { cwd: copy, timeoutMs });
   if (success) return null;
-  return timedOut ? `no end within ${longestMs / 1_000} s` : printed;
+  return timedOut ? `no end within ${timeoutMs / 1_000} s` : printed;
 }
 
 /**
- * The first test that fails, as `file: name`; null where all pass. Throws where the mutant cannot be
- * loaded.
+ * Returns the first failing test as `file: name`, or null if all pass. Throws if the mutant cannot
+ * be loaded.
  */
-async function failingTest(paths: readonly string[], longestMs: number, filter?: string) {
+async function failingTest(paths: readonly string[], timeoutMs: number, filter?: string) {
   const found = paths.filter((path) => existsSync(join(copy, path)));
   if (found.length === 0) return null;
   const args = ["test", "-A", "--no-check", "--parallel", "--fail-fast"];
@@ -70,7 +71,7 @@ async function failingTest(paths: readonly string[], longestMs: number, filter?:
   const areFiles = found.every((path) => path.endsWith(".ts"));
   const options = areFiles ? args : [...args, "--ignore=tests/**/*_slow_test.ts"];
   if (filter !== undefined) options.push(`--filter=${filter}`);
-  const output = await failureOf([...options, ...found], longestMs);
+  const output = await failureOf([...options, ...found], timeoutMs);
   if (output === null || output.startsWith("no end")) return output;
   const errors = output.slice(output.indexOf("ERRORS"));
   const [, name, file] = /^(.+?) => \.\/([^:\s]+)/m.exec(errors) ?? [];
@@ -86,7 +87,7 @@ async function failingSeed(seeds: readonly Seeds[]): Promise<string | null> {
   for (const { system, first, count } of seeds) {
     const words = [system, first, count, Infinity].map(String);
     const output = await failureOf(["run", "-A", "--no-check", UNTIL_FOUND, ...words]);
-    // Seeds that need too long show nothing.
+    // A timeout of the seeds is inconclusive.
     if (output === null || output.startsWith("no end")) continue;
     const [line] = output.split("\n");
     const { seed = "unknown", found = line } = line.startsWith("{") ? JSON.parse(line) : {};
@@ -97,12 +98,12 @@ async function failingSeed(seeds: readonly Seeds[]): Promise<string | null> {
 
 async function killerOf(mutant: Mutant): Promise<string | null> {
   const area = AREAS[mutant.file.split("/").slice(1, 3).join("/")] ?? [];
-  const named = await failingTest(mutant.killers, LONGEST_MS, mutant.filter);
+  const named = await failingTest(mutant.killers, TIMEOUT_MS, mutant.filter);
   if (named !== null || options.named) return named;
   const seed = await failingSeed(mutant.seeds ?? []);
   if (seed !== null) return seed;
   const other = await failingTest(area, AREA_MS);
-  // Much work that takes long shows nothing; a named test that does not end shows the mutant.
+  // A timeout of a whole area is inconclusive, unlike a timeout of a named test.
   if (other !== null && !other.startsWith("no end")) return other;
   return mutant.seeds === undefined ? await failingSeed(SEEDS) : null;
 }
@@ -136,5 +137,5 @@ try {
 }
 const verdict = `${killed} of ${mutants.length} mutants killed`;
 console.log(verdict);
-if (mutants.length === MUTANTS.length) await noteResult("deno task mutants", verdict);
+if (mutants.length === MUTANTS.length) await recordResult("deno task mutants", verdict);
 Deno.exit(killed === mutants.length ? 0 : 1);

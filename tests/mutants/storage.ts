@@ -1,9 +1,12 @@
-/** Mutants of the storage engine: what is durable, what is rot, and what a directory remembers. */
+/**
+ * These mutants affect the storage engine's durability, its detection of corruption, and the
+ * identity of a data directory.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
 const CRASH = "tests/consensus/storage/crash_test.ts";
-const ROT = "tests/consensus/storage/rot_test.ts";
+const ROT = "tests/consensus/storage/corruption_test.ts";
 const FAULTS = "tests/consensus/storage/disk_fault_test.ts";
 const LOG = "tests/consensus/storage/segment_log_test.ts";
 const CRASHPOINTS = "tests/crashpoints/crashpoints_test.ts";
@@ -15,16 +18,16 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/segment_log.ts",
     find: "    await active.segment.file.sync();\n",
     put: "",
-    breaks: "A sync in the background reports as durable what was only written.",
+    breaks: "A background sync reports unsynced data as durable.",
     killers: [FAULTS],
   },
   {
     name: "foreground-sync-skipped",
     file: "lib/consensus/storage/segment_log.ts",
-    find:
-      "    this.orPoison(() => active.segment.file.syncNow());\n    active.synced = active.listed.bytes;",
-    put: "    active.synced = active.listed.bytes;",
-    breaks: "A sync in the foreground reports as durable what was only written.",
+    find: "    this.orPoison(() => active.segment.file.syncNow());\n" +
+      "    active.synced = active.segmentFile.bytes;",
+    put: "    active.synced = active.segmentFile.bytes;",
+    breaks: "A foreground sync reports unsynced data as durable.",
     killers: [CRASH, "tests/consensus/storage/random_test.ts"],
   },
   {
@@ -49,23 +52,23 @@ export const storageMutants: readonly Mutant[] = [
     find:
       "if (view.getUint32(at, true) !== checksum(this.window, at, end, this.seed, position)) {\n      return null;\n    }",
     put: "",
-    breaks: "Records are accepted without a look at their checksums.",
+    breaks: "Records are accepted without verifying their checksums.",
     killers: [ROT, CRASH],
   },
   {
     name: "synced-position-claims-too-much",
     file: "lib/consensus/storage/segment_log.ts",
-    find: "writer.start(segment.seed, listed.bytes, synced);",
-    put: "writer.start(segment.seed, listed.bytes, listed.bytes);",
-    breaks: "Records call synced what is only written: an unsynced tail is taken for rot.",
+    find: "writer.start(segment.seed, segmentFile.bytes, synced);",
+    put: "writer.start(segment.seed, segmentFile.bytes, segmentFile.bytes);",
+    breaks: "Records mark unsynced data as synced, so an unsynced tail is mistaken for corruption.",
     killers: [CRASH],
   },
   {
     name: "rot-below-synced-position-cut",
     file: "lib/consensus/storage/recovery_plan.ts",
-    find: "if (offset < line()) this.fault(",
-    put: "if (offset < (closed?.bytes ?? 0)) this.fault(",
-    breaks: "Rot in acknowledged entries is cut like a torn tail.",
+    find: "if (offset < syncedBoundary()) {",
+    put: "if (offset < (closed?.bytes ?? 0)) {",
+    breaks: "Corrupt acknowledged entries are truncated like a torn tail.",
     killers: [ROT],
   },
   {
@@ -73,16 +76,16 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/recovery_plan.ts",
     find: "this.mark?.segment === number ? this.mark.bytes : 0",
     put: "0",
-    breaks: "Rot in the last page of a quiet log is taken for an unsynced tail.",
+    breaks: "Corruption in the last page of an idle log is mistaken for an unsynced tail.",
     killers: [ROT],
   },
   {
     name: "missing-newest-segment-accepted",
     file: "lib/consensus/storage/recovery_plan.ts",
-    find:
-      "this.check(() => checkNewest(this.home.directory, header.number, this.mark, this.names));",
+    find: "this.check(() => checkNewest(this.logDir.directory, header.number, this.mark, " +
+      "this.names));",
     put: "",
-    breaks: "A newest segment that is deleted or empty is not missed.",
+    breaks: "A deleted or empty newest segment goes unnoticed.",
     killers: [ROT],
   },
   {
@@ -90,7 +93,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/recovery_plan.ts",
     find: "if (plan !== null) this.checkBase(plan);",
     put: "",
-    breaks: "A log whose oldest segments are gone is opened as sound.",
+    breaks: "A log whose oldest segments are missing is opened as if it were intact.",
     killers: [ROT],
   },
   {
@@ -98,7 +101,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/recovery_plan.ts",
     find: "if (tail.some(({ kind }) => kind !== RecordKind.marker)) {",
     put: "if (tail.length < 0) {",
-    breaks: "Entries behind the synced position count although the disk may not have them.",
+    breaks: "Entries after the synced position are trusted although they may not be on disk.",
     killers: [CRASH, FAULTS],
   },
   {
@@ -114,7 +117,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/segment.ts",
     find: "() => disk.syncDirectory(directory)",
     put: "() => {}",
-    breaks: "A power loss takes back the name of a segment that entries were acknowledged in.",
+    breaks: "A power loss undoes the rename of a segment that holds acknowledged entries.",
     killers: [CRASH],
   },
   {
@@ -129,8 +132,8 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "segment-closed-unsynced",
     file: "lib/consensus/storage/segment_log.ts",
-    find:
-      "    this.orPoison(() => segment.file.syncNow());\n    this.active.synced = listed.bytes;\n",
+    find: "    this.orPoison(() => segment.file.syncNow());\n" +
+      "    this.active.synced = segmentFile.bytes;\n",
     put: "",
     breaks: "A segment's successor gets its name before the segment is durable.",
     killers: [CRASH],
@@ -148,7 +151,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/snapshot_files.ts",
     find: "      disk.syncDirectory(directory);\n",
     put: "",
-    breaks: "The log is trimmed to a snapshot whose name a power loss takes back.",
+    breaks: "The log is trimmed to a snapshot whose rename a power loss can undo.",
     killers: [CRASH],
   },
   {
@@ -184,7 +187,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/segment.ts",
     find: "if (replica !== undefined && header.replica !== null && header.replica !== replica) {",
     put: "if (replica === null) {",
-    breaks: "The files of another replica of the group are opened as one's own.",
+    breaks: "A replica opens the files of another replica of the group as its own.",
     killers: [LOG],
   },
   {
@@ -192,15 +195,15 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/identity.ts",
     find: "const startCounter = identity.startCounter + 1;",
     put: "const { startCounter } = identity;",
-    breaks: "A directory that was put back to an older state does not show itself.",
+    breaks: "A directory that was rolled back to an older state is not detected.",
     killers: [IDENTITY],
   },
   {
     name: "missing-group-not-missed",
     file: "lib/consensus/storage/groups.ts",
-    find: 'if (there === undefined) return lost("the directory is missing");',
-    put: "if (there === undefined) return null;",
-    breaks: "A group whose directory is gone is not known to be lost.",
+    find: 'if (found === undefined) return lost("the directory is missing");',
+    put: "if (found === undefined) return null;",
+    breaks: "A group whose directory is missing is not reported as lost.",
     killers: ["tests/queue/broker/hosting_crash_test.ts"],
   },
   {
@@ -216,7 +219,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/multiraft/repair.ts",
     find: "index > damage.last || term !== this.store.termAt(index)",
     put: "index > damage.last",
-    breaks: "Rotted entries are replaced by entries of another term.",
+    breaks: "Corrupt entries are replaced by entries of another term.",
     killers: ["tests/consensus/multiraft/repair_test.ts"],
   },
   {
@@ -224,7 +227,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/recovery.ts",
     find: "    if (plan.hasUnsyncedNames) disk.syncDirectory(directory);\n",
     put: "",
-    breaks: "Entries are acknowledged in a segment whose name only the system's cache has.",
+    breaks: "Entries are acknowledged in a segment whose directory entry is not durable.",
     killers: [FAULTS, CRASHPOINTS],
   },
   {
@@ -232,7 +235,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/queue/broker/hosting.ts",
     find: "if (isQuarantined) disk.syncDirectory(directory);",
     put: "",
-    breaks: "A quarantined replica takes part again after a kill and a power loss.",
+    breaks: "A quarantined replica rejoins its group after a kill and a power loss.",
     killers: ["tests/queue/broker/hosting_crash_test.ts"],
   },
   {
@@ -240,7 +243,8 @@ export const storageMutants: readonly Mutant[] = [
     file: "lib/consensus/storage/identity.ts",
     find: "  finishSetAside(disk);\n",
     put: "",
-    breaks: "After a crash between two steps of a fencing no start succeeds.",
+    breaks: "After a crash in the middle of setting a directory aside, the server can no longer " +
+      "start.",
     killers: [IDENTITY],
   },
   {
@@ -255,9 +259,9 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "repair-drops-what-a-crash-brings-back",
     file: "lib/consensus/storage/segment_log.ts",
-    find: "back to life.\n    this.syncNow();",
-    put: "back to life.",
-    breaks: "A repair leaves entries out whose successors are not durable: a crash loses both.",
+    find: "must be durable first.\n    this.syncNow();",
+    put: "must be durable first.",
+    breaks: "A repair omits entries whose replacements are not durable, so a crash loses both.",
     killers: ["tests/consensus/storage/segment_repair_test.ts"],
   },
 ];

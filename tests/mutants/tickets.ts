@@ -1,4 +1,6 @@
-/** Mutants of the checks that keep delayed requests and stale offsets out of transactions. */
+/**
+ * These mutants affect the checks that keep delayed requests and stale offsets out of transactions.
+ */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -8,24 +10,24 @@ const OFFSETS = "tests/queue/transactions/offsets_test.ts";
 export const ticketMutants: readonly Mutant[] = [
   {
     name: "late-end-accepted",
-    file: "lib/queue/groups/transactions.ts",
-    find: "if (ticket !== null && ticket !== ticketOf(known)) throw staleTicket(id);",
+    file: "lib/queue/coordinator/transactions/machine.ts",
+    find: "if (ticket !== null && ticket !== ticketOf(existing)) throw staleTicket(id);",
     put: "",
     breaks: "A delayed EndTxn commits or aborts the first half of the next transaction.",
     killers: [TICKETS],
   },
   {
     name: "late-add-accepted",
-    file: "lib/queue/groups/transactions.ts",
-    find: "if (ticket !== null && !mayJoin(known, ticket)) throw staleTicket(id);",
+    file: "lib/queue/coordinator/transactions/machine.ts",
+    find: "if (ticket !== null && !mayJoin(existing, ticket)) throw staleTicket(id);",
     put: "",
     breaks: "A delayed AddPartitionsToTxn opens a transaction whose timeout fences the producer.",
     killers: [TICKETS],
   },
   {
     name: "late-offsets-accepted",
-    file: "lib/queue/groups/machine.ts",
-    find: "if (ticket !== null) this.heldOffsets.requireTicket(producer, ticket);",
+    file: "lib/queue/coordinator/machine.ts",
+    find: "if (ticket !== null) this.pendingOffsets.requireTicket(producer, ticket);",
     put: "",
     breaks: "A delayed TxnOffsetCommit replaces the offsets of the next transaction.",
     killers: [TICKETS],
@@ -33,7 +35,7 @@ export const ticketMutants: readonly Mutant[] = [
   {
     name: "late-batch-accepted",
     file: "lib/queue/broker/batch_tickets.ts",
-    find: "if (ticket.present(header) === current) return;",
+    find: "if (ticket.ticketFor(header) === current) return;",
     put: "return;",
     breaks: "A delayed batch of an aborted transaction is committed with the next one.",
     killers: [TICKETS],
@@ -41,9 +43,9 @@ export const ticketMutants: readonly Mutant[] = [
   {
     name: "queued-request-uses-new-ticket",
     file: "lib/queue/kafka/tickets.ts",
-    find: "requestNumber <= responses && ",
+    find: "requestNumber <= responseCount && ",
     put: "",
-    breaks: "A delayed request passes for the retry of the one that waited before it.",
+    breaks: "A delayed request is mistaken for a retry of the request that was queued before it.",
     killers: [TICKETS],
   },
   {
@@ -64,8 +66,8 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "offsets-apply-in-commit-order",
-    file: "lib/queue/partition/groups.ts",
-    find: "if (kept.index !== 0 && kept.index < fence.index) return;",
+    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    find: "if (storedOffset.index !== 0 && storedOffset.index < fence.index) return;",
     put: "",
     breaks: "A slow commit moves a group's offset back, so messages are processed twice.",
     killers: [OFFSETS],
@@ -80,7 +82,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "replaced-member-holds-offsets",
-    file: "lib/queue/groups/machine.ts",
+    file: "lib/queue/coordinator/machine.ts",
     find: "if (memberId !== null) this.members.requireClassicMember(group, memberId);",
     put: "",
     breaks: "A static member commits offsets after another process has replaced it.",

@@ -1,4 +1,4 @@
-/** Mutants of `client.transaction`, and of the forwarding of transactional requests. */
+/** These mutants affect `client.transaction` and the forwarding of transactional requests. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -40,7 +40,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: "overlapping-transaction-commits",
     file: "lib/queue/client/consumer_progress.ts",
-    find: "    if (this.isOverlapped) throw overlap();\n",
+    find: "    if (this.isOverlapped) throw overlapError();\n",
     put: "",
     breaks: "A transaction commits the offsets of another one's input, which is then lost.",
     killers: [STATES],

@@ -1,4 +1,4 @@
-/** A copy of the tree, in which one mutant at a time is applied. */
+/** This module copies the repository and applies one mutant at a time to the copy. */
 
 import { cpSync } from "node:fs";
 import { join } from "@std/path";
@@ -6,7 +6,7 @@ import type { Mutant } from "./mutant.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
 
-/** Copies what tests need into a directory of its own. */
+/** Copies the files that the tests need into a temporary directory. */
 export function copyOfTree(): string {
   const copy = Deno.makeTempDirSync({ prefix: "trilog-mutants-" });
   for (const name of ["lib", "cmd", "tests", "main.ts", "deno.json", "deno.lock"]) {
@@ -15,7 +15,7 @@ export function copyOfTree(): string {
   return copy;
 }
 
-/** What `run` gives while a mutant is applied to the copy. */
+/** Calls `run` while a mutant is applied to the copy, and returns its result. */
 export async function mutated<Result>(
   copy: string,
   { name, file, find, put }: Mutant,

@@ -1,3 +1,5 @@
+/** This test runs the demo, which verifies that no message and no money is lost. */
+
 import { assertStringIncludes } from "@std/assert";
 import { runDemo } from "../e2e/demo.ts";
 

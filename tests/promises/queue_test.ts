@@ -1,11 +1,14 @@
-/** What the README promises of the queue, once each, on one cluster of real processes. */
+/**
+ * These tests check each of the README's promises about the queue once, on one cluster of real
+ * processes.
+ */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../clients/browser.ts";
-import { withoutRepeats } from "../clients/kafka/client.ts";
+import { withoutDuplicates } from "../clients/kafka/client.ts";
 import { kafkaClients } from "../clients/kafka/present.ts";
 import { eventually } from "../e2e/harness.ts";
-import { PersistentClient } from "../e2e/http_client.ts";
+import { RetryingClient } from "../e2e/http_client.ts";
 import { asText, numberedLines } from "../e2e/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
 import { findChromium } from "../programs.ts";
@@ -23,29 +26,29 @@ test("messages go from each Kafka client to trilog's and back", async ({ harness
     await cluster.createTopic(topic);
     const load = { topic, codec: "gzip", first: 0, count: COUNT, pauseMs: 0 };
     assertEquals(await client.produce(load), "failed 0", topic);
-    const consumed = await cluster.done(["consume", topic]);
-    assertEquals(withoutRepeats(client, consumed.trimEnd().split("\n").sort()), sent, topic);
-    assertEquals(withoutRepeats(client, await client.since(topic, 0)), sent, topic);
+    const consumed = await cluster.runOk(["consume", topic]);
+    assertEquals(withoutDuplicates(client, consumed.trimEnd().split("\n").sort()), sent, topic);
+    assertEquals(withoutDuplicates(client, await client.since(topic, 0)), sent, topic);
   }
 });
 
-test("a group goes on from what it committed", async ({ cluster, topic, group }) => {
+test("a group resumes at its committed offsets", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], text);
+  await cluster.runOk(["produce", topic], text);
   const consume = ["consume", topic, "--group", group];
-  const first = await cluster.done([...consume, "--max", "30"]);
-  assertEquals(first + await cluster.done(consume), text);
-  assertEquals(await cluster.done(consume), "");
+  const first = await cluster.runOk([...consume, "--max", "30"]);
+  assertEquals(first + await cluster.runOk(consume), text);
+  assertEquals(await cluster.runOk(consume), "");
 });
 
-test("a repeated request over HTTP takes no second message", async ({ cluster, topic }) => {
-  const http = cluster.managers.map(({ http }) => new PersistentClient([http!]));
+test("a retried HTTP request does not consume a second message", async ({ cluster, topic }) => {
+  const http = cluster.managers.map(({ http }) => new RetryingClient([http!]));
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], "one\ntwo\n");
-  const { consumer_id } = await http[0].done("POST /consumer/register", { topic });
+  await cluster.runOk(["produce", topic], "one\ntwo\n");
+  const { consumer_id } = await http[0].sendWithRetries("POST /consumer/register", { topic });
   const take = async (manager: number, request_id: string) => {
     const words = { topic, consumer_id, request_id };
-    return (await http[manager].done("POST /consumer/consume", words)).message;
+    return (await http[manager].sendWithRetries("POST /consumer/consume", words)).message;
   };
   const taken = [await take(0, "a"), await take(1, "a"), await take(2, "b"), await take(0, "c")];
   assertEquals(taken, ["one", "one", "two", null]);
@@ -68,15 +71,15 @@ if (chromium !== null) {
   });
 }
 
-test("a dead broker is explained, and after kill -9 of every server all is there", async ({ cluster, topic }) => {
+test("a dead broker is explained, and all data survives kill -9 of every server", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
-  await cluster.done(["produce", topic], text);
+  await cluster.runOk(["produce", topic], text);
   await cluster.brokers[1].process.kill();
   await eventually(
     "b2 to be missed",
     async () => /b2/.test((await cluster.run(["explain"])).stdout),
   );
-  await cluster.done(["produce", topic], "with two of three\n");
+  await cluster.runOk(["produce", topic], "with two of three\n");
   await cluster.crashAll();
-  assertStringIncludes(await cluster.done(["consume", topic]), `${text}with two of three\n`);
+  assertStringIncludes(await cluster.runOk(["consume", topic]), `${text}with two of three\n`);
 });

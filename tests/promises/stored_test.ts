@@ -1,6 +1,7 @@
 /**
- * What released versions stored opens, whole: directories of every kind, stopped cleanly and by
- * kill -9, give the answers that the release gave. tests/releases/make.ts made them.
+ * These tests check that this build opens all data that released versions stored. Data directories
+ * of every kind, whether stopped cleanly or by kill -9, must give the same responses as they did
+ * under the release. tests/releases/make.ts created the directories.
  */
 
 import { assertEquals } from "@std/assert";
@@ -21,7 +22,7 @@ interface Answers {
   readonly messages: Record<string, readonly [from: number, end: number, checksum: string]>;
   readonly groups: readonly { readonly words: readonly string[]; readonly answer: Json }[];
   readonly size: Json;
-  /** Releases before level 2 have no `trilog server`. */
+  /** This is absent for releases before feature level 2, which have no `trilog server`. */
   readonly server?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
@@ -29,21 +30,24 @@ interface Answers {
 
 const program = await Program.load();
 
-/** The parts of `actual` that `expected` has: later releases may say more. */
-function same(actual: Json | undefined, expected: Json): Json | undefined {
+/**
+ * Returns only the parts of `actual` that `expected` also has, because later releases may add
+ * fields.
+ */
+function projectOnto(actual: Json | undefined, expected: Json): Json | undefined {
   if (Array.isArray(expected) && Array.isArray(actual)) {
-    return actual.map((item, at) => at < expected.length ? same(item, expected[at])! : item);
+    return actual.map((item, at) => at < expected.length ? projectOnto(item, expected[at])! : item);
   }
   const isObject = (value: Json | undefined): value is { readonly [key: string]: Json } =>
     typeof value === "object" && value !== null && !Array.isArray(value);
   if (!isObject(expected) || !isObject(actual)) return actual;
   return Object.fromEntries(
-    Object.keys(expected).map((key) => [key, same(actual[key], expected[key])!]),
+    Object.keys(expected).map((key) => [key, projectOnto(actual[key], expected[key])!]),
   );
 }
 
 function assertSame(actual: Json, expected: Json): void {
-  assertEquals(same(actual, expected), expected);
+  assertEquals(projectOnto(actual, expected), expected);
 }
 
 function metricsOf(release: string): string[] {
@@ -53,7 +57,7 @@ function metricsOf(release: string): string[] {
   return metrics;
 }
 
-/** Runs a test with the unpacked folders of a release. */
+/** Runs a test on the unpacked data directories of a release. */
 async function withStored(
   release: string,
   test: (folder: string, answers: Answers) => Promise<void>,
@@ -70,7 +74,7 @@ async function withStored(
   }
 }
 
-/** Three managers, the first with HTTP, and three brokers. */
+/** Starts three managers, of which the first serves HTTP, and three brokers. */
 async function startQueue(data: string): Promise<{ bootstrap: string; http: string }> {
   const managers = [1, 2, 3].map((at) => [`m${at}`, freeAddress()]);
   const http = freeAddress();
@@ -87,13 +91,13 @@ async function startQueue(data: string): Promise<{ bootstrap: string; http: stri
   return { bootstrap, http: `http://${http}` };
 }
 
-async function done(words: readonly string[], input?: string): Promise<string> {
+async function runOk(words: readonly string[], input?: string): Promise<string> {
   const { code, stdout, stderr } = await program.run(words, input);
   if (code !== 0) throw new Error(`trilog ${words.join(" ")} ended with ${code}: ${stderr}`);
   return stdout;
 }
 
-/** Three nodes of the bank or the store; gives what a client of theirs is started with. */
+/** Starts three nodes of the bank or the store, and returns the arguments for a client. */
 async function startNodes(app: "atm" | "kv", data: string): Promise<readonly string[]> {
   const numbers = [1, 2, 3];
   const addresses = numbers.map(freeAddress);
@@ -107,8 +111,8 @@ async function startNodes(app: "atm" | "kv", data: string): Promise<readonly str
   return [app, "--connect", addresses.join(",")];
 }
 
-/** Keys whose time is over are not listed any more. */
-function living(answers: readonly Json[]): Json {
+/** Removes the keys that have expired since the responses were recorded. */
+function withoutExpiredKeys(answers: readonly Json[]): Json {
   const [{ entries, ...rest }] = answers as readonly [{ readonly entries: Json[] }];
   const nowMs = Date.now();
   return {
@@ -126,14 +130,15 @@ for (const release of RELEASES) {
     Deno.test(`the queue of ${release} opens, ${how}`, async () => {
       await withStored(release, async (folder, { messages, groups, size }) => {
         const { bootstrap, http } = await startQueue(join(folder, `queue-${end}`));
-        // Until the brokers have registered, clients look for them where the release had them.
+        // Retry, because clients use the brokers' old addresses until the brokers have registered
+        // again.
         const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
         const found = await eventually("all messages", read);
         assertEquals(found, messages);
         const at = ["--bootstrap", bootstrap];
         const checkPositions = async () => {
           for (const { words, answer } of groups) {
-            const text = await eventually("a group", () => done([...words, "--json", ...at]));
+            const text = await eventually("a group", () => runOk([...words, "--json", ...at]));
             assertSame(JSON.parse(text), answer);
           }
           const left = await eventually("a size", async () => {
@@ -144,18 +149,19 @@ for (const release of RELEASES) {
           assertSame(left, size);
         };
         await checkPositions();
-        // From the next level on they are kept elsewhere.
-        await eventually("the level to rise", () => done(["cluster", "level", "--raise", ...at]));
-        // A partition hands them over when it is written to.
+        // From the next feature level on, committed offsets are stored in the coordinator
+        // partitions.
+        await eventually("the level to rise", () => runOk(["cluster", "level", "--raise", ...at]));
+        // A partition migrates its committed offsets when it is next written to.
         await eventually("a home to have the positions of a partition", async () => {
           if (release === LEVEL_2_RELEASE) return true;
           await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
           const words = ["--group", "logs/0", "--records"];
-          const records = await done(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
+          const records = await runOk(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
           return records.includes("drop_positions");
         }, 120_000);
         await checkPositions();
-        await done(["produce", "logs", "--bootstrap", bootstrap], "one more\n");
+        await runOk(["produce", "logs", "--bootstrap", bootstrap], "one more\n");
         await eventually("all metrics", async () => {
           const present = new Set(await metricLines(http));
           assertEquals(metricsOf(release).filter((line) => !present.has(line)), []);
@@ -169,19 +175,22 @@ for (const release of RELEASES) {
         const atm = await startNodes("atm", join(folder, `atm-${end}`));
         const kv = await startNodes("kv", join(folder, `kv-${end}`));
         const questions = "accounts\nhistory acc1\nhistory acc2\n";
-        await eventually("a leader", () => done(atm, "accounts\n"));
-        await eventually("a leader", () => done(kv, "list\n"));
-        assertSame(jsonLines(await done([...atm, "--json"], questions)), bank as Json[]);
-        assertSame(living(jsonLines(await done([...kv, "--json"], "list\n"))), living(store));
-        // The request was carried out by the release.
-        await done(atm, "deposit acc2 7 --request-id once-1\n");
-        assertSame(jsonLines(await done([...atm, "--json"], questions)), bank as Json[]);
-        await done(kv, "set after upgrade\n");
+        await eventually("a leader", () => runOk(atm, "accounts\n"));
+        await eventually("a leader", () => runOk(kv, "list\n"));
+        assertSame(jsonLines(await runOk([...atm, "--json"], questions)), bank as Json[]);
+        assertSame(
+          withoutExpiredKeys(jsonLines(await runOk([...kv, "--json"], "list\n"))),
+          withoutExpiredKeys(store),
+        );
+        // The release already applied this request, so it must have no effect.
+        await runOk(atm, "deposit acc2 7 --request-id once-1\n");
+        assertSame(jsonLines(await runOk([...atm, "--json"], questions)), bank as Json[]);
+        await runOk(kv, "set after upgrade\n");
       });
     });
   }
 
-  Deno.test(`programs on trilog/raft find what they stored with ${release}`, async () => {
+  Deno.test(`programs that use trilog/raft read the data that they stored with ${release}`, async () => {
     await withStored(release, async (folder) => {
       const applied = [0, 1, 2].map(() => [] as string[]);
       const network = new Network();
@@ -211,7 +220,7 @@ for (const release of RELEASES) {
       const { bootstrap } = await startQueue(join(folder, "new"));
       const cluster = ["--bootstrap", bootstrap];
       const restore = ["cluster", "restore", join(folder, "backup"), ...cluster];
-      await eventually("three brokers", () => done(restore));
+      await eventually("three brokers", () => runOk(restore));
       const former: Library = await import(`file://${folder}/client.js`);
       const read = () => messagesOf(former, bootstrap, Object.keys(messages));
       const found = await eventually("all messages", read);
@@ -219,7 +228,7 @@ for (const release of RELEASES) {
         Object.values(all).map(([, , checksum]) => checksum);
       assertEquals(sums(found), sums(messages));
       const consume = ["consume", "orders", "--on-out-of-range", "error", "--max", "3"];
-      assertEquals((await done([...consume, ...cluster])).split("\n").length, 4);
+      assertEquals((await runOk([...consume, ...cluster])).split("\n").length, 4);
     });
   });
 }
@@ -235,8 +244,8 @@ async function startServer(folder: string, data: string) {
   const login = ["--user", STORED_USER.name, "--password-file"];
   login.push(secret("password", STORED_USER.password));
   return {
-    run: (words: readonly string[]) => done([...words, "--bootstrap", address, ...token]),
-    asUser: (words: readonly string[]) => done([...words, "--bootstrap", address, ...login]),
+    run: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...token]),
+    asUser: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...login]),
   };
 }
 

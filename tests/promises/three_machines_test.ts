@@ -1,4 +1,4 @@
-/** The commands of docs/security.md for three machines, run as they are written there. */
+/** This test runs the commands for three machines in docs/security.md exactly as written. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -6,24 +6,24 @@ import { eventually, onLinux } from "../e2e/harness.ts";
 
 const PAGE = new URL("../../docs/security.md", import.meta.url);
 
-/** Stands in for `ssh HOST COMMAND`: each machine is a directory here. */
+/** A replacement for `ssh HOST COMMAND` in which each machine is a local directory. */
 const SSH = `#!/bin/sh
 cd "$MACHINES/$1" && exec sh -c "$2"
 `;
-/** Stands in for `scp -p FILE... HOST:DIRECTORY`. */
+/** A replacement for `scp -p FILE... HOST:DIRECTORY`. */
 const SCP = `#!/bin/bash
 target=\${!#}
 exec cp -p "\${@:2:$#-2}" "$MACHINES/\${target%%:*}/\${target#*:}"
 `;
 
-/** The shell commands of the section, with addresses that lead to this machine. */
+/** Returns the shell commands of that section, with the addresses replaced by local ones. */
 function commandBlocks(network: string): string[] {
   const [, section] = Deno.readTextFileSync(PAGE).split("## Three machines\n");
   const blocks = [...section.split("\n## ")[0].matchAll(/^```\n(.*?)^```$/gms)];
   return blocks.map(([, commands]) => commands.replaceAll("10.0.0.", network));
 }
 
-// Only on Linux does every address of 127.0.0.0/8 lead to the machine itself.
+// Only Linux routes every address in 127.0.0.0/8 to the local machine.
 onLinux.test("the commands for three machines make a cluster with TLS, as they are written", async (harness) => {
   const root = harness.temporaryDirectory();
   const network = `127.${1 + Deno.pid % 250}.7.`;
@@ -51,9 +51,13 @@ onLinux.test("the commands for three machines make a cluster with TLS, as they a
       "HEALTHY: 3 brokers alive",
       '{"status":"success","topics":["logs"]}',
     ];
-    // A topic that is asked for while the servers start may be made without an answer.
-    const look = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
-    await eventually("the servers", async () => await shell("desk", look).status() === 0);
+    // Wait for the servers first. While they start, a topic may be created although its request
+    // fails.
+    const readOnlyCommands = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
+    await eventually(
+      "the servers",
+      async () => await shell("desk", readOnlyCommands).status() === 0,
+    );
     let shown = "";
     await eventually("the cluster to serve its clients", async () => {
       const client = shell("desk", use);

@@ -1,23 +1,25 @@
 /**
- * Builds of trilog from sources: released ones, that of this working tree, and a "next" one. Each is a
- * bundle with a script that runs it, so that a start takes no longer than that of the single file.
+ * This module builds trilog from the sources of a release, of this working tree, or of a simulated
+ * next release. Each build is a bundle with a launcher script, so that it starts as quickly as the
+ * binary.
  */
 
 import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import { findProgram, outputOf } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-/** The last release whose servers know the first level only. */
-export const RELEASED = "a208c724";
+/** The last release whose servers support only feature level 1. */
+export const LEVEL_1_RELEASE = "a208c724";
 
-/** The last release whose servers know levels 1 and 2 only. */
+/** The last release whose servers support only feature levels 1 and 2. */
 export const LEVEL_2_RELEASE = "e70965e8";
 
-/** All releases, oldest first. Each has a folder of its name here. */
+/** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = ["2379b67", "a208c72", LEVEL_2_RELEASE] as const;
 
-/** Whether this repository has the sources of a commit: a shallow clone has not. */
+/** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {
   const args = ["cat-file", "-e", `${commit}^{commit}`];
   const options = { cwd: ROOT, stdout: "null", stderr: "null" } as const;
@@ -25,7 +27,7 @@ export function hasSources(commit: string): boolean {
   return git !== null && new Deno.Command(git, { args, ...options }).outputSync().success;
 }
 
-/** A text of a source file, and what takes its place. */
+/** A text in a source file and its replacement. */
 export interface Patch {
   readonly file: string;
   readonly find: string;
@@ -34,7 +36,7 @@ export interface Patch {
 
 const extracted = new Map<string, Promise<string>>();
 
-/** A directory with the sources of a commit; it is removed when the tests end. */
+/** Returns a directory with the sources of a commit. It is removed when the tests end. */
 export function sourcesOf(commit: string): Promise<string> {
   return extracted.getOrInsertComputed(commit, extract);
 }
@@ -46,20 +48,13 @@ async function extract(commit: string): Promise<string> {
   return sources;
 }
 
-/** A directory that is removed when the tests end. */
-export function temporaryDirectory(): string {
-  const directory = Deno.makeTempDirSync({ prefix: "trilog-builds-" });
-  addEventListener("unload", () => Deno.removeSync(directory, { recursive: true }));
-  return directory;
-}
-
-/** The program of a commit, as a script in `directory`. */
+/** Builds a commit and returns the path of its launcher script in `directory`. */
 export async function buildReleased(directory: string, commit: string): Promise<string> {
   return await bundle(await sourcesOf(commit), join(directory, commit));
 }
 
-/** The program of this working tree, with `patches`. */
-export async function buildPresent(
+/** Builds this working tree with `patches` applied. */
+export async function buildCurrent(
   directory: string,
   name: string,
   patches: readonly Patch[] = [],

@@ -1,24 +1,29 @@
-/** Clients of this build ask servers of a lower level for nothing that these would call malformed. */
+/**
+ * These tests check that clients of this build send no request that servers at a lower feature
+ * level would reject as malformed.
+ */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import type { Codec } from "../../lib/base/codec.ts";
 import { FIRST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
+import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
 import { withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import {
-  buildPresent,
+  buildCurrent,
   buildReleased,
   hasSources,
+  LEVEL_1_RELEASE,
   LEVEL_2_RELEASE,
-  RELEASED,
   sourcesOf,
-  temporaryDirectory,
 } from "./builds.ts";
 import { Program } from "./program.ts";
 
-const ignore = !hasSources(RELEASED);
+const ignore = !hasSources(LEVEL_1_RELEASE);
 
 type AnyMethod = present.Method<unknown, unknown>;
 
@@ -27,7 +32,9 @@ function methodsOf(module: object): Map<string, AnyMethod> {
   return new Map(methods.map((method: AnyMethod) => [method.name, method]));
 }
 
-/** What a form says to a list without fields: how many it has. */
+/**
+ * Decodes an empty list and returns the resulting error text, which states the codec's field count.
+ */
 function countOf(codec: Codec<unknown>, level: number): string {
   try {
     // The decoded value is not compared, because it holds the defaults of later levels' fields.
@@ -39,7 +46,10 @@ function countOf(codec: Codec<unknown>, level: number): string {
 }
 
 for (
-  const [release, level] of [[RELEASED, FIRST_LEVEL], [LEVEL_2_RELEASE, SECOND_LEVEL]] as const
+  const [release, level] of [[LEVEL_1_RELEASE, FIRST_LEVEL], [
+    LEVEL_2_RELEASE,
+    SECOND_LEVEL,
+  ]] as const
 ) {
   Deno.test(`methods and fields that ${release} does not have are declared with their level`, {
     ignore: !hasSources(release),
@@ -47,7 +57,8 @@ for (
     const path = join(await sourcesOf(release), "lib/queue/protocol/mod.ts");
     const former = methodsOf(await import(toFileUrl(path).href));
     assertEquals(former.size > 40, true);
-    for (const [name, { request, answer, later }] of methodsOf(present)) {
+    const current = methodsOf({ ...present, ...brokerRegistrations, ...managerRegistrations });
+    for (const [name, { request, answer, later }] of current) {
       const old = former.get(name);
       assertEquals(old === undefined, (later?.since ?? FIRST_LEVEL) > level, name);
       if (old === undefined) continue;
@@ -57,21 +68,21 @@ for (
   });
 }
 
-const WISHES: readonly (readonly [words: readonly string[], refusal: string])[] = [
-  [["topic", "create", "own", "--auto-create", "off"], "Cannot set more of a topic than its"],
-  [["topic", "alter", "logs", "--auto-create", "off"], "Cannot set more of a topic than its"],
+const NEWER_COMMANDS: readonly (readonly [words: readonly string[], refusal: string])[] = [
+  [["topic", "create", "own", "--auto-create", "off"], "Cannot set topic options other than"],
+  [["topic", "alter", "logs", "--auto-create", "off"], "Cannot set topic options other than"],
   [["work", "logs", "--group", "g", "--", "true"], "Cannot use work groups"],
 ];
 
-for (const build of [RELEASED, "this build with --max-level 1"]) {
-  Deno.test(`what came later is refused by name beside servers of ${build}`, {
-    ignore: ignore && build === RELEASED,
+for (const build of [LEVEL_1_RELEASE, "this build with --max-level 1"]) {
+  Deno.test(`newer features are refused with a specific error against servers of ${build}`, {
+    ignore: ignore && build === LEVEL_1_RELEASE,
   }, async () => {
-    const isOld = build === RELEASED;
+    const isOld = build === LEVEL_1_RELEASE;
     const directory = temporaryDirectory();
     const servers = isOld
-      ? await buildReleased(directory, RELEASED)
-      : await buildPresent(directory, "present");
+      ? await buildReleased(directory, LEVEL_1_RELEASE)
+      : await buildCurrent(directory, "present");
     const program = await Program.load();
     await withHarness(async (harness) => {
       const flags = isOld ? [] : ["--max-level", "1"];
@@ -82,13 +93,13 @@ for (const build of [RELEASED, "this build with --max-level 1"]) {
         const at = words.includes("--") ? words.indexOf("--") : words.length;
         return program.run(words.toSpliced(at, 0, "--bootstrap", cluster.bootstrap));
       };
-      for (const [words, refusal] of WISHES) {
+      for (const [words, refusal] of NEWER_COMMANDS) {
         const { code, stderr } = await run(...words);
         assertStringIncludes(stderr, refusal);
         assertStringIncludes(stderr, "the server is of level 1, which does not have that yet");
         assertEquals(code, 1);
       }
-      // What can be had without it is there.
+      // Commands that do not need the newer features still work.
       assertEquals((await run("topic", "describe", "logs")).code, 0);
       assertEquals((await run("topic", "list")).stdout, "logs\n");
     }, servers);

@@ -1,26 +1,31 @@
-/** What running commands shows: the keys that `--json` prints, and exit statuses. */
+/**
+ * This module runs commands and records the keys of their `--json` output and their exit statuses.
+ */
 
-import { eventually, type Finished } from "../e2e/harness.ts";
+import { eventually, type ProcessResult } from "../e2e/harness.ts";
 import type { Started } from "./program.ts";
 
 export interface Runner {
-  run(words: readonly string[], input?: string): Promise<Finished>;
-  /** Resolves when it has written something. */
+  run(words: readonly string[], input?: string): Promise<ProcessResult>;
+  /** Starts a command, and resolves when it has produced output. */
   start(words: readonly string[]): Promise<Started>;
 }
 
-export interface Surroundings {
+export interface Environment {
   readonly runner: Runner;
-  /** For commands that start servers as processes; without it they are left out. */
+  /**
+   * The runner for commands that start server processes. If it is absent, those commands are
+   * skipped.
+   */
   readonly processes?: Runner;
-  /** Names of the commands that there are. */
+  /** The names of the commands that the build has. */
   readonly commands: ReadonlySet<string>;
   /** An empty directory. */
   readonly folder: string;
   readonly freePort: () => number;
 }
 
-/** `[{ a: { b: 1 } }]` has the keys `[].a` and `[].a.b`. */
+/** Yields the key paths of a value. For example, `[{ a: { b: 1 } }]` has `[].a` and `[].a.b`. */
 function* keysOf(value: unknown, path = ""): Generator<string> {
   if (Array.isArray(value)) {
     for (const item of value) yield* keysOf(item, `${path}[]`);
@@ -37,13 +42,13 @@ function* keysOf(value: unknown, path = ""): Generator<string> {
 export class Findings {
   readonly lines = new Set<string>();
 
-  constructor(private readonly surroundings: Surroundings) {}
+  constructor(private readonly surroundings: Environment) {}
 
   has(command: string): boolean {
     return this.surroundings.commands.has(command);
   }
 
-  /** Runs a command that must succeed; notes the keys that it prints. */
+  /** Runs a command that must succeed, and records the keys that it prints. */
   async json(command: string, words: readonly string[], input?: string): Promise<void> {
     if (!this.has(command)) return;
     const all = [...command.split(" "), "--json", ...words];
@@ -53,25 +58,25 @@ export class Findings {
     this.keys(command, stdout);
   }
 
-  /** The same for one that may be repeated until it succeeds. */
+  /** Works like {@link json}, but retries the command until it succeeds. */
   async eventually(command: string, words: readonly string[]): Promise<void> {
     await eventually(`trilog ${command}`, () => this.json(command, words).then(() => true));
   }
 
-  /** Notes the exit status of a command. */
+  /** Runs a command and records its exit status. */
   async exit(
     command: string,
     end: string,
     words: readonly string[],
     input?: string,
-  ): Promise<Finished | null> {
+  ): Promise<ProcessResult | null> {
     if (!this.has(command)) return null;
     const ran = await this.surroundings.runner.run([...command.split(" "), ...words], input);
     this.lines.add(`exit ${command}, ${end}: ${ran.code}`);
     return ran;
   }
 
-  /** Notes the exit status after each signal. */
+  /** Records a command's exit status after SIGINT and after SIGTERM. */
   async signals(command: string, words: (at: number) => readonly string[]): Promise<void> {
     for (const [at, signal] of (["SIGINT", "SIGTERM"] as const).entries()) {
       const started = await this.surroundings.runner.start([...command.split(" "), ...words(at)]);
@@ -79,7 +84,7 @@ export class Findings {
     }
   }
 
-  /** As {@link json}, for a command that ends with another status. */
+  /** Works like {@link json} for a command that exits with a nonzero status. */
   async failing(command: string, end: string, words: readonly string[]): Promise<void> {
     const ran = await this.exit(command, end, ["--json", ...words]);
     if (ran !== null) this.keys(command, ran.stdout);

@@ -9,19 +9,19 @@ import { join, toFileUrl } from "@std/path";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import { pack } from "../../lib/base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
-import { GroupMachine } from "../../lib/queue/groups/machine.ts";
+import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { deploymentScheduleOf } from "../../lib/tools/sim/deployment/faults.ts";
+import { deploymentScheduleOf } from "../../lib/verify/sim/deployment/faults.ts";
 import {
   type DeploymentOptions,
   deploymentOptionsOf,
-} from "../../lib/tools/sim/deployment/options.ts";
+} from "../../lib/verify/sim/deployment/options.ts";
 import {
   DeploymentSimulation,
   MICROTASK_TURNS,
-} from "../../lib/tools/sim/deployment/simulation.ts";
-import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
+} from "../../lib/verify/sim/deployment/simulation.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { hasSources, LEVEL_2_RELEASE, sourcesOf } from "./builds.ts";
 
 const MACHINES = [
@@ -30,9 +30,12 @@ const MACHINES = [
   [PartitionMachine, "queue/partition/machine.ts"],
 ] as const;
 
+/** The release calls `applyEmptied` by another name. */
+type ReleasedMachine = StateMachine & { passOver(context: ApplyContext): void };
+
 const SNAPSHOT_EVERY = 20;
 
-/** Gives every state machine a twin of the release until it is disposed. */
+/** Pairs every state machine with a twin from the release, until this object is disposed. */
 class Twins {
   /** Differences are collected because a replica would catch an error of its state machine. */
   readonly differences: string[] = [];
@@ -44,17 +47,17 @@ class Twins {
     const lib = toFileUrl(join(await sourcesOf(LEVEL_2_RELEASE), "lib")).href;
     for (const [{ name, prototype }, file] of MACHINES) {
       const { [name]: Released } = await import(`${lib}/${file}`);
-      twins.accompany(name, prototype, () => new Released());
+      twins.attachTwin(name, prototype, () => new Released());
     }
     return twins;
   }
 
-  private accompany(name: string, prototype: StateMachine, newTwin: () => StateMachine): void {
+  private attachTwin(name: string, prototype: StateMachine, newTwin: () => StateMachine): void {
     const twins = new WeakMap<StateMachine, StateMachine>();
     const twinOf = (machine: StateMachine) => twins.getOrInsertComputed(machine, newTwin);
-    const { apply, passOver, restore } = prototype;
+    const { apply, applyEmptied, restore } = prototype;
     const compare = this.compare.bind(this, name);
-    this.originals.push(() => Object.assign(prototype, { apply, passOver, restore }));
+    this.originals.push(() => Object.assign(prototype, { apply, applyEmptied, restore }));
     prototype.apply = function (command, context) {
       const answer = apply.call(this, command, context);
       const twin = twinOf(this);
@@ -69,16 +72,22 @@ class Twins {
       restore.call(this, snapshot);
       twinOf(this).restore(snapshot);
     };
-    if (passOver === undefined) return;
-    prototype.passOver = function (context) {
-      passOver.call(this, context);
-      twinOf(this).passOver!(context);
+    if (applyEmptied === undefined) return;
+    prototype.applyEmptied = function (context) {
+      applyEmptied.call(this, context);
+      (twinOf(this) as ReleasedMachine).passOver(context);
     };
   }
 
-  private compare(name: string, at: ApplyContext, what: string, own: unknown, old: unknown): void {
+  private compare(
+    name: string,
+    at: ApplyContext,
+    what: string,
+    current: unknown,
+    old: unknown,
+  ): void {
     this.compared.set(name, (this.compared.get(name) ?? 0) + 1);
-    if (String(own) !== String(old)) this.differences.push(`${name}: ${what} at ${at.index}`);
+    if (String(current) !== String(old)) this.differences.push(`${name}: ${what} at ${at.index}`);
   }
 
   [Symbol.dispose](): void {
@@ -94,18 +103,22 @@ async function run(seed: number, overrides: Partial<DeploymentOptions>): Promise
   await new DeploymentSimulation(seed, options, faults, new Scheduler(MICROTASK_TURNS)).run();
 }
 
-Deno.test(`at level 2 the state machines answer and store as those of ${LEVEL_2_RELEASE}`, {
-  ignore: !hasSources(LEVEL_2_RELEASE),
-}, async () => {
-  using twins = await Twins.start();
-  for (const seed of [1, 2, 3, 4]) {
-    await run(seed, { isUpgraded: false, newLevel: SECOND_LEVEL, copiers: 1 + seed % 2 });
-    assertEquals(twins.differences.slice(0, 5), [], `seed ${seed}`);
-  }
-  for (const [{ name }] of MACHINES) assert(twins.compared.get(name)! > 1_000, name);
-});
+Deno.test(
+  `at feature level 2 the state machines return and store the same as those of ${LEVEL_2_RELEASE}`,
+  {
+    ignore: !hasSources(LEVEL_2_RELEASE),
+  },
+  async () => {
+    using twins = await Twins.start();
+    for (const seed of [1, 2, 3, 4]) {
+      await run(seed, { isUpgraded: false, newLevel: SECOND_LEVEL, copiers: 1 + seed % 2 });
+      assertEquals(twins.differences.slice(0, 5), [], `seed ${seed}`);
+    }
+    for (const [{ name }] of MACHINES) assert(twins.compared.get(name)! > 1_000, name);
+  },
+);
 
-Deno.test("simulated clusters rise from level 2 under faults, transactions and jobs", async () => {
+Deno.test("simulated clusters upgrade from feature level 2 under faults, transactions and jobs", async () => {
   for (const seed of [5, 6, 7, 8]) {
     await run(seed, {
       isUpgraded: true,

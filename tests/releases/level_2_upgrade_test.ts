@@ -1,22 +1,17 @@
 /**
- * Three `trilog server` processes of the last release are replaced one by one, and the level is
- * raised, while transactions and jobs of that release's library and of a Kafka client run.
+ * This test replaces three `trilog server` processes of the last release one by one and then raises
+ * the feature level. Meanwhile, that release's client library and a Kafka client run transactions
+ * and jobs.
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import type { Client } from "trilog/client";
+import { temporaryDirectory } from "../surroundings.ts";
 import { kafkaOf } from "../clients/kafka/kafkajs_client.ts";
 import { eventually, type Harness, sleep, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import {
-  buildPresent,
-  buildReleased,
-  hasSources,
-  LEVEL_2_RELEASE,
-  sourcesOf,
-  temporaryDirectory,
-} from "./builds.ts";
+import { buildCurrent, buildReleased, hasSources, LEVEL_2_RELEASE, sourcesOf } from "./builds.ts";
 import { replace } from "./upgrading.ts";
 
 /** Commits one value to the topics `left` and `right` in one transaction. */
@@ -62,7 +57,10 @@ async function releasedLibrary(harness: Harness, bootstrap: string[]): Promise<C
     }, { id: "library" });
 }
 
-/** Like an application, it replaces its producer after any error. */
+/**
+ * Returns a function that commits through a Kafka client. Like an application, it replaces its
+ * producer after any error.
+ */
 function kafkaClient(harness: Harness, bootstrap: string[]): Commit {
   const kafka = kafkaOf(bootstrap.join(","));
   const newProducer = () => kafka.producer({ transactionalId: "kafka", maxInFlightRequests: 1 });
@@ -92,8 +90,8 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
     const process = three.start(number, "--join", cluster.bootstrap);
     return { process, args: process.args };
   });
-  await three.grown(3, 3);
-  for (const topic of ["left", "right"]) await cluster.done(["topic", "create", topic]);
+  await three.waitForSize(3, 3);
+  for (const topic of ["left", "right"]) await cluster.runOk(["topic", "create", topic]);
   const flags = ["--bootstrap", cluster.bootstrap];
   const worker = harness.start(
     "work",
@@ -114,7 +112,7 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
   const progress = () => Promise.all(loads.map((load) => load.progress()));
   try {
     await progress();
-    // The first server goes back to the old build once, which is allowed until the level rises.
+    // The first server is rolled back once, which is allowed until the feature level is raised.
     for (
       const [at, build] of [[0, present], [1, present], [0, old], [2, present], [
         0,
@@ -138,7 +136,7 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
   }
 
   const read = async (topic: string) =>
-    (await cluster.done(["consume", topic])).trimEnd().split("\n");
+    (await cluster.runOk(["consume", topic])).trimEnd().split("\n");
   const committed = await eventually("every acknowledged transaction, whole", async () => {
     const [left, right] = [await read("left"), await read("right")];
     assertEquals(left.toSorted(), right.toSorted());
@@ -158,6 +156,6 @@ Deno.test(`servers of ${LEVEL_2_RELEASE} are upgraded under transactions and job
 }, async () => {
   const directory = temporaryDirectory();
   const old = await buildReleased(directory, LEVEL_2_RELEASE);
-  const present = await buildPresent(directory, "present");
+  const present = await buildCurrent(directory, "present");
   await withHarness((harness) => upgrade(harness, old, present), old);
 });

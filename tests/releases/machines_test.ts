@@ -1,6 +1,7 @@
 /**
- * The state machines of the level-1 release and those of this working tree take the same random commands
- * at the level that both know: answers, checksums and snapshots are the same, byte by byte.
+ * These tests apply the same random commands at feature level 1 to the state machines of the
+ * level-1 release and of this working tree. Results, checksums and snapshots must be identical byte
+ * for byte.
  */
 
 import { assertEquals } from "@std/assert";
@@ -20,20 +21,20 @@ import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { createConfiguredTopic } from "../../lib/queue/metadata/topic_options.ts";
 import { encodeCommand, type PartitionCommand } from "../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { bankWorkload } from "../../lib/tools/sim/bank.ts";
-import { kvWorkload } from "../../lib/tools/sim/kv.ts";
-import { draws } from "../queue/metadata/draws.ts";
+import { bankWorkload } from "../../lib/verify/sim/bank.ts";
+import { kvWorkload } from "../../lib/verify/sim/kv.ts";
+import { commandGenerators } from "../queue/metadata/random_commands.ts";
 import { unlimited } from "../queue/metadata/fixture.ts";
 import { sentBy } from "../queue/partition/support.ts";
-import { hasSources, RELEASED, sourcesOf } from "./builds.ts";
+import { hasSources, LEVEL_1_RELEASE, sourcesOf } from "./builds.ts";
 
-const ignore = !hasSources(RELEASED);
+const ignore = !hasSources(LEVEL_1_RELEASE);
 const SEEDS = 12;
 const STEPS = 300;
 
 interface Kind {
   readonly name: string;
-  /** File and class of the machine within lib. */
+  /** The file, relative to lib, and the class of the state machine. */
   readonly file: string;
   readonly className: string;
   readonly hasSessions: boolean;
@@ -41,13 +42,13 @@ interface Kind {
   draw(random: Prng, machine: StateMachine): Uint8Array;
 }
 
-/** What a newer client may send: nonsense at the first level. */
+/** Returns a command that a newer client may send, which is invalid at feature level 1. */
 const newer = () => {
   const fields = { name: "n", partitions: 1, settings: unlimited, options: [] };
   return encodeMetadata(createConfiguredTopic, fields);
 };
 
-function nonsense(random: Prng): Uint8Array {
+function randomGarbage(random: Prng): Uint8Array {
   const parts: Packable[] = [random.below(14), "x", random.below(9), null, [1], true];
   return pack(random.shuffled(parts).slice(0, random.below(6)));
 }
@@ -91,7 +92,10 @@ const kinds: readonly Kind[] = [
     newMachine: () => new MetadataMachine(),
     draw(random, machine) {
       if (random.chance(0.03)) return newer();
-      const [command, fields] = random.pick(draws)(random, (machine as MetadataMachine).state);
+      const [command, fields] = random.pick(commandGenerators)(
+        random,
+        (machine as MetadataMachine).state,
+      );
       return encodeMetadata(command, fields, random.chance(0.3) ? `q${random.below(20)}` : "");
     },
   },
@@ -125,10 +129,10 @@ const kinds: readonly Kind[] = [
 
 for (const kind of kinds) {
   Deno.test(
-    `the machine of the ${kind.name} is that of ${RELEASED} at the first level`,
+    `the ${kind.name} state machine matches that of ${LEVEL_1_RELEASE} at feature level 1`,
     { ignore },
     async () => {
-      const lib = toFileUrl(join(await sourcesOf(RELEASED), "lib")).href;
+      const lib = toFileUrl(join(await sourcesOf(LEVEL_1_RELEASE), "lib")).href;
       const { [kind.className]: Old } = await import(`${lib}/${kind.file}`);
       const { SessionMachine: OldSessions } = await import(`${lib}/consensus/node/sessions.ts`);
       const newOld = (): StateMachine => kind.hasSessions ? new OldSessions(new Old()) : new Old();
@@ -145,8 +149,8 @@ function compare(kind: Kind, newOld: () => StateMachine, random: Prng, seed: num
   let sequence = 0;
   for (let index = 1; index <= STEPS; index += 1) {
     const context = { index, term: 1, timeMs: 1_700_000_000_000 + index * 1_000 };
-    const drawn = random.chance(0.05) ? nonsense(random) : kind.draw(random, inner);
-    // Some requests come again, under the number of an earlier one.
+    const drawn = random.chance(0.05) ? randomGarbage(random) : kind.draw(random, inner);
+    // Some requests are retries that reuse an earlier sequence number.
     sequence += Number(!random.chance(0.05));
     const lowestUnacknowledged = Math.max(1, sequence - 5);
     const request = { session: 1, sequence, lowestUnacknowledged, commands: [drawn] };
@@ -162,7 +166,7 @@ function compare(kind: Kind, newOld: () => StateMachine, random: Prng, seed: num
     if (index % 30 !== 0) continue;
     const [stored, expected] = [present.snapshot(1), old.snapshot()];
     assertEquals(stored, expected, place);
-    // Each goes on from what the other one stored.
+    // Each state machine restores the other's snapshot and continues from it.
     inner = kind.newMachine();
     present = wrapped();
     old = newOld();

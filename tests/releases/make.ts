@@ -1,6 +1,6 @@
 /**
- * Makes what is kept of a release: the data that its servers stored, their answers, and its
- * client library.
+ * This script creates the fixtures of a release, which are the data that its servers stored, their
+ * responses, and its client library.
  *
  *     git worktree add /tmp/release COMMIT && (cd /tmp/release && deno task compile)
  *     deno run -A --no-check tests/releases/make.ts /tmp/release COMMIT
@@ -8,7 +8,7 @@
 
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, Harness, type Running, sleep } from "../e2e/harness.ts";
+import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
 import { STORED_PORTS } from "../e2e/ports.ts";
 import { outputOf } from "../programs.ts";
 import { messagesOf } from "./messages.ts";
@@ -29,7 +29,7 @@ const address = (port: number) => `127.0.0.1:${base + port}`;
 const bootstrap = [1, 2, 3].map(address).join(",");
 const http = `http://${address(201)}`;
 
-const done = harness.done.bind(harness);
+const done = harness.runOk.bind(harness);
 const queue = (args: readonly string[], input = "") =>
   done([...args, "--bootstrap", bootstrap], input);
 
@@ -55,12 +55,12 @@ async function bundle(name: string): Promise<string> {
   return file;
 }
 
-/** Copies a stopped folder of data to where it is packed from. */
+/** Copies the data directory of stopped servers into the folder that is packed. */
 function keep(folder: string, name: string): void {
   copySync(join(work, folder), join(work, "kept", name));
 }
 
-async function up(): Promise<{ readonly run: Running; readonly pids: readonly number[] }> {
+async function up(): Promise<{ readonly run: RunningProcess; readonly pids: readonly number[] }> {
   const flags = ["--base-port", String(base), "--segment-bytes", "16KiB"];
   const run = harness.start("up", "--data", join(work, "queue"), ...flags);
   await run.line("stdout", /^ready/);
@@ -134,7 +134,7 @@ async function makeQueue(client: string): Promise<object> {
   return answers;
 }
 
-/** One `trilog server` with the features of level 2, and its backup. */
+/** Records one `trilog server` that uses the features of level 2, and its backup. */
 async function makeServer(client: string): Promise<object> {
   const secret = (name: string, text: string) => {
     Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
@@ -164,7 +164,7 @@ async function makeServer(client: string): Promise<object> {
   return answers;
 }
 
-/** Three nodes of the bank or the store; `input`: commands, one a line. */
+/** Records three nodes of the bank or the store. `input` has one command per line. */
 async function makeNodes(
   program: "atm" | "kv",
   port: number,
@@ -195,7 +195,10 @@ async function makeNodes(
   return answers;
 }
 
-/** What three servers of Raft as a module stored: 40 commands, and a snapshot of half of them. */
+/**
+ * Records what three servers of the embedded Raft module store after 40 commands and a snapshot of
+ * the first 20.
+ */
 async function makeRaft(path: string): Promise<void> {
   const { make, MemoryPersister, Network } = await import(path);
   const network = new Network();

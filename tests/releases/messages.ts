@@ -1,4 +1,4 @@
-/** What partitions hold, as the client library of any release reads it. */
+/** This module reads the contents of partitions with the client library of any release. */
 
 interface Reader {
   readonly offset: number;
@@ -13,7 +13,7 @@ interface Read {
   readonly headers: readonly { readonly key: string; readonly value: Uint8Array | null }[];
 }
 
-/** The part of a client library that is used here. */
+/** The part of a client library that this module uses. */
 export interface Library {
   readonly Client: {
     connect(options: { readonly bootstrap: readonly string[] }): Promise<{
@@ -24,7 +24,10 @@ export interface Library {
   };
 }
 
-/** By partition, such as `logs/0`: first and last offset, and a checksum of all messages. */
+/**
+ * Returns, for each partition such as `logs/0`, the first and last offset and a checksum of all
+ * messages.
+ */
 export async function messagesOf(
   { Client }: Library,
   bootstrap: string,

@@ -1,6 +1,7 @@
 /**
- * What the sources of the next release may look like: a level more, with a field more of a command and of
- * the state, another command in the log, and another outcome of a command.
+ * This module defines patches that simulate a future release. They add a feature level, a field of
+ * a command and of the state, and a new log command, and they change the result of an existing
+ * command.
  */
 
 import type { Patch } from "./builds.ts";
@@ -11,7 +12,7 @@ const COMMANDS = "lib/queue/partition/commands.ts";
 
 export const nextRelease: readonly Patch[] = [
   { file: LEVELS, find: "HIGHEST_LEVEL = 3;", put: "HIGHEST_LEVEL = 4;" },
-  // Topics have an owner.
+  // Topics get an owner field.
   {
     file: "lib/queue/protocol/metadata.ts",
     find: "  settings: topicSettings,\n}, changed);",
@@ -20,46 +21,49 @@ export const nextRelease: readonly Patch[] = [
   {
     file: "lib/queue/metadata/state.ts",
     find: "  partitions: t.list(partitionCodec),\n",
-    put: '  partitions: t.list(partitionCodec),\n  owner: t.since(4, t.text, ""),\n',
+    put: "  partitions: t.list(partitionCodec),\n" +
+      '  authenticatedLogin: t.since(4, t.text, ""),\n',
   },
   {
     file: TOPICS,
     find: "      settings: fields.settings,\n",
-    put: "      settings: fields.settings,\n      owner: fields.owner,\n",
+    put: "      settings: fields.settings,\n" +
+      "      authenticatedLogin: fields.authenticatedLogin,\n",
   },
   {
-    file: "lib/tools/operations/managers_client.ts",
+    file: "lib/cli/shared/managers_client.ts",
     find: "name, partitions, settings };",
-    put: 'name, partitions, settings, owner: name.startsWith("owned") ? "me" : "" };',
+    put: 'name, partitions, settings, authenticatedLogin: name.startsWith("owned") ? "me" : "" };',
   },
-  // What exists already is refused in other words.
+  // The error for an existing topic gets a different message.
   {
     file: TOPICS,
-    find: "`Cannot ${act}: it exists`",
-    put: "`Cannot ${act}: ${(level ?? 1) >= 4 ? 'there is one of that name' : 'it exists'}`",
+    find: "`Cannot ${action}: it exists`",
+    put: "`Cannot ${action}: ${(level ?? 1) >= 4 ? 'there is one of that name' : 'it exists'}`",
   },
   {
     file: TOPICS,
-    find: "  apply(state, fields, { timeMs }) {\n    const act = `create topic",
-    put: "  apply(state, fields, { timeMs, level }) {\n    const act = `create topic",
+    find: "  apply(state, fields, { timeMs }) {\n    const action = `create topic",
+    put: "  apply(state, fields, { timeMs, level }) {\n    const action = `create topic",
   },
-  // Offsets of groups are committed by another command.
+  // A new command commits the offsets of groups.
   {
     file: COMMANDS,
-    find: "  commit: form(2,",
-    put: "  commit_again: form(200, { group: t.name, generation: t.whole, member: t.token, " +
-      "offset: t.whole }, 4),\n  commit: form(2,",
+    find: "  commit: defineCommand(2,",
+    put: "  commit_again: defineCommand(200, { group: t.name, generation: t.whole, member: " +
+      "t.token, offset: t.whole }, 4),\n" + "  commit: defineCommand(2,",
   },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
-    file: "lib/queue/partition/positions.ts",
+    file: "lib/queue/coordinator/consumer_groups/state/offset_tables.ts",
     find: '    case "commit":\n',
     put: '    case "commit_again":\n    case "commit":\n',
   },
   {
-    file: "lib/queue/broker/homes.ts",
-    find: "move(led.positions, place, command)",
-    put: 'move(led.positions, place, home.replica.level >= 4 && command.kind === "commit" ? ' +
-      '{ ...command, kind: "commit_again" } : command)',
+    file: "lib/queue/coordinator/service/coordinator_service.ts",
+    find: "changeOffset(leadership.offsetManager, partitionRef, command)",
+    put:
+      "changeOffset(leadership.offsetManager, partitionRef, coordinatorPartition.replica.level >= " +
+      '4 && command.kind === "commit" ? { ...command, kind: "commit_again" } : command)',
   },
 ];

@@ -1,8 +1,11 @@
-/** Commands that operate clusters, and those that start clusters of their own. */
+/**
+ * This module records the outcomes of commands that administer a cluster or start their own
+ * cluster.
+ */
 
 import { join } from "@std/path";
 import { eventually } from "../e2e/harness.ts";
-import type { Findings, Surroundings } from "./findings.ts";
+import type { Environment, Findings } from "./findings.ts";
 import type { Started } from "./program.ts";
 
 interface Server extends Started {
@@ -10,9 +13,9 @@ interface Server extends Started {
   readonly address: string;
 }
 
-/** Managers and brokers, each with a directory in `folder`. */
+/** Managers and brokers, each of which has a directory in `folder`. */
 export interface ServedQueue {
-  /** Flags of clients. */
+  /** The flags with which clients connect. */
   readonly cluster: readonly [flag: string, managers: string];
   readonly managers: Server[];
   readonly brokers: Server[];
@@ -21,7 +24,7 @@ export interface ServedQueue {
 }
 
 export async function serveQueue(
-  { runner, folder, freePort }: Surroundings,
+  { runner, folder, freePort }: Environment,
   managerIds: readonly string[],
   brokerIds: readonly string[],
 ): Promise<ServedQueue> {
@@ -53,8 +56,11 @@ export async function serveQueue(
   return queue;
 }
 
-/** Operates a cluster, whose topics are copied to another one before that. */
-export async function onOperation(findings: Findings, surroundings: Surroundings): Promise<void> {
+/** Copies a cluster's topics to another cluster, and then runs the administration commands. */
+export async function recordAdministration(
+  findings: Findings,
+  surroundings: Environment,
+): Promise<void> {
   const { folder, freePort } = surroundings;
   const place = (name: string) => {
     const own = join(folder, name);
@@ -72,7 +78,7 @@ export async function onOperation(findings: Findings, surroundings: Surroundings
       });
       await eventually("a topic", async () => {
         const ran = await surroundings.runner.run(["topic", "create", "t", ...cluster]);
-        // A busy machine may lose the answer to the first one.
+        // On a busy machine, the response to an earlier attempt may have been lost.
         return ran.code === 0 || ran.stderr.includes("topic_exists");
       });
     }
@@ -80,24 +86,24 @@ export async function onOperation(findings: Findings, surroundings: Surroundings
     await findings.json("mirror", ["t", "--to", target.brokers[0].address, ...cluster]);
     await target.stop();
     await findings.json("cluster audit", cluster);
-    await onGroup(findings, cluster);
-    await onBrokers(findings, source);
-    await onBackup(findings, join(folder, "all.backup"), cluster);
-    await onManagers(findings, source, () => `127.0.0.1:${freePort()}`);
+    await recordGroup(findings, cluster);
+    await recordBrokers(findings, source);
+    await recordBackup(findings, join(folder, "all.backup"), cluster);
+    await recordManagers(findings, source, () => `127.0.0.1:${freePort()}`);
   } finally {
     await Promise.all([source.stop(), target.stop()]);
   }
 }
 
-async function onGroup(findings: Findings, cluster: readonly string[]): Promise<void> {
+async function recordGroup(findings: Findings, cluster: readonly string[]): Promise<void> {
   await findings.json("consume", ["t", "--max", "1", "--group", "g", ...cluster]);
   await findings.eventually("group delete", ["g", ...cluster]);
   await findings.exit("group delete", "refused", ["g", ...cluster]);
 }
 
-async function onBrokers(findings: Findings, { cluster, brokers }: ServedQueue): Promise<void> {
+async function recordBrokers(findings: Findings, { cluster, brokers }: ServedQueue): Promise<void> {
   const last = brokers.pop()!;
-  // These are refused while a broker that was slow counts as dead.
+  // Retry these commands, because they are refused while a slow broker is considered dead.
   await findings.eventually("cluster move", ["t/0", "--to", "b1,b2,b4", ...cluster]);
   await findings.eventually("cluster drain", [last.id, ...cluster]);
   await findings.json("cluster drain", [last.id, "--cancel", ...cluster]);
@@ -110,7 +116,7 @@ async function onBrokers(findings: Findings, { cluster, brokers }: ServedQueue):
   await findings.exit("cluster recover", "wrong usage", ["t/0", ...cluster]);
 }
 
-async function onBackup(
+async function recordBackup(
   findings: Findings,
   file: string,
   cluster: readonly string[],
@@ -122,7 +128,7 @@ async function onBackup(
   await findings.json("cluster restore", [file, ...cluster]);
 }
 
-async function onManagers(
+async function recordManagers(
   findings: Findings,
   queue: ServedQueue,
   freeAddress: () => string,
@@ -138,8 +144,8 @@ async function onManagers(
   await findings.json("cluster remove-manager", ["m3", ...cluster]);
 }
 
-/** Commands that need no cluster. */
-export async function onSecrets(findings: Findings, { folder }: Surroundings): Promise<void> {
+/** Runs the commands that need no cluster. */
+export async function recordSecrets(findings: Findings, { folder }: Environment): Promise<void> {
   const created = await findings.exit("token create", "done", []);
   const token = join(folder, "token");
   Deno.writeTextFileSync(token, created?.stdout ?? "", { mode: 0o600 });
@@ -151,27 +157,27 @@ export async function onSecrets(findings: Findings, { folder }: Surroundings): P
   await findings.exit("completions", "wrong usage", []);
 }
 
-/** Lines of the commands that start servers as processes, whatever others there are. */
-export const OF_OWN_PROCESSES = /^(\w+: )?(exit|json) (up|chaos|bench failover)\b/;
+/** Matches the recorded lines of the commands that start server processes. */
+export const PROCESS_COMMAND_LINE = /^(\w+: )?(exit|json) (up|chaos|bench failover)\b/;
 
-/** These commands, where processes of this build can be started. */
-export async function onOwnProcesses(
+/** Runs the commands that start server processes, if this build can be started as a process. */
+export async function recordProcessCommands(
   findings: Findings,
-  { processes: own, folder, freePort }: Surroundings,
+  { processes: own, folder, freePort }: Environment,
 ): Promise<void> {
   if (own === undefined) return;
   const run = async (command: string, words: readonly string[]) => {
     if (!findings.has(command)) return;
     const base = ["--base-port", String(freePort() + 100), "--json"];
     const { code, stdout, stderr } = await own.run([...command.split(" "), ...base, ...words]);
-    // A busy machine may be too slow for `chaos`: it says so in the same form.
+    // On a busy machine, `chaos` may report that it was too slow. That report has the same keys.
     if (stdout === "") throw new Error(`trilog ${command} ended with ${code}: ${stderr}`);
     findings.keys(command, stdout);
   };
   const html = join(folder, "chaos.html");
   const faults = ["--chaos", "kill", "--duration", "1s"];
   await run("chaos", ["--workload", "register", ...faults, "--html", html]);
-  // Earlier releases give up where the topic takes three seconds.
+  // Retry, because earlier releases fail if creating the topic takes three seconds.
   await eventually("a failover", () => run("bench failover", ["--runs", "1"]).then(() => true));
   const base = String(freePort() + 100);
   const data = join(folder, "up");

@@ -1,20 +1,21 @@
 /**
- * What scripts can rely on when they run commands, one thing a line: the keys that `--json` prints,
- * and the exit statuses. Found by running the commands on a small cluster. `SOURCE`: the checkout of
- * any version; its servers get the ports from `PORT` on.
+ * This script lists the behaviour of commands that scripts can rely on, one item per line. The
+ * items are the keys of the `--json` output and the exit statuses, which it finds by running the
+ * commands on a small cluster. `SOURCE` is a checkout of any version, and its servers use the ports
+ * from `PORT` upwards.
  *
  *     deno run -A --no-check tests/releases/outcomes.ts SOURCE PORT
  */
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
-import { temporaryDirectory } from "./builds.ts";
-import { Findings, type Runner, type Surroundings } from "./findings.ts";
+import { type Environment, Findings, type Runner } from "./findings.ts";
 import {
-  onOperation,
-  onOwnProcesses,
-  onSecrets,
+  recordAdministration,
+  recordProcessCommands,
+  recordSecrets,
   type ServedQueue,
   serveQueue,
 } from "./operating.ts";
@@ -22,22 +23,22 @@ import { commandsOf, namesOf } from "./surface.ts";
 
 const NO_ANSWER = 3;
 
-/** The lines of a program. */
-export async function outcomesOf(surroundings: Surroundings): Promise<string[]> {
+/** Runs all commands of a build and returns the recorded lines. */
+export async function outcomesOf(surroundings: Environment): Promise<string[]> {
   const findings = new Findings(surroundings);
   const silent = Deno.listen({ hostname: "127.0.0.1", port: surroundings.freePort() });
   const closing = closeAll(silent);
   try {
     await Promise.all([
       withoutServer(findings, `127.0.0.1:${(silent.addr as Deno.NetAddr).port}`),
-      onQueue(findings, surroundings),
+      recordQueue(findings, surroundings),
     ]);
-    await onOperation(findings, surroundings);
-    await onOwnProcesses(findings, surroundings);
-    await onSecrets(findings, surroundings);
-    await onNode(findings, surroundings, "kv");
-    await onNode(findings, surroundings, "atm");
-    await onFiles(findings, surroundings.folder);
+    await recordAdministration(findings, surroundings);
+    await recordProcessCommands(findings, surroundings);
+    await recordSecrets(findings, surroundings);
+    await recordNode(findings, surroundings, "kv");
+    await recordNode(findings, surroundings, "atm");
+    await recordFiles(findings, surroundings.folder);
   } finally {
     silent.close();
     await closing;
@@ -45,7 +46,7 @@ export async function outcomesOf(surroundings: Surroundings): Promise<string[]> 
   return [...findings.lines].sort();
 }
 
-/** Stands for a server that does not answer. */
+/** Simulates a server that does not respond, by closing every connection. */
 async function closeAll(listener: Deno.Listener): Promise<void> {
   for await (const connection of listener) connection.close();
 }
@@ -60,21 +61,21 @@ async function withoutServer(findings: Findings, address: string): Promise<void>
   ]);
 }
 
-async function onQueue(findings: Findings, surroundings: Surroundings): Promise<void> {
+async function recordQueue(findings: Findings, surroundings: Environment): Promise<void> {
   const { runner, folder } = surroundings;
   const queue = await serveQueue(surroundings, ["m1", "m2"], ["b1", "b2", "b3"]);
   const { cluster } = queue;
   try {
-    await onTopics(findings, runner, cluster);
-    await onUsers(findings, runner, folder, cluster);
+    await recordTopics(findings, runner, cluster);
+    await recordUsers(findings, runner, folder, cluster);
     await findings.eventually("verify", [join(folder, "b1")]);
-    await whenServersEnd(findings, runner, queue);
+    await recordServerLoss(findings, runner, queue);
   } finally {
     await queue.stop();
   }
 }
 
-async function onTopics(
+async function recordTopics(
   findings: Findings,
   runner: Runner,
   cluster: readonly string[],
@@ -96,7 +97,7 @@ async function onTopics(
   for (const bench of ["produce", "consume", "latency"]) {
     await findings.json(`bench ${bench}`, ["--messages", "10", ...cluster]);
   }
-  // On a busy machine a broker may be late at any look.
+  // Retry, because on a busy machine any check may find a broker late.
   await findings.eventually("cluster status", cluster);
   await findings.eventually("explain", cluster);
   const refused = await findings.exit("topic describe", "refused", ["no", "--json", ...cluster]);
@@ -112,7 +113,7 @@ async function onTopics(
   await findings.json("topic create", ["logs", ...cluster]);
 }
 
-async function onUsers(
+async function recordUsers(
   findings: Findings,
   runner: Runner,
   folder: string,
@@ -125,7 +126,7 @@ async function onUsers(
   const login = ["--user", "root", "--password-file", password, ...cluster];
   await findings.json("whoami", cluster);
   await findings.json("user add", ["root", "--admin", ...added]);
-  // A manager may learn of the user a moment after the leader.
+  // A follower may apply the new user slightly later than the leading manager.
   for (const manager of cluster[1].split(",")) {
     await eventually("the new user", async () => {
       const words = ["whoami", ...login.slice(0, 4), "--bootstrap", manager];
@@ -143,8 +144,8 @@ async function onUsers(
   await findings.json("user remove", ["root", ...login]);
 }
 
-/** The last broker ends first, then a manager, so that the other one has no majority. */
-async function whenServersEnd(
+/** Stops the last broker and then one manager, so that the remaining manager has no majority. */
+async function recordServerLoss(
   findings: Findings,
   runner: Runner,
   { cluster, managers, brokers }: ServedQueue,
@@ -179,10 +180,10 @@ const NODE_COMMANDS = {
   ],
 } as const;
 
-/** A store or a bank of one node. */
-async function onNode(
+/** Runs the commands of a single-node store or bank. */
+async function recordNode(
   findings: Findings,
-  { runner, folder, freePort }: Surroundings,
+  { runner, folder, freePort }: Environment,
   app: "kv" | "atm",
 ): Promise<void> {
   const listen = `127.0.0.1:${freePort()}`;
@@ -197,7 +198,7 @@ async function onNode(
     });
     const commands = [...NODE_COMMANDS[app], "members", "status"];
     await findings.json(app, connect, `${commands.join("\n")}\n`);
-    // Enough for a snapshot.
+    // Send enough requests to trigger a snapshot.
     await findings.json(`bench ${app}`, ["--messages", "500", ...connect]);
     await findings.exit(app, "refused", connect, app === "kv" ? "get none\n" : "balance none\n");
     await findings.exit(app, "no such command", connect, "no-such-command\n");
@@ -211,7 +212,7 @@ async function onNode(
   await findings.json("recover", [data, "--accept-loss"]);
 }
 
-async function onFiles(findings: Findings, folder: string): Promise<void> {
+async function recordFiles(findings: Findings, folder: string): Promise<void> {
   const history = (read: string) => {
     const path = join(folder, `read-${read}.jsonl`);
     const put = [["invoke", "put", "1"], ["ok", "put", "1"]];
@@ -231,14 +232,14 @@ async function onFiles(findings: Findings, folder: string): Promise<void> {
   await findings.json("sim", ["--seed", "1"]);
 }
 
-/** What was wrong in a release, and why it is not so any more. */
+/** The outcomes of releases that were bugs, each with the reason why it was changed. */
 const CORRECTED: Readonly<Record<string, string>> = {
   "exit cluster status, a broker is dead: 0": "scripts took a cluster in trouble for a healthy one",
   "exit cluster status, no majority: 0": "scripts took the last known state for the present one",
   "exit cluster backup, the file exists: 0": "an earlier backup was replaced unasked",
 };
 
-/** What scripts could rely on in a release, and cannot any more. */
+/** Returns the outcomes of a release that this build no longer has. */
 export function missingOf(release: string, present: ReadonlySet<string>): string[] {
   const path = join(import.meta.dirname!, release, "outcomes.txt");
   const lines = Deno.readTextFileSync(path).trimEnd().split("\n");
@@ -247,7 +248,7 @@ export function missingOf(release: string, present: ReadonlySet<string>): string
     .map((line) => `${release}: ${line}`);
 }
 
-/** Runs a checkout, a process for each command. */
+/** Returns a runner that starts a process of a checkout for each command. */
 export function processes(harness: Harness): Runner {
   return {
     run: (words, input) => harness.run(words, input),

@@ -1,17 +1,14 @@
-/** What scripts could rely on in a release is still so: the keys of `--json`, and exit statuses. */
+/**
+ * These tests check that the keys of the `--json` output and the exit statuses of all releases are
+ * unchanged.
+ */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import { freePort, withHarness } from "../e2e/harness.ts";
-import {
-  buildPresent,
-  buildReleased,
-  hasSources,
-  RELEASED,
-  RELEASES,
-  temporaryDirectory,
-} from "./builds.ts";
-import { OF_OWN_PROCESSES } from "./operating.ts";
+import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE, RELEASES } from "./builds.ts";
+import { PROCESS_COMMAND_LINE } from "./operating.ts";
 import { missingOf, outcomesOf, processes } from "./outcomes.ts";
 import { Program } from "./program.ts";
 import { commandsOf, namesOf } from "./surface.ts";
@@ -19,8 +16,8 @@ import { commandsOf, namesOf } from "./surface.ts";
 const commands = namesOf(await commandsOf(join(import.meta.dirname!, "..", "..")));
 const runner = await Program.load();
 
-Deno.test("commands print the keys and end with the statuses that they had in releases", async () => {
-  const build = await buildPresent(temporaryDirectory(), "present");
+Deno.test("commands print the same keys and exit with the same statuses as in releases", async () => {
+  const build = await buildCurrent(temporaryDirectory(), "present");
   await withHarness(async (harness) => {
     const folder = harness.temporaryDirectory();
     const surroundings = { runner, processes: processes(harness), commands, folder, freePort };
@@ -30,10 +27,10 @@ Deno.test("commands print the keys and end with the statuses that they had in re
 });
 
 Deno.test(
-  `all of that is so beside servers of ${RELEASED}, too`,
-  { ignore: !hasSources(RELEASED) },
+  `commands also keep their keys and statuses against servers of ${LEVEL_1_RELEASE}`,
+  { ignore: !hasSources(LEVEL_1_RELEASE) },
   async () => {
-    const old = await buildReleased(temporaryDirectory(), RELEASED);
+    const old = await buildReleased(temporaryDirectory(), LEVEL_1_RELEASE);
     await withHarness(async (harness) => {
       const servers = processes(harness);
       const isServer = ([name]: readonly string[]) =>
@@ -44,7 +41,9 @@ Deno.test(
       };
       const folder = harness.temporaryDirectory();
       const present = new Set(await outcomesOf({ runner: mixed, commands, folder, freePort }));
-      const missing = missingOf("a208c72", present).filter((line) => !OF_OWN_PROCESSES.test(line));
+      const missing = missingOf("a208c72", present).filter((line) =>
+        !PROCESS_COMMAND_LINE.test(line)
+      );
       assertEquals(missing, []);
     }, old);
   },

@@ -1,19 +1,22 @@
-/** The whole program in this process: servers start in milliseconds, and commands run at once. */
+/**
+ * This module runs the whole program inside the test's process, so that servers and commands start
+ * within milliseconds.
+ */
 
 import { join } from "@std/path";
-import { type EndingSignal, watchSignals } from "../../lib/tools/cli/interruption.ts";
-import { type CommandTable, runProgram } from "../../lib/tools/cli/program.ts";
-import { eventually, type Finished } from "../e2e/harness.ts";
-import { FakeTerminal } from "../tools/cli/fake_terminal.ts";
+import { type TerminationSignal, watchSignals } from "../../lib/terminal/interruption.ts";
+import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
+import { eventually, type ProcessResult } from "../e2e/harness.ts";
+import { FakeTerminal } from "../terminal/fake_terminal.ts";
 import { commandsOf } from "./surface.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
 /** A command that runs until a signal ends it. */
 export interface Started {
-  /** What it has printed. */
+  /** Returns the output so far. */
   stdout(): string;
-  /** Resolves with its exit status. */
+  /** Sends a signal and returns the exit status. */
   end(signal: "SIGINT" | "SIGTERM"): Promise<number>;
 }
 
@@ -33,14 +36,14 @@ export class Program {
     return new Program(Object.fromEntries(table));
   }
 
-  /** Runs a command to its end. */
-  async run(words: readonly string[], input = ""): Promise<Finished> {
+  /** Runs a command until it exits. */
+  async run(words: readonly string[], input = ""): Promise<ProcessResult> {
     const terminal = new FakeTerminal({ input: [input] });
     const code = await this.begin(words, terminal, () => new AbortController().signal);
     return { code, stdout: terminal.stdout, stderr: terminal.stderr };
   }
 
-  /** Starts a server; throws what it says where it does not start. */
+  /** Starts a server. If it does not start, throws an error with its output. */
   async serve(words: readonly string[]): Promise<void> {
     const terminal = new FakeTerminal({ staysOpen: true });
     const signal = new AbortController();
@@ -56,10 +59,12 @@ export class Program {
     }
   }
 
-  /** Starts a command that runs until a signal ends it; resolves when it has written something. */
+  /**
+   * Starts a command that runs until it receives a signal. Resolves when it has produced output.
+   */
   async start(words: readonly string[]): Promise<Started> {
     const terminal = new FakeTerminal({ staysOpen: true });
-    const listeners = new Map<EndingSignal, () => void>();
+    const listeners = new Map<TerminationSignal, () => void>();
     const exited = Promise.withResolvers<number>();
     const ended = this.begin(words, terminal, (interruption) =>
       watchSignals(interruption, {
@@ -77,7 +82,7 @@ export class Program {
     };
   }
 
-  /** Stops all servers; gives their exit statuses. */
+  /** Stops all servers and returns their exit statuses. */
   async stop(): Promise<number[]> {
     for (const { signal } of this.servers) signal.abort();
     return await Promise.all(this.servers.splice(0).map(({ ended }) => ended));

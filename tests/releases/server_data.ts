@@ -1,7 +1,7 @@
 /**
- * The data of one `trilog server` that uses the features of level 2: compaction, transactions, work
- * groups and users. `make.ts` stores it for a release, and `promises/stored_test.ts` asks a later
- * build the same questions.
+ * This module creates and queries the data of one `trilog server` that uses the features of level
+ * 2, which are compaction, transactions, work groups and users. `make.ts` stores that data for a
+ * release, and `promises/stored_test.ts` runs the same queries against a later build.
  */
 
 import { eventually, sleep } from "../e2e/harness.ts";
@@ -64,7 +64,7 @@ async function runTransactions(library: string, address: string): Promise<void> 
   client.close();
 }
 
-/** Returns what the server says about its data, without the parts that change with time. */
+/** Returns the server's responses about its data, without the parts that change over time. */
 export async function answersOfServer(run: Run): Promise<Record<string, unknown>> {
   const ask = async (...words: string[]) => jsonLines(await run([...words, "--json"]));
   const [{ lanes: [jobs], settings }] = await ask("group", "describe", "senders");

@@ -1,6 +1,6 @@
 /**
- * What programs can use of servers, one thing a line: HTTP routes with their parameters, versions of
- * Kafka's protocol, and metrics with their labels.
+ * This module lists the interfaces that servers offer to programs, one item per line. The items are
+ * HTTP routes with their parameters, versions of Kafka's protocol, and metrics with their labels.
  */
 
 import { existsSync } from "@std/fs";
@@ -12,7 +12,10 @@ interface Route {
   run(exchange: unknown): unknown;
 }
 
-/** Stands for anything: routes are asked what they read of a request, not what they do. */
+/**
+ * A stub that accepts any access or call. Routes are run only to find the parameters that they
+ * read.
+ */
 const anything: unknown = new Proxy(() => {}, {
   get: (_, name) => {
     if (name === "then") return undefined;
@@ -23,7 +26,10 @@ const anything: unknown = new Proxy(() => {}, {
   construct: () => anything as object,
 });
 
-/** The names that a route asks for; each has a value, so that it goes on to the next one. */
+/**
+ * Returns the parameter names that a route reads. Each gets a value, so that the route reads the
+ * next.
+ */
 async function parametersOf(route: Route): Promise<string[]> {
   const found: string[] = [];
   const giving = (value: unknown) => (...names: string[]) => {
@@ -40,9 +46,9 @@ async function parametersOf(route: Route): Promise<string[]> {
   const given: Record<string | symbol, unknown> = { parameters, signal: AbortSignal.any([]) };
   const exchange = new Proxy(given, { get: (own, name) => own[name] ?? anything });
   const ended = Promise.resolve().then(() => route.run(exchange)).catch(() => {
-    // What it read before counts.
+    // Ignore the error, and keep the parameters that were read before it.
   });
-  // Some wait for what never comes.
+  // Some routes wait for an event that never happens.
   const late = new Promise((resolve) => setTimeout(resolve, 20));
   await Promise.race([ended, late]);
   return found;
@@ -53,7 +59,7 @@ export async function httpLines(source: string): Promise<string[]> {
   const folder = folders.find((path) => existsSync(path))!;
   const { HttpApi } = await import(`${toFileUrl(join(folder, "api.ts"))}`);
   const api = new HttpApi({ queue: anything, observation: anything, admission: anything });
-  // By path, then by method; some releases have a router in the API.
+  // Routes are indexed by path and then by method. Some releases keep them in a separate router.
   const byPath: Map<string, Map<string, Route>> = (api.router ?? api).routes;
   const routes = [...byPath.values()].flatMap((methods) => [...methods.values()]);
   const lines = routes.map(async (route) => {
@@ -63,7 +69,9 @@ export async function httpLines(source: string): Promise<string[]> {
   return (await Promise.all(lines)).flat();
 }
 
-/** None where a checkout does not speak it. */
+/**
+ * Returns the supported Kafka requests, or an empty list if the checkout lacks Kafka's protocol.
+ */
 export async function kafkaLines(source: string): Promise<string[]> {
   const path = join(source, "lib/queue/kafka/messages/mod.ts");
   if (!existsSync(path)) return [];
@@ -74,7 +82,7 @@ export async function kafkaLines(source: string): Promise<string[]> {
   );
 }
 
-/** Those of a running cluster, by the HTTP address of a manager. */
+/** Returns the metrics of a running cluster. `http` is the HTTP address of a manager. */
 export async function metricLines(http: string): Promise<string[]> {
   const text = await (await fetch(`${http}/metrics`)).text();
   return text.split("\n").filter((line) => /^[a-z]/.test(line)).flatMap((line) => {

@@ -1,22 +1,25 @@
-/** Folders in one file: a list of paths and contents as MessagePack, compressed with brotli. */
+/**
+ * This module packs a folder into one file, which is a brotli-compressed MessagePack list of paths
+ * and contents.
+ */
 
 import { walkSync } from "@std/fs";
 import { dirname, join, relative } from "@std/path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import { pack, unpack } from "../../lib/base/msgpack.ts";
 
-/** Files that hold nothing to be kept: who uses a directory, room on a full disk, what was logged. */
-const LEFT_OUT = /(^|\/)(lock|reserve)$|(^|\/)logs\//;
+/** The files that are not packed, which are lock files, disk space reserves and server logs. */
+const EXCLUDED_FILES = /(^|\/)(lock|reserve)$|(^|\/)logs\//;
 
 export function packFolder(folder: string): Uint8Array {
   const files = [...walkSync(folder, { includeDirs: false })]
-    .map(({ path }) => relative(folder, path)).filter((path) => !LEFT_OUT.test(path)).sort();
+    .map(({ path }) => relative(folder, path)).filter((path) => !EXCLUDED_FILES.test(path)).sort();
   const packed = pack(files.map((path) => [path, Deno.readFileSync(join(folder, path))]));
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
   return new Uint8Array(brotliCompressSync(packed, { params }));
 }
 
-/** Writes what {@link packFolder} packed; only their owner can read the files. */
+/** Unpacks the output of {@link packFolder}. The files are readable only by their owner. */
 export function unpackInto(folder: string, packed: Uint8Array): void {
   const files = unpack(new Uint8Array(brotliDecompressSync(packed)));
   for (const [path, bytes] of files as unknown as [string, Uint8Array][]) {

@@ -1,28 +1,31 @@
-/** The second release refused the brokers' data of the first, and had changed it by then. */
+/**
+ * The second release modified the brokers' data of the first release and then refused to open it.
+ * This test checks that this build opens such data.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import * as present from "trilog/client";
-import { LATER_TERMS } from "../../lib/consensus/storage/first_terms.ts";
+import { UPGRADE_TERM_OFFSET } from "../../lib/consensus/storage/first_terms.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { inspectDirectory } from "../../lib/consensus/storage/inspect.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { replay } from "../../lib/tools/inspect/replay.ts";
+import { replay } from "../../lib/cli/inspect/replay.ts";
 import { eventually, freePort, skippedIf } from "../e2e/harness.ts";
-import { buildReleased, hasSources, RELEASED } from "./builds.ts";
+import { buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { unpackInto } from "./stored.ts";
 
 const FIRST = join(import.meta.dirname!, "2379b67");
 const LEADS = /became leader .*group=p\/1\/\S+ term=(\d+)\n/;
 
-const { test } = skippedIf(!hasSources(RELEASED));
+const { test } = skippedIf(!hasSources(LEVEL_1_RELEASE));
 
-test(`what ${RELEASED} refused to open, and left changed, opens with all its messages`, async (harness) => {
+test(`data that ${LEVEL_1_RELEASE} modified and then refused opens with all its messages`, async (harness) => {
   const folder = harness.temporaryDirectory();
   unpackInto(folder, Deno.readFileSync(join(FIRST, "stored")));
   const { messages } = JSON.parse(Deno.readTextFileSync(join(FIRST, "answers.json")));
-  const released = await buildReleased(folder, RELEASED);
+  const released = await buildReleased(folder, LEVEL_1_RELEASE);
   const address = () => `127.0.0.1:${freePort()}`;
   const words = (id: string, listen: string) => {
     return ["--id", id, "--listen", listen, "--data", join(folder, "queue-hard", id)];
@@ -42,11 +45,11 @@ test(`what ${RELEASED} refused to open, and left changed, opens with all its mes
   const running = brokers.map((broker) => harness.start(...broker));
   const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
   assertEquals(await eventually("all messages", read), messages);
-  // Only by such a term are the entries decided as the first release did.
-  const said = () => running.map((broker) => broker.text("stderr")).join("");
-  const [, term] = await eventually("a leader's line", () => LEADS.exec(said()));
-  assert(Number(term) > LATER_TERMS, term);
-  // `inspect --at` decides them so, too; entry 7 is a batch after the first snapshot.
+  // Only with such a high term are the entries interpreted as the first release interpreted them.
+  const brokerLogs = () => running.map((broker) => broker.text("stderr")).join("");
+  const [, term] = await eventually("a leader's line", () => LEADS.exec(brokerLogs()));
+  assert(Number(term) > UPGRADE_TERM_OFFSET, term);
+  // `inspect --at` interprets them in the same way. Entry 7 is a batch after the first snapshot.
   await Promise.all(running.map((broker) => broker.terminate()));
   const disk = new DenoDisk(join(folder, "queue-hard", "b1"));
   const logs = inspectDirectory(disk).groups.find(({ identity }) =>

@@ -1,7 +1,8 @@
 /**
- * What programs can use of a checkout, one thing a line: commands, flags and their words, error
- * codes, what the modules export, and what servers offer. `SOURCE`: the checkout of any version;
- * `HTTP`: a manager of a cluster of that version that has been used, such as http://127.0.0.1:9201.
+ * This script lists the public interface of a checkout, one item per line. The items are commands,
+ * flags and their values, error codes, module exports, and the interfaces of servers. `SOURCE` is a
+ * checkout of any version. `HTTP` is the URL of a manager, such as http://127.0.0.1:9201, in a
+ * cluster of that version that has already been used.
  *
  *     deno run -A --no-lock --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
  */
@@ -25,7 +26,7 @@ interface Command {
   readonly subcommands?: readonly Command[];
 }
 
-/** The commands of a checkout: the table in `main.ts` names their modules. */
+/** Returns the commands of a checkout, whose modules are listed in the table in `main.ts`. */
 export async function commandsOf(source: string): Promise<Command[]> {
   const table = Deno.readTextFileSync(join(source, "main.ts"));
   const paths = [...table.matchAll(/=> import\("(.+?)"\)/g)].map(([, path]) => path);
@@ -58,7 +59,7 @@ function* commandLines(command: Command, before: string): Generator<string> {
   for (const next of command.subcommands ?? []) yield* commandLines(next, `${path} `);
 }
 
-/** Names of the commands and of those within them, such as `topic list`. */
+/** Returns the names of the commands and of their subcommands, such as `topic list`. */
 export function namesOf(commands: readonly Command[]): Set<string> {
   const lines = commands.flatMap((command) => [...commandLines(command, "")]);
   return new Set(lines.flatMap((line) => /^command ([a-z -]+)$/.exec(line)?.[1] ?? []));
@@ -69,7 +70,7 @@ async function errorLines(source: string): Promise<string[]> {
   return Object.keys(errorCodes).map((code) => `error ${code}`);
 }
 
-/** What is said of a declaration in `deno doc --json`, as far as it is looked at. */
+/** The part of a declaration in the output of `deno doc --json` that this module uses. */
 interface Documented {
   readonly name?: string;
   readonly kind?: string;
@@ -103,24 +104,24 @@ function* symbolLines(symbol: Documented, module: string): Generator<string> {
     for (const member of [...def?.properties ?? [], ...def?.methods ?? []]) {
       if (member.accessibility !== undefined && member.accessibility !== "public") continue;
       yield `${path}.${member.name}`;
-      for (const word of wordsOf(member.tsType)) yield `${path}.${member.name}=${word}`;
+      for (const word of literalsOf(member.tsType)) yield `${path}.${member.name}=${word}`;
     }
-    for (const word of wordsOf(def?.tsType)) yield `${path}=${word}`;
+    for (const word of literalsOf(def?.tsType)) yield `${path}=${word}`;
   }
 }
 
-/** The words of which a type names one. */
-function wordsOf(type: unknown): string[] {
+/** Returns the string literals that a type allows. */
+function literalsOf(type: unknown): string[] {
   if (typeof type !== "object" || type === null) return [];
   const { kind, value } = type as { kind?: string; value?: unknown };
   if (kind === "literal") {
     const { string } = value as { string?: string };
     return string === undefined ? [] : [string];
   }
-  return kind === "union" ? (value as unknown[]).flatMap(wordsOf) : [];
+  return kind === "union" ? (value as unknown[]).flatMap(literalsOf) : [];
 }
 
-/** The lines, without those of metrics. */
+/** Returns all lines except those for metrics. */
 export async function surfaceOf(source: string): Promise<string[]> {
   const commands = await commandsOf(source);
   return [

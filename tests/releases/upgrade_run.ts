@@ -1,24 +1,20 @@
 /**
- * `deno task upgrade`: replaces the servers of a cluster of the last release one by one, while
- * `trilog bench` of both releases works on it, and raises the level. Ends with 1 where a client saw an
- * error. Needs a clone with history. Notes the result in tests/README.md.
+ * This script (`deno task upgrade`) replaces the servers of a cluster of the last release one by
+ * one and then raises the feature level, while `trilog bench` of both builds runs against the
+ * cluster. It exits with status 1 if a client saw an error, and records the result in
+ * tests/README.md. It needs a clone with full history.
  */
 
+import { temporaryDirectory } from "../surroundings.ts";
 import { nowMs, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { noteResult } from "../readme_table.ts";
-import {
-  buildPresent,
-  buildReleased,
-  hasSources,
-  LEVEL_2_RELEASE,
-  temporaryDirectory,
-} from "./builds.ts";
+import { recordResult } from "../readme_table.ts";
+import { buildCurrent, buildReleased, hasSources, LEVEL_2_RELEASE } from "./builds.ts";
 import { replace, settled } from "./upgrading.ts";
 
 const MESSAGES = 5_000;
-/** One run of `trilog bench`, on a machine that has much else to do. */
-const PATIENCE_MS = 600_000;
+/** The time limit for one run of `trilog bench`, which allows for a busy machine. */
+const TIMEOUT_MS = 600_000;
 
 interface Figures {
   readonly messages: number;
@@ -33,7 +29,7 @@ if (!hasSources(LEVEL_2_RELEASE)) {
 }
 const directory = temporaryDirectory();
 const old = await buildReleased(directory, LEVEL_2_RELEASE);
-const present = await buildPresent(directory, "present");
+const present = await buildCurrent(directory, "present");
 
 const errors: string[] = [];
 
@@ -49,7 +45,7 @@ await withHarness(async (harness) => {
     while (!isOver) {
       const words = ["bench", "produce", "--json", "--messages", String(MESSAGES)];
       const bench = harness.startCommand(build, ...words, "--bootstrap", cluster.bootstrap);
-      if (await bench.status(PATIENCE_MS) === 0) runs.push(JSON.parse(bench.text("stdout")));
+      if (await bench.status(TIMEOUT_MS) === 0) runs.push(JSON.parse(bench.text("stdout")));
       else errors.push(bench.text("stderr").trim());
     }
   };
@@ -71,6 +67,6 @@ await withHarness(async (harness) => {
     `${(longestMs / 1_000).toFixed(1)} s; errors: ${errors.length}`;
   say(result);
   for (const error of errors) console.error(error);
-  if (errors.length === 0) await noteResult("deno task upgrade", `${LEVEL_2_RELEASE}: ${result}`);
+  if (errors.length === 0) await recordResult("deno task upgrade", `${LEVEL_2_RELEASE}: ${result}`);
 }, old);
 Deno.exit(errors.length === 0 ? 0 : 1);

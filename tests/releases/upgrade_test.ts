@@ -1,27 +1,31 @@
-/** A cluster of the level-1 release becomes one of this working tree, server by server, under load. */
+/**
+ * These tests upgrade a cluster from the level-1 release to this working tree, one server at a time
+ * and under load.
+ */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { Magic, readLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
 import { kafkaOf, withAdmin } from "../clients/kafka/kafkajs_client.ts";
 import {
   eventually,
-  type Finished,
   freePort,
   type Harness,
-  type Running,
+  type ProcessResult,
+  type RunningProcess,
   withHarness,
 } from "../e2e/harness.ts";
-import { type Answered, ask } from "../e2e/http_client.ts";
+import { type HttpResponse, sendRequest } from "../e2e/http_client.ts";
 import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
-import { buildPresent, buildReleased, hasSources, RELEASED, temporaryDirectory } from "./builds.ts";
+import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
 import { nextRelease } from "./next_build.ts";
 import { replace, settled } from "./upgrading.ts";
 
-const ignore = !hasSources(RELEASED);
-const why = ignore ? ` (needs the sources of ${RELEASED}: this clone is shallow)` : "";
+const ignore = !hasSources(LEVEL_1_RELEASE);
+const why = ignore ? ` (needs the sources of ${LEVEL_1_RELEASE}: this clone is shallow)` : "";
 
 interface Builds {
   readonly old: string;
@@ -34,13 +38,13 @@ let built: Promise<Builds> | null = null;
 function builds(): Promise<Builds> {
   return built ??= (async () => {
     const directory = temporaryDirectory();
-    const old = await buildReleased(directory, RELEASED);
-    const present = await buildPresent(directory, "present");
-    return { old, present, next: await buildPresent(directory, "next", nextRelease) };
+    const old = await buildReleased(directory, LEVEL_1_RELEASE);
+    const present = await buildCurrent(directory, "present");
+    return { old, present, next: await buildCurrent(directory, "next", nextRelease) };
   })();
 }
 
-/** Declares a test whose servers begin as the old release. */
+/** Declares a test whose servers start with the old release. */
 function fromOld(name: string, run: (harness: Harness, builds: Builds) => Promise<void>): void {
   Deno.test(`${name}${why}`, { ignore }, async () => {
     const all = await builds();
@@ -48,25 +52,31 @@ function fromOld(name: string, run: (harness: Harness, builds: Builds) => Promis
   });
 }
 
-/** What runs `trilog cluster level` of a build with more flags. */
+/** Returns a function that runs a build's `trilog cluster level` with additional flags. */
 function levelCommand(harness: Harness, build: string, bootstrap: string) {
   return (...flags: string[]) =>
     harness.runWith(build, ["cluster", "level", ...flags, "--bootstrap", bootstrap]);
 }
 
-/** Asks again until all servers are connected: one that was just replaced may not be yet. */
-async function levelIs(wanted: RegExp, ask: () => Promise<Finished>): Promise<void> {
-  await eventually(`${wanted}`, async () => {
+/**
+ * Retries until the output matches, because a server that was just replaced may not be connected
+ * yet.
+ */
+async function waitForLevelOutput(
+  expected: RegExp,
+  ask: () => Promise<ProcessResult>,
+): Promise<void> {
+  await eventually(`${expected}`, async () => {
     const { stdout, stderr } = await ask();
-    assertMatch(stdout, wanted, stdout + stderr);
+    assertMatch(stdout, expected, stdout + stderr);
     return true;
   });
 }
 
-/** Lines that go through a topic all the time, by clients of the old release. */
+/** A continuous flow of lines through a topic, driven by clients of the old release. */
 class Load {
-  private readonly producer: Running;
-  private readonly consumer: Running;
+  private readonly producer: RunningProcess;
+  private readonly consumer: RunningProcess;
   private sent = 0;
   private readonly timer: ReturnType<typeof setInterval>;
 
@@ -76,13 +86,13 @@ class Load {
     this.timer = setInterval(() => this.send(), 20);
   }
 
-  /** A producer that has ended is reported by {@link end}. */
+  /** Sends one line. If the producer has exited, {@link end} reports that. */
   private send(): void {
     this.producer.write(`${this.sent++}\n`).catch(() => clearInterval(this.timer));
   }
 
-  /** Waits until what was sent by now has come out. */
-  async passes(): Promise<void> {
+  /** Waits until all lines that were sent so far have been consumed. */
+  async waitUntilConsumed(): Promise<void> {
     const { sent, producer } = this;
     const lines = this.consumer.lines("stdout");
     await eventually(`message ${sent}`, () => {
@@ -91,12 +101,15 @@ class Load {
     assert(!producer.exited || lines.length >= sent, producer.text("stderr"));
   }
 
-  /** What was sent. */
+  /** The lines that were sent. */
   get expected(): string[] {
     return Array.from({ length: this.sent }, (_, at) => String(at));
   }
 
-  /** Every line came once and in order, and no client saw an error. */
+  /**
+   * Stops the load, and asserts that every line arrived once and in order and that no client saw an
+   * error.
+   */
   async end(): Promise<void> {
     clearInterval(this.timer);
     await this.producer.endInput().catch(() => {});
@@ -108,8 +121,8 @@ class Load {
   }
 }
 
-/** Positions of groups and consumers of every kind, which an upgrade must keep. */
-class Positions {
+/** The committed offsets of every kind of group and consumer, which an upgrade must preserve. */
+class CommittedOffsets {
   private readonly http: string;
   private consumer = 0;
 
@@ -121,9 +134,9 @@ class Positions {
     this.http = cluster.managers[0].http!;
   }
 
-  private async ask(line: string, parameters: object): Promise<Answered> {
+  private async ask(line: string, parameters: object): Promise<HttpResponse> {
     return await eventually(line, async () => {
-      const answer = await ask(this.http, line, parameters);
+      const answer = await sendRequest(this.http, line, parameters);
       return answer.http === 200 ? answer : null;
     }, 60_000);
   }
@@ -136,8 +149,8 @@ class Positions {
   async make(): Promise<void> {
     const { cluster } = this;
     await cluster.createTopic("marks");
-    await cluster.done(["produce", "marks"], "0\n1\n2\n3\n4\n5\n");
-    const read = await cluster.done(["consume", "marks", "--group", "early", "--max", "3"]);
+    await cluster.runOk(["produce", "marks"], "0\n1\n2\n3\n4\n5\n");
+    const read = await cluster.runOk(["consume", "marks", "--group", "early", "--max", "3"]);
     assertEquals(read, "0\n1\n2\n");
     const kept = { groupId: "kafka", topic: "marks", partitions: [{ partition: 0, offset: "4" }] };
     await withAdmin(kafkaOf(cluster.brokerAddresses), (admin) => admin.setOffsets(kept));
@@ -146,26 +159,32 @@ class Positions {
     assertEquals(await this.consumed(), "0");
   }
 
-  /** Waits until the partition keeps no positions any more, as homes have taken them over. */
+  /**
+   * Waits until the committed offsets have migrated from the partition to the coordinator
+   * partitions.
+   */
   async move(): Promise<void> {
     const { cluster } = this;
     const broker = join(cluster.data, cluster.brokers[0].id);
     await eventually("the homes of groups to have all positions", async () => {
-      await cluster.done(["produce", "marks"], "more\n");
+      await cluster.runOk(["produce", "marks"], "more\n");
       const words = ["inspect", broker, "--group", "marks/0", "--at", "2100-01-01T00:00:00Z"];
       const { stdout } = await this.harness.runWith(this.present, words);
       return /^ {2}(group|HTTP consumer) /m.test(stdout) ? null : true;
     }, 120_000);
   }
 
-  /** Each goes on where it was. */
-  async goOn(): Promise<void> {
+  /** Asserts that each group and consumer resumes at its committed offset. */
+  async assertResumed(): Promise<void> {
     const { cluster } = this;
-    const read = await cluster.done(["consume", "marks", "--group", "early", "--max", "1"]);
+    const read = await cluster.runOk(["consume", "marks", "--group", "early", "--max", "1"]);
     assertEquals(read, "3\n");
-    const wanted = { groupId: "kafka", topics: ["marks"] };
+    const expected = { groupId: "kafka", topics: ["marks"] };
     const kafka = kafkaOf(cluster.brokerAddresses);
-    const [{ partitions: [kept] }] = await withAdmin(kafka, (admin) => admin.fetchOffsets(wanted));
+    const [{ partitions: [kept] }] = await withAdmin(
+      kafka,
+      (admin) => admin.fetchOffsets(expected),
+    );
     assertEquals(kept.offset, "4");
     assertEquals(await this.consumed(), "1");
   }
@@ -174,10 +193,13 @@ class Positions {
 /** An order in which a cluster's servers are replaced. */
 interface Order {
   readonly name: string;
-  /** Servers to replace, turn by turn: who leads is looked up when a turn begins. */
-  readonly turns: readonly ((cluster: QueueCluster) => Promise<readonly Server[]>)[];
-  /** After so many servers the first and the last of them go back to the old build for a while. */
-  readonly tried: number;
+  /** The servers to replace in each round. The leader is determined when the round begins. */
+  readonly rounds: readonly ((cluster: QueueCluster) => Promise<readonly Server[]>)[];
+  /**
+   * After this many replacements, the first and the last replaced server are temporarily rolled
+   * back.
+   */
+  readonly rollbackAfter: number;
 }
 
 function leaderFirst(leader: Server, all: readonly Server[]): Server[] {
@@ -192,61 +214,64 @@ const brokers = async (cluster: QueueCluster) =>
 const orders: readonly Order[] = [
   {
     name: "managers first, beginning with the leader; the partition's leader last",
-    turns: [managers, async (cluster) => (await brokers(cluster)).reverse()],
-    tried: 3,
+    rounds: [managers, async (cluster) => (await brokers(cluster)).reverse()],
+    rollbackAfter: 3,
   },
   {
     name: "brokers first, beginning with the partition's leader; the leading manager last",
-    turns: [brokers, async (cluster) => (await managers(cluster)).reverse()],
-    tried: 6,
+    rounds: [brokers, async (cluster) => (await managers(cluster)).reverse()],
+    rollbackAfter: 6,
   },
   {
-    name: "brokers and managers by turns",
-    turns: [({ brokers, managers }) => {
+    name: "brokers and managers alternately",
+    rounds: [({ brokers, managers }) => {
       return Promise.resolve(brokers.flatMap((broker, at) => [broker, managers[at]]));
     }],
-    tried: 4,
+    rollbackAfter: 4,
   },
 ];
 
-for (const { name, turns, tried } of orders) {
+for (const { name, rounds, rollbackAfter } of orders) {
   fromOld(
     `a cluster is upgraded with kills and a way back, and no client notices: ${name}`,
     async (harness, { old, present }) => {
       const cluster = await QueueCluster.started(harness);
       await cluster.createTopic("logs");
       const load = new Load(cluster, "logs");
-      await load.passes();
+      await load.waitUntilConsumed();
       const step = async (server: Server, build: string) => {
         await replace(harness, server, build, true);
         await settled(cluster);
-        await load.passes();
+        await load.waitUntilConsumed();
       };
       const level = levelCommand(harness, present, cluster.bootstrap);
       const replaced: Server[] = [];
-      for (const turn of turns) {
+      for (const turn of rounds) {
         for (const server of await turn(cluster)) {
           if (replaced.length === cluster.servers.length - 1) {
             const { code, stderr } = await eventually("a refusal or a raise", async () => {
               const answer = await level("--raise");
               return answer.stderr.includes("(unavailable)") ? null : answer;
             });
-            assertMatch(stderr, /(the leader|[mb][123]) takes part up to level 1 only/);
+            assertMatch(
+              stderr,
+              /(the leader|[mb][123]) supports only feature level 1|[mb][123] takes part up to level 1 only/,
+            );
             assertEquals(code, 1);
           }
           await step(server, present);
           replaced.push(server);
-          if (replaced.length !== tried) continue;
-          // Before the raise the way back is open.
+          if (replaced.length !== rollbackAfter) continue;
+          // A rollback is possible until the feature level is raised.
           for (const build of [old, present]) {
             for (const again of [replaced[0], server]) await step(again, build);
           }
         }
       }
-      await levelIs(/^level 1; all servers know level 3/, level);
-      await levelIs(/^level 3/, () => level("--raise"));
-      await load.passes();
-      await refusesOld(harness, cluster, load, { old, present });
+      await waitForLevelOutput(/^level 1; all servers support level 3/, level);
+      await waitForLevelOutput(/^level 3/, () => level("--raise"));
+      await load.waitUntilConsumed();
+      await assertOldBuildRefuses(harness, cluster, load, { old, present });
       await load.end();
     },
   );
@@ -256,34 +281,37 @@ fromOld(
   "groups, Kafka clients and HTTP consumers go on where they were after an upgrade",
   async (harness, { present }) => {
     const cluster = await QueueCluster.started(harness, { http: true });
-    const positions = new Positions(harness, cluster, present);
+    const positions = new CommittedOffsets(harness, cluster, present);
     await positions.make();
     await cluster.createTopic("logs");
-    // A member of the old release commits all the time.
+    // A group member of the old release commits continuously.
     const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
-    await load.passes();
+    await load.waitUntilConsumed();
     for (const servers of [cluster.managers, cluster.brokers]) {
       await Promise.all(servers.map((server) => replace(harness, server, present, false)));
     }
     await settled(cluster);
-    await levelIs(/^level 3/, () => levelCommand(harness, present, cluster.bootstrap)("--raise"));
-    await load.passes();
+    await waitForLevelOutput(
+      /^level 3/,
+      () => levelCommand(harness, present, cluster.bootstrap)("--raise"),
+    );
+    await load.waitUntilConsumed();
     await positions.move();
-    await positions.goOn();
+    await positions.assertResumed();
     await load.end();
-    const described = await cluster.done(["group", "describe", "early", "--json"]);
+    const described = await cluster.runOk(["group", "describe", "early", "--json"]);
     assertEquals(JSON.parse(described).partitions[0].committed, 4);
-    const listed = (await cluster.done(["group", "list", "--json"])).trim().split("\n");
+    const listed = (await cluster.runOk(["group", "list", "--json"])).trim().split("\n");
     const names = listed.map((line) => JSON.parse(line).group);
     assertEquals(names.sort(), ["early", "g", "kafka"], "the old release's command asks managers");
   },
 );
 
 /**
- * After the raise the old build refuses a directory, and changes nothing. A partition follows when it is
- * written to after its leader has heard of the new level.
+ * Asserts that the old build refuses a directory, without changing it, after the feature level was
+ * raised. A partition adopts the new level at the first write after its leader has been notified.
  */
-async function refusesOld(
+async function assertOldBuildRefuses(
   harness: Harness,
   cluster: QueueCluster,
   load: Load,
@@ -293,7 +321,7 @@ async function refusesOld(
   const disk = new DenoDisk(join(cluster.data, broker.id));
   await eventually("the broker's directory to have the level", async () => {
     if (readLevel(disk, IDENTITY_FILE, Magic.identity) === 3) return true;
-    await load.passes();
+    await load.waitUntilConsumed();
     return null;
   });
   await broker.process.kill();
@@ -304,7 +332,7 @@ async function refusesOld(
   await settled(cluster);
 }
 
-Deno.test("servers of this and of the next release in one cluster lose no topic and repeat no message", async () => {
+Deno.test("servers of this and of the next release in one cluster lose no topic and duplicate no message", async () => {
   const { present, next } = await builds();
   await withHarness(async (harness) => {
     const cluster = await QueueCluster.started(harness);
@@ -318,18 +346,18 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
       assertMatch(again.stderr, /it exists/);
       await replace(harness, server, next, at % 2 === 0);
       await settled(cluster);
-      await load.passes();
+      await load.waitUntilConsumed();
       const name = `t${at}`;
       assertEquals((await ask(at % 2 === 0 ? present : next, "topic", "create", name)).code, 0);
       topics.push(name);
     }
     const early = await ask(next, "topic", "create", "owned-1");
     assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 3/);
-    await levelIs(/^level 4/, () => ask(next, "cluster", "level", "--raise"));
+    await waitForLevelOutput(/^level 4/, () => ask(next, "cluster", "level", "--raise"));
     assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
     assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
     await load.end();
-    // All of them come back from logs and snapshots that have both levels.
+    // All servers restart from logs and snapshots that span both feature levels.
     for (const server of cluster.servers) await replace(harness, server, next, true);
     await settled(cluster);
     const kept = (await ask(present, "consume", "logs")).stdout;
@@ -340,11 +368,14 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
   }, present);
 });
 
-/** A bank or a store: three nodes, and a terminal of the old release that works without a pause. */
+/**
+ * A bank or a store with three nodes, and a terminal of the old release that sends commands
+ * continuously.
+ */
 interface Kind {
   readonly program: "atm" | "kv";
   readonly nodeFlags: readonly string[];
-  /** The n-th command, from 1, and what it answers. */
+  /** These methods return command number `n`, counting from 1, and its expected response. */
   command(n: number): string;
   answer(n: number): string;
 }
@@ -393,10 +424,10 @@ for (const { program, nodeFlags, command, answer } of kinds) {
         await replace(harness, node, present, at !== 1);
         await works(20);
       }
-      await levelIs(/^level 1; all servers know level 3/, level);
-      await levelIs(/^level 3/, () => level("--raise"));
+      await waitForLevelOutput(/^level 1; all servers support level 3/, level);
+      await waitForLevelOutput(/^level 3/, () => level("--raise"));
       await works(20);
-      // All of them replay a log that has both levels.
+      // All nodes replay a log that spans both feature levels.
       await Promise.all(nodes.map((node) => replace(harness, node, present, true)));
       await works(20);
       await terminal.endInput();

@@ -1,10 +1,10 @@
-/** What replaces the servers of a running cluster by those of another build. */
+/** This module replaces the servers of a running cluster with those of another build. */
 
 import { assertEquals } from "@std/assert";
 import type { Harness } from "../e2e/harness.ts";
 import type { QueueCluster, Server } from "../e2e/queue_cluster.ts";
 
-/** Ends a server and starts it again with another build. */
+/** Stops a server and restarts it with another build. */
 export async function replace(
   harness: Harness,
   server: Pick<Server, "args" | "process">,

@@ -1,4 +1,7 @@
-/** The scenarios notice what they are for: servers with a fault put in fail them. */
+/**
+ * These tests check that the scenarios detect the faults that they are meant to detect, by
+ * injecting those faults.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { walkSync } from "@std/fs";
@@ -6,12 +9,12 @@ import { join } from "@std/path";
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
 import { MemoryPersister, RaftServer } from "../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../lib/consensus/embedded/wire.ts";
-import { replaced } from "../surroundings.ts";
-import { KvServer } from "./kv/kv_server.ts";
+import { stubMethods } from "../surroundings.ts";
+import { KvServer } from "../../lib/course/scenarios/kv/kv_server.ts";
 import { raftTests, scenarios } from "./scenarios.ts";
-import { play } from "./world.ts";
+import { play } from "../../lib/course/scenarios/world.ts";
 
-/** Some of five seeds shows the fault with a failure that says `message`. */
+/** Asserts that at least one of five seeds fails with an error that contains `message`. */
 async function fails(name: string, message: string): Promise<void> {
   const scenario = scenarios.find((one) => one.name === name)!;
   const playAll = async () => {
@@ -21,7 +24,7 @@ async function fails(name: string, message: string): Promise<void> {
 }
 
 Deno.test("servers that forget everything fail the scenarios of persistence", async () => {
-  using _ = replaced(MemoryPersister.prototype, { copy: () => new MemoryPersister() });
+  using _ = stubMethods(MemoryPersister.prototype, { copy: () => new MemoryPersister() });
   await fails("persistence 1", "term 1 has two leaders");
 });
 
@@ -32,22 +35,22 @@ Deno.test("servers that remember their votes but not their logs fail them too", 
     forgetful.append(encodeRecord(null, { term, vote, commit: 0 }, []));
     return forgetful;
   };
-  using _ = replaced(MemoryPersister.prototype, { copy });
-  await fails("persistence 1", "others 11");
+  using _ = stubMethods(MemoryPersister.prototype, { copy });
+  await fails("persistence 1", "others applied 11");
 });
 
 Deno.test("a server that wrongly acts as the leader fails every scenario", async () => {
-  using _ = replaced(RaftServer.prototype, { getState: () => ({ term: 1, isLeader: true }) });
+  using _ = stubMethods(RaftServer.prototype, { getState: () => ({ term: 1, isLeader: true }) });
   await fails("basic agreement", "term 1 has two leaders");
 });
 
-Deno.test("persistent state that is not cut fails the scenarios of snapshots", async () => {
-  using _ = replaced(RaftServer.prototype, { snapshot: () => {} });
+Deno.test("persistent state that is never compacted fails the snapshot scenarios", async () => {
+  using _ = stubMethods(RaftServer.prototype, { snapshot: () => {} });
   await fails("snapshots: basic", "the persistent state has");
   await fails("kv: snapshots: sizes", "the log has");
 });
 
-Deno.test("a service without sessions executes repeats and fails", async () => {
+Deno.test("a service without sessions applies retries twice and fails", async () => {
   // deno-lint-ignore no-explicit-any
   const prototype = KvServer.prototype as any;
   const { execute } = prototype;
@@ -55,8 +58,8 @@ Deno.test("a service without sessions executes repeats and fails", async () => {
     this.state.sessions = {};
     return execute.call(this, request);
   };
-  using _ = replaced(prototype, { execute: forgetful });
-  await fails("kv: one key", "is there twice");
+  using _ = stubMethods(prototype, { execute: forgetful });
+  await fails("kv: one key", "appears twice");
 });
 
 Deno.test("reads of a server's own state are not linearizable", async () => {
@@ -69,18 +72,20 @@ Deno.test("reads of a server's own state are not linearizable", async () => {
     const answer = { value: this.state.data[key] ?? "", done: true };
     return Promise.resolve(utf8(JSON.stringify(answer)));
   };
-  using _ = replaced(prototype, { handle: hasty });
+  using _ = stubMethods(prototype, { handle: hasty });
   await fails("kv: all of it", "linearizable");
 });
 
-Deno.test("servers that read alone without a lease fail the scenarios of leases", async () => {
-  using _ = replaced(RaftServer.prototype, { mayRead: () => true });
+Deno.test("servers that read locally without a lease fail the lease scenarios", async () => {
+  using _ = stubMethods(RaftServer.prototype, { mayRead: () => true });
   await fails("leases: a leader reads alone", "may read without a lease");
-  await fails("leases: no read is outdated", "may read, and has");
+  await fails("leases: no read is outdated", "may read locally, but has applied only");
 });
 
-/** `deno test -A --filter election` runs two tests of the whole tree: the course's. */
-Deno.test("no other test answers to the filter that picks the two basic ones", () => {
+/**
+ * `deno test -A --filter election` must run only the course's two basic tests in the whole tree.
+ */
+Deno.test("no other test matches the filter that selects the two basic ones", () => {
   const root = join(import.meta.dirname!, "..");
   const others: string[] = [];
   for (const { path } of walkSync(root, { exts: [".ts"], includeDirs: false })) {

@@ -1,12 +1,19 @@
-/** The material of the course: its starters, its assignments and the page of a failure. */
+/**
+ * These tests check the course material: the starter files, the assignments and the page for a
+ * failure.
+ */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { basename, join } from "@std/path";
-import { recordedEvents, recordedNodes } from "../../lib/tools/lab/engine/recording.ts";
-import { assignments } from "./assignments.ts";
-import { type Implementation, implementationIn, ours } from "./implementation.ts";
+import { recordedEvents, recordedNodes } from "../../lib/course/lab/engine/recording.ts";
+import { assignments } from "../../lib/course/scenarios/assignments.ts";
+import {
+  type Implementation,
+  implementationIn,
+  referenceImplementation,
+} from "../../lib/course/scenarios/implementation.ts";
 import { scenarios } from "./scenarios.ts";
-import { play, record } from "./world.ts";
+import { play, record } from "../../lib/course/scenarios/world.ts";
 import { runDeno } from "../programs.ts";
 
 const COURSE = join(import.meta.dirname!, "../../docs/course");
@@ -21,25 +28,25 @@ Deno.test("every scenario belongs to one assignment, and the course lists all as
   }
 });
 
-Deno.test("the starters are taken, and say what is missing", async () => {
+Deno.test("the starter files load, and report which methods are missing", async () => {
   const raft = await implementationIn(join(COURSE, "raft.ts"));
   const [first] = assignments.election;
   await assertRejects(() => play(first, 1, false, raft), Error, "getState is not written yet");
   const kv = await implementationIn(join(COURSE, "kv.ts"));
-  assertEquals(kv.make, ours.make);
+  assertEquals(kv.make, referenceImplementation.make);
   const [basic] = assignments["key-value"];
   await assertRejects(() => play(basic, 1, false, kv), Error, "serve is not written yet");
 });
 
 Deno.test("a failure is recorded as it happened, and a run that passes is not", async () => {
   const forgetful: Implementation = {
-    ...ours,
+    ...referenceImplementation,
     make: (peers, me, persister, apply, options) => {
       const blank = Object.create(persister, {
         readState: { value: () => new Uint8Array(0) },
         readSnapshot: { value: () => new Uint8Array(0) },
       });
-      return ours.make(peers, me, blank, apply, options);
+      return referenceImplementation.make(peers, me, blank, apply, options);
     },
   };
   const scenario = scenarios.find(({ name }) => name === "persistence 1")!;
@@ -50,10 +57,10 @@ Deno.test("a failure is recorded as it happened, and a run that passes is not", 
   const events = recordedEvents(recording!, recording!.endMs).map(({ text }) => text);
   assertEquals(events.filter((text) => / leads term 1$/.test(text)).length, 2, events.join("\n"));
   assert(recording!.calls.length > 0);
-  assertEquals(await record(scenario, 1, ours), null);
+  assertEquals(await record(scenario, 1, referenceImplementation), null);
 });
 
-Deno.test("wrong words play nothing and fail; seeds that fail alike are named once", async () => {
+Deno.test("invalid arguments run nothing and fail, and seeds with the same failure are reported once", async () => {
   const script = ["run", "-A", "--no-check", join(import.meta.dirname!, "run.ts")];
   const run = (...words: string[]) => runDeno([...script, ...words]);
   const starter = ["--raft", join(COURSE, "raft.ts"), "--only", "initial election"];

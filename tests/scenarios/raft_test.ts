@@ -1,8 +1,11 @@
-/** The Raft rows on virtual time, three seeds each; `deno task scenarios` runs more. */
+/**
+ * These tests run the Raft scenarios in virtual time with three seeds each. `deno task scenarios`
+ * runs more seeds.
+ */
 
-import { manyElections } from "./raft_elections.ts";
+import { manyElections } from "../../lib/course/scenarios/raft_elections.ts";
 import { raftTests } from "./scenarios.ts";
-import { play, type Scenario } from "./world.ts";
+import { play, type Scenario } from "../../lib/course/scenarios/world.ts";
 
 const SEEDS = [1, 2, 3];
 
@@ -14,7 +17,8 @@ for (const scenario of raftTests) {
   Deno.test(scenario.name, () => playAll(scenario));
 }
 
-// A step of its own name, so that `--filter election` picks the two basic ones above and no more.
+// This scenario is a step inside a differently named test, so that `--filter election` selects only
+// the two basic ones above.
 Deno.test("leaders of seven servers", async (test) => {
   await test.step(manyElections.name, () => playAll(manyElections));
 });

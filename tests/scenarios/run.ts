@@ -1,41 +1,46 @@
 /**
- * `deno task scenarios [--real] [--seeds N] [--seed N] [--only TEXT]`: every scenario with 20
- * seeds on virtual time, or with one seed on the real clock; then the result is noted in
- * tests/README.md. `--seed` plays one seed only, `--only` the scenarios whose names contain a text;
- * neither is noted, nor are fewer seeds.
+ * This script implements `deno task scenarios [--real] [--seeds N] [--seed N] [--only TEXT]`. It
+ * runs every scenario with 20 seeds in virtual time, or with one seed on the real clock, and
+ * records the result in tests/README.md. `--seed` runs a single seed, and `--only` runs the
+ * scenarios whose names contain a text. The result is not recorded for these options or for fewer
+ * seeds.
  *
- * `--raft FILE` plays them against the implementation in a file, `--assignment NAME` those of one
- * assignment of `docs/course`. A scenario that fails writes a page that shows the run.
+ * `--raft FILE` tests the implementation in a file, and `--assignment NAME` runs the scenarios of
+ * one assignment of `docs/course`. A failed scenario writes a page that replays the run.
  */
 
 import { AssertionError } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { basename, join, resolve } from "@std/path";
 import { pathToFileURL } from "node:url";
-import { failureOf } from "../../lib/tools/failure/failure.ts";
-import { bundlePage } from "../../lib/tools/lab/deno_page.ts";
-import { pageHtml, type PageParts } from "../../lib/tools/lab/page_html.ts";
-import { Rejections } from "../../lib/tools/sim/rejections.ts";
-import { noteResult } from "../readme_table.ts";
-import { assignments } from "./assignments.ts";
-import { implementationIn, ours } from "./implementation.ts";
+import { failureOf } from "../../lib/verify/failure/failure.ts";
+import { bundlePage } from "../../lib/course/lab/deno_page.ts";
+import { pageHtml, type PageParts } from "../../lib/course/lab/page_html.ts";
+import { Rejections } from "../../lib/verify/sim/rejections.ts";
+import { recordResult } from "../readme_table.ts";
+import { assignments } from "../../lib/course/scenarios/assignments.ts";
+import {
+  implementationIn,
+  referenceImplementation,
+} from "../../lib/course/scenarios/implementation.ts";
 import { scenarios } from "./scenarios.ts";
-import { play, record, type Scenario } from "./world.ts";
+import { play, record, type Scenario } from "../../lib/course/scenarios/world.ts";
 
-/** Where the pages of failures go. */
+/** The directory for the pages of failed runs. */
 const FAILURES = join(import.meta.dirname!, "../../dist/failures");
 
 const VIRTUAL_SEEDS = 20;
-/** Scenarios that share the real clock: they mostly wait. */
-const REAL_LANES = 6;
+/** The number of scenarios that run concurrently on the real clock, where they mostly sleep. */
+const REAL_CLOCK_CONCURRENCY = 6;
 
-/** A promise of the implementation that is rejected unheard fails its scenario, and no other. */
+/** Runs one seed so that an unhandled rejection in the implementation fails only this scenario. */
 async function playGuarded(scenario: Scenario, seed: number): Promise<number> {
   if (real) return await play(scenario, seed, real, implementation);
   const rejections = new Rejections();
   const outcome = await play(scenario, seed, real, implementation).catch((thrown: Error) => thrown);
   const rejection = await rejections.end();
-  // What a check throws while a server calls it is the scenario's own word.
+  // An assertion that fails inside a server's callback is the scenario's own failure, so it is
+  // reported as such.
   if (rejection === undefined || rejection instanceof AssertionError) {
     if (typeof outcome === "number") return outcome;
     throw outcome;
@@ -45,20 +50,20 @@ async function playGuarded(scenario: Scenario, seed: number): Promise<number> {
   throw new Error(message, { cause: rejection });
 }
 
-/** The line of the implementation that an error comes from, such as `raft.ts:88`. */
-function placeOf({ cause }: Error): string | null {
+/** Returns the source line of the implementation that caused an error, such as `raft.ts:88`. */
+function sourceLocationOf({ cause }: Error): string | null {
   const stack = cause instanceof Error ? cause.stack ?? "" : "";
-  const places = [...stack.matchAll(/([^/\s()]+):(\d+):\d+/g)];
-  const own = places.find(([, file]) => file === basename(args.raft ?? ""));
+  const frames = [...stack.matchAll(/([^/\s()]+):(\d+):\d+/g)];
+  const own = frames.find(([, file]) => file === basename(args.raft ?? ""));
   return own === undefined ? null : `${own[1]}:${own[2]}`;
 }
 
-/** Says how to see a failure: in the lab's page, and again in the terminal. */
+/** Prints how to replay a failure in the lab's page and in the terminal. */
 async function explain(scenario: Scenario, seed: number, thrown: Error): Promise<void> {
   const recorded = await record(scenario, seed, implementation);
   if (recorded !== null) {
     const failure = thrown.message.replace(`${recorded.title}: `, "");
-    const recording = { ...recorded, failure, where: placeOf(thrown) };
+    const recording = { ...recorded, failure, where: sourceLocationOf(thrown) };
     const { rule, sentence } = failureOf(recording);
     if (rule !== null) console.error(`        ${sentence}`);
     if (recording.where !== null) console.error(`        at ${recording.where}`);
@@ -74,10 +79,10 @@ async function explain(scenario: Scenario, seed: number, thrown: Error): Promise
   console.error(`        again: deno task scenarios${words}`);
 }
 
-/** Plays all seeds of a scenario, and prints its row of the table. */
+/** Runs all seeds of a scenario, and prints its row of the table. */
 async function playSeeds(scenario: Scenario): Promise<void> {
   const failed: number[] = [];
-  // By the scenario's own clock.
+  // These durations are measured on the scenario's own clock.
   let [meanMs, longestMs] = [0, 0];
   const startMs = performance.now();
   const reasons = new Set<string>();
@@ -90,7 +95,7 @@ async function playSeeds(scenario: Scenario): Promise<void> {
       failed.push(seed);
       const { message } = thrown as Error;
       const reason = message.replace(`, seed ${seed}`, "");
-      // The table has the number of seeds.
+      // Each reason is printed once, because the table shows the number of failed seeds.
       if (!reasons.has(reason)) console.error(`FAILED  ${message}`);
       reasons.add(reason);
       if (failed.length === 1 && !real) await explain(scenario, seed, thrown as Error);
@@ -128,12 +133,12 @@ Usage: deno task scenarios [FLAGS]
 Each row has the scenario, the seeds that passed, the mean and the longest time that it lasted by
 its own clock, and the time that all seeds took. Exit status 1: a seed failed.`;
 
-function refuse(state: string): never {
-  console.error(`Cannot run scenarios: ${state}`);
+function refuse(reason: string): never {
+  console.error(`Cannot run scenarios: ${reason}`);
   Deno.exit(2);
 }
 
-/** Null: it was not given. */
+/** Parses a numeric flag. Returns null if the flag was not given. */
 function numberOf(flag: string, text: string | undefined): number | null {
   if (text === undefined) return null;
   return /^[1-9]\d{0,8}$/.test(text)
@@ -141,14 +146,14 @@ function numberOf(flag: string, text: string | undefined): number | null {
     : refuse(`${flag} ${text} is no number from 1 on`);
 }
 
-/** Those of one assignment, or all. */
+/** Returns the scenarios of one assignment, or all scenarios. */
 function scenariosOf(assignment: string | undefined): readonly Scenario[] {
   if (assignment === undefined) return scenarios;
   const names = Object.keys(assignments).join(", ");
   return assignments[assignment] ?? refuse(`there is no assignment ${assignment}, only ${names}`);
 }
 
-/** Of the page, once it is needed. */
+/** The parts of the page, which are bundled when they are first needed. */
 let parts: PageParts | null = null;
 
 type Arguments =
@@ -167,7 +172,7 @@ if (args.help) {
 }
 const { real, only } = args;
 const implementation = args.raft === undefined
-  ? ours
+  ? referenceImplementation
   : await implementationIn(resolve(Deno.env.get("INIT_CWD") ?? ".", args.raft))
     .catch((thrown) => refuse((thrown as Error).message));
 const count = numberOf("--seeds", args.seeds) ?? (real ? 1 : VIRTUAL_SEEDS);
@@ -180,14 +185,14 @@ if (chosen.length === 0) refuse(`no scenario has "${only}" in its name`);
 console.log(TITLES.join("\n"));
 const total = { tookMs: 0, failed: 0 };
 const waiting = chosen.values();
-await Promise.all(Array.from({ length: real ? REAL_LANES : 1 }, async () => {
+await Promise.all(Array.from({ length: real ? REAL_CLOCK_CONCURRENCY : 1 }, async () => {
   for (const scenario of waiting) await playSeeds(scenario);
 }));
 if (total.failed > 0) Deno.exit(1);
-const isWhole = seed === null && only === undefined && args.assignment === undefined &&
+const isFullRun = seed === null && only === undefined && args.assignment === undefined &&
   count >= (real ? 1 : VIRTUAL_SEEDS);
-if (isWhole && implementation === ours) {
+if (isFullRun && implementation === referenceImplementation) {
   const each = `${count} ${count === 1 ? "seed" : "seeds"} each`;
   const result = `${chosen.length} scenarios passed with ${each}, in ${seconds(total.tookMs)}`;
-  await noteResult(`deno task scenarios${real ? " --real" : ""}`, result);
+  await recordResult(`deno task scenarios${real ? " --real" : ""}`, result);
 }

@@ -1,6 +1,6 @@
 /**
- * Raft as students write it for the assignments `election`, `log` and `persistence`, and no more. A
- * test overrides single rules to make the classic mistakes.
+ * This module is a minimal Raft, as a student would write it for the assignments `election`, `log`
+ * and `persistence`. Tests override individual rules to introduce the classic mistakes.
  */
 
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
@@ -38,25 +38,28 @@ interface AppendRequest {
 interface Answer {
   readonly term: number;
   readonly ok: boolean;
-  /** Where the leader is to go on after a refused append. */
+  /** The index from which the leader should continue after a rejected append. */
   readonly next: number;
 }
 
 const TIMEOUT_MS = 500;
 const HEARTBEAT_MS = 65;
-const LOOK_MS = 15;
+const TICK_MS = 15;
 
 export class SmallRaft {
   private term = 0;
   vote: number | null = null;
-  /** Entry 0 is in every log. */
+  /** Every log begins with a dummy entry at index 0. */
   private log: Entry[] = [{ term: 0, command: "" }];
   private role: "follower" | "candidate" | "leader" = "follower";
   private commit = 0;
   private applied = 0;
   private deadlineMs = 0;
   private isDead = false;
-  /** Of a leader, by server: the next entry to send, and the last one that it is known to have. */
+  /**
+   * The leader's state for each server: the next entry to send, and the last entry that the server
+   * is known to have.
+   */
   private next: number[] = [];
   private match: number[] = [];
 
@@ -70,7 +73,7 @@ export class SmallRaft {
     const stored = textOf(persister.readState());
     if (stored !== "") Object.assign(this, JSON.parse(stored));
     this.restartTimer();
-    this.look();
+    this.tick();
   }
 
   start(command: Uint8Array): StartResult {
@@ -100,23 +103,32 @@ export class SmallRaft {
     this.isDead = true;
   }
 
-  /** Whether the vote of this term is still to be given, or has this candidate (paper 5.2). */
+  /**
+   * Returns whether this server has not voted in this term, or has voted for this candidate (paper
+   * 5.2).
+   */
   isFree(candidate: number): boolean {
     return this.vote === null || this.vote === candidate;
   }
 
-  /** Whether a log with this end has all that is committed (paper 5.4.1). */
+  /**
+   * Returns whether a log with this last entry is at least as up to date as this server's (paper
+   * 5.4.1).
+   */
   isUpToDate(last: number, lastTerm: number): boolean {
     const own = this.log[this.last].term;
     return lastTerm > own || (lastTerm === own && last >= this.last);
   }
 
-  /** Whether a leader may count the copies of this entry (paper 5.4.2). */
+  /** Returns whether a leader may commit this entry by counting its replicas (paper 5.4.2). */
   mayCount({ term }: Entry): boolean {
     return term === this.term;
   }
 
-  /** Whether a leader's entry is not in the log: what follows its place goes (paper 5.3). */
+  /**
+   * Returns whether the log lacks a leader's entry. If so, the log is truncated from that index
+   * (paper 5.3).
+   */
   isConflict(index: number, { term }: Entry): boolean {
     return this.log[index]?.term !== term;
   }
@@ -135,12 +147,12 @@ export class SmallRaft {
     this.deadlineMs = clock!.monotonicMs() + TIMEOUT_MS * (1 + random!.next());
   }
 
-  private look(): void {
+  private tick(): void {
     if (this.isDead) return;
     const { clock } = this.options;
     if (this.role === "leader") this.sendToAll();
     else if (clock!.monotonicMs() >= this.deadlineMs) this.campaign();
-    clock!.after(this.role === "leader" ? HEARTBEAT_MS : LOOK_MS, () => this.look());
+    clock!.after(this.role === "leader" ? HEARTBEAT_MS : TICK_MS, () => this.tick());
   }
 
   private see(term: number): void {
@@ -149,7 +161,7 @@ export class SmallRaft {
     this.save();
   }
 
-  /** Null where the server is gone or the answer is of no use any more. */
+  /** Sends a request and returns the response, or null if none arrives or it is obsolete. */
   private async ask(to: number, request: VoteRequest | AppendRequest): Promise<Answer | null> {
     const bytes = await this.peers[to].call(utf8(JSON.stringify(request)));
     if (bytes === null || this.isDead) return null;
@@ -210,7 +222,7 @@ export class SmallRaft {
     if (this.mayCount(this.log[held])) this.commitTo(held);
   }
 
-  /** Null: the candidate has the vote. */
+  /** Handles a vote request. Returns null if the vote is granted. */
   private grant({ term, from, last, lastTerm }: VoteRequest): number | null {
     if (term < this.term || !this.isFree(from) || !this.isUpToDate(last, lastTerm)) return 0;
     this.vote = from;
@@ -219,7 +231,10 @@ export class SmallRaft {
     return null;
   }
 
-  /** Null: the log is that of the leader as far as the request goes; else where it is to go on. */
+  /**
+   * Handles an append request. Returns null if the log now matches the leader's up to the end of
+   * the request, and otherwise the index from which the leader should continue.
+   */
   private take({ term, previous, previousTerm, entries, commit }: AppendRequest): number | null {
     if (term < this.term) return 0;
     this.role = "follower";

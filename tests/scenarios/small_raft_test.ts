@@ -1,16 +1,25 @@
-/** What a teacher counts on: a right solution passes its assignments, and a wrong one does not. */
+/**
+ * These tests check that a correct solution passes its assignments and that an incorrect one fails.
+ */
 
 import { assertRejects } from "@std/assert";
 import { textOf } from "../../lib/base/bytes.ts";
-import { replaced } from "../surroundings.ts";
-import { assignments } from "./assignments.ts";
-import { type Implementation, type Make, ours } from "./implementation.ts";
+import { stubMethods } from "../surroundings.ts";
+import { assignments } from "../../lib/course/scenarios/assignments.ts";
+import {
+  type Implementation,
+  type Make,
+  referenceImplementation,
+} from "../../lib/course/scenarios/implementation.ts";
 import { SmallRaft } from "./small_raft.ts";
-import { play } from "./world.ts";
+import { play } from "../../lib/course/scenarios/world.ts";
 
-/** The short solution with other rules in the place of these. */
+/** Returns the minimal solution with some of its rules replaced. */
 function solution(rules: Partial<SmallRaft> = {}): Implementation {
-  return { ...ours, make: (...given) => Object.assign(new SmallRaft(...given), rules) };
+  return {
+    ...referenceImplementation,
+    make: (...given) => Object.assign(new SmallRaft(...given), rules),
+  };
 }
 
 Deno.test("a short solution passes the first assignments", async () => {
@@ -23,7 +32,7 @@ Deno.test("a short solution passes the first assignments", async () => {
 
 const { save, handle } = SmallRaft.prototype;
 
-/** Each classic mistake, with the assignment whose scenarios notice it. */
+/** Each classic mistake, with the assignment whose scenarios detect it. */
 const MISTAKES: readonly [string, string, Partial<SmallRaft> & ThisType<SmallRaft>][] = [
   ["votes twice in a term", "election", { isFree: () => true }],
   ["votes for a candidate that lacks entries", "log", { isUpToDate: () => true }],
@@ -38,7 +47,7 @@ const MISTAKES: readonly [string, string, Partial<SmallRaft> & ThisType<SmallRaf
   ["acknowledges entries that it does not store", "persistence", {
     handle(bytes) {
       const isAppend = JSON.parse(textOf(bytes)).kind === "append";
-      using _ = replaced<SmallRaft>(this, isAppend ? { save() {} } : {});
+      using _ = stubMethods<SmallRaft>(this, isAppend ? { save() {} } : {});
       return handle.call(this, bytes);
     },
   }],
@@ -55,7 +64,7 @@ for (const [mistake, assignment, rules] of MISTAKES) {
   });
 }
 
-Deno.test("a solution that repeats something without a pause fails, and does not hang", async () => {
+Deno.test("a solution that repeats an action without any delay fails instead of hanging", async () => {
   const make: Make = (...given) => {
     const server = new SmallRaft(...given);
     const look = () => void given[4].clock!.after(0, look);
@@ -64,7 +73,7 @@ Deno.test("a solution that repeats something without a pause fails, and does not
   };
   const [scenario] = assignments.election;
   await assertRejects(
-    () => play(scenario, 1, false, { ...ours, make }),
+    () => play(scenario, 1, false, { ...referenceImplementation, make }),
     Error,
     "time does not pass",
   );

@@ -1,4 +1,7 @@
-/** Clusters on virtual time whose servers are behind port mappings, or all change their addresses. */
+/**
+ * These tests run clusters on virtual time whose servers are behind port mappings or all change
+ * their addresses.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
@@ -8,20 +11,20 @@ import { clientPolicy } from "../../lib/consensus/net/handshake.ts";
 import { MappedRpcClient } from "../../lib/consensus/net/mapped_client.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../lib/consensus/node/protocol.ts";
-import { raftGroup } from "../../lib/queue/broker/hosting_notes.ts";
+import { raftGroupName } from "../../lib/queue/broker/replica_manifest.ts";
 import { Client } from "../../lib/queue/client/client.ts";
 import { levelMethod } from "../../lib/queue/manager/cluster_level.ts";
-import { addressHints } from "../../lib/tools/admin/address_hints.ts";
-import { ClientProcess, readAll } from "../../lib/tools/sim/deployment/clients.ts";
-import { identityFrom, METADATA_GROUP } from "../../lib/tools/sim/deployment/machine.ts";
-import type { DeploymentOptions } from "../../lib/tools/sim/deployment/options.ts";
-import type { ServerMachine } from "../../lib/tools/sim/deployment/servers.ts";
+import { addressHints } from "../../lib/cli/cluster/address_hints.ts";
+import { ClientProcess, readAll } from "../../lib/verify/sim/deployment/clients.ts";
+import { identityFrom, METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
+import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
+import type { ServerMachine } from "../../lib/verify/sim/deployment/servers.ts";
 import { RawKafkaClient } from "../queue/kafka/client.ts";
 import { VirtualCluster } from "../virtual_cluster.ts";
 
 const INNER = ["s1:7000", "s2:7000", "s3:7000"];
 const OUTER = ["localhost:19001", "localhost:19002", "localhost:19003"];
-const THREE = { founders: 3, joinsAtMs: [], secondIsLostAtMs: null };
+const THREE = { initialMembers: 3, joinsAtMs: [], secondIsLostAtMs: null };
 const PARTITIONS = [0, 1, 2];
 
 async function threeServers(more: Partial<DeploymentOptions> = {}): Promise<VirtualCluster> {
@@ -41,13 +44,16 @@ async function publish(cluster: VirtualCluster): Promise<void> {
   }
 }
 
-/** A program on the host: it reaches the published ports only, and other packets are dropped. */
+/**
+ * A program on the host machine. It reaches only the published ports, and other packets are
+ * dropped.
+ */
 class Host {
   readonly ports = new Map(OUTER.map((outer, at) => [outer, INNER[at]]));
   readonly program: ClientProcess;
   readonly sockets: Sockets;
 
-  /** Servers see its connections come from loopback, as they do behind a tunnel. */
+  /** Servers see its connections as coming from loopback, as they do behind a tunnel. */
   constructor(cluster: VirtualCluster) {
     this.program = new ClientProcess(cluster.deployment, "127.0.0.1", cluster.random.fork());
     const { sockets } = this.program;
@@ -91,7 +97,7 @@ async function nameAt(caller: MappedRpcClient, address: string): Promise<string>
   return nodeStatusCodec.decode(status, "status").name;
 }
 
-/** Every address in the responses of the Kafka broker at `address`, by the request. */
+/** Returns every address in the responses of the Kafka broker at `address`, by request type. */
 async function kafkaAddresses(sockets: Sockets, address: string) {
   using client = await RawKafkaClient.connect(address, sockets);
   const texts = (nodes: readonly { readonly host: string; readonly port: number }[]) =>
@@ -116,7 +122,7 @@ Deno.test("a client that is given the published ports needs no setting, also whe
   const client = new Host(cluster).client(OUTER);
   await sendToAll(cluster, client, "before");
   const [partition] = (await cluster.settle(client.topic("t"))).partitions;
-  cluster.deployment.leader(raftGroup(partition))!.machine.stop("kill");
+  cluster.deployment.leader(raftGroupName(partition))!.machine.stop("kill");
   await sendToAll(cluster, client, "after");
   await assertStored(cluster, ["before", "after"]);
 });
@@ -147,7 +153,7 @@ Deno.test("a call is not sent to another server that answers at a published port
   assertEquals(await names(), ["s1", "s2", "s3"]);
 });
 
-Deno.test("Kafka clients inside and outside are told different addresses at the same time", async () => {
+Deno.test("Kafka clients inside and outside get different addresses at the same time", async () => {
   const cluster = await threeServers();
   const host = new Host(cluster);
   const hints = async () => {
@@ -156,8 +162,8 @@ Deno.test("Kafka clients inside and outside are told different addresses at the 
     return await cluster.settle(addressHints(caller, [OUTER[1]], host.program.clock));
   };
   assertEquals(await hints(), [
-    "Kafka clients cannot use s2 from here: it is reached at localhost:19002, but announces " +
-    "s2:7000. Start it with --public localhost:19002",
+    "Kafka clients cannot use s2 from this machine: the server is reached at localhost:19002, " +
+    "but announces s2:7000. Start it with --public localhost:19002",
   ]);
   await publish(cluster);
   await cluster.run(1_000);
@@ -170,7 +176,7 @@ Deno.test("Kafka clients inside and outside are told different addresses at the 
   assertEquals(inside, Array(4).fill(INNER));
 });
 
-Deno.test("below level 3 a broker announces its own public address, and all of them after the raise", async () => {
+Deno.test("below feature level 3 a broker announces only its own public address, and all of them after the raise", async () => {
   const cluster = await threeServers({ isUpgraded: true });
   await publish(cluster);
   const { sockets } = new Host(cluster);

@@ -1,19 +1,22 @@
-/** What `cluster status` says and waits for while servers join and fail, on virtual time. */
+/**
+ * These tests check what `cluster status` reports and waits for while servers join and fail, on
+ * virtual time.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { clusterStatusMethod, openHomesMethod } from "../../lib/queue/protocol/mod.ts";
-import { statusLines } from "../../lib/tools/admin/cluster_view.ts";
-import { waitForFaultTolerance } from "../../lib/tools/admin/status_wait.ts";
-import { METADATA_GROUP } from "../../lib/tools/sim/deployment/machine.ts";
+import { clusterStatusMethod, createCoordinatorTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { statusLines } from "../../lib/cli/shared/cluster_view.ts";
+import { waitForFaultTolerance } from "../../lib/cli/cluster/status_wait.ts";
+import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../virtual_cluster.ts";
 import { readEvidence, serversOptions, startServer } from "./virtual_servers.ts";
 
-/** One server with a topic and the partitions that store groups; its disks sync slowly. */
+/** Starts one server with a topic and the coordinator partitions. Its disks sync slowly. */
 async function loneServer(seed: number): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.start(seed, { ...serversOptions(1), syncMs: [5, 20] });
   await cluster.settle(cluster.createTopic("t", 2));
   const { managers } = cluster.program.client;
-  await cluster.settle(managers.request(openHomesMethod, { topics: ["t"] }, 10_000));
+  await cluster.settle(managers.request(createCoordinatorTopicMethod, { topics: ["t"] }, 10_000));
   await cluster.run(3_000);
   return cluster;
 }
@@ -30,7 +33,7 @@ async function wait(cluster: VirtualCluster, timeoutMs?: number) {
   return { ...result, reports };
 }
 
-/** The Raft groups in which fewer than three of the present replicas have a committed vote. */
+/** Returns the Raft groups in which fewer than three existing replicas are committed voters. */
 function fragileGroups({ deployment }: VirtualCluster): string[] {
   const groups = new Set(deployment.machines.flatMap((one) => one.replicas().map((r) => r.group)));
   return [...groups].filter((group) => {
@@ -51,13 +54,13 @@ Deno.test("during growth the status is never HEALTHY before every Raft group has
     return cluster.settle(managers.request(clusterStatusMethod, request, 10_000));
   };
   const firstLine = async () => statusLines(await read(), false, Infinity)[0];
-  assertEquals(await firstLine(), "HEALTHY: 1 broker alive; 2 partitions ok; all have one copy");
+  assertEquals(await firstLine(), "HEALTHY: 1 broker alive; 2 partitions ok; all have one replica");
   startServer(cluster, 2);
   await cluster.run(10_000);
   assertEquals(
     await firstLine(),
-    "BUSY: the first server (s1) may not fail yet: it is the only voter for the managers and " +
-      "18 of 18 partitions; 2 brokers alive; 2 partitions ok; all have 2 copies",
+    "BUSY: the first server (s1) must not fail yet: it is the only voter for the managers and " +
+      "18 of 18 partitions; 2 brokers alive; 2 partitions ok; all have 2 replicas",
   );
   startServer(cluster, 3);
   const untilMs = cluster.nowMs + 30_000;
@@ -69,7 +72,7 @@ Deno.test("during growth the status is never HEALTHY before every Raft group has
       assert(!fragileGroups(cluster).includes(METADATA_GROUP), "the managers' votes are committed");
     }
     if (line.startsWith("HEALTHY")) break;
-    if (fragileGroups(cluster).length > 0) assertStringIncludes(line, "(s1) may not fail yet");
+    if (fragileGroups(cluster).length > 0) assertStringIncludes(line, "(s1) must not fail yet");
     await cluster.run(2);
   }
   assertEquals(fragileGroups(cluster), []);

@@ -1,13 +1,16 @@
-/** A pause of all servers does not count as the silence or the waiting time of any of them. */
+/**
+ * These tests check that a pause of all servers does not count towards any timeout or waiting
+ * period.
+ */
 
 import { assertEquals } from "@std/assert";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { METADATA_GROUP } from "../../lib/tools/sim/deployment/machine.ts";
+import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";
 
 const HOURS_MS = 3 * 3_600_000;
-const upkeep = { replaceAfterMs: 60_000, rebalancing: "off" } as const;
+const maintenance = { replaceAfterMs: 60_000, rebalancing: "off" } as const;
 const liveness = { intervalMs: 1_000, timeToDeadMs: 4_000, takeoverMs: 60_000 };
 
 async function pauseAll(cluster: VirtualCluster): Promise<void> {
@@ -19,7 +22,7 @@ async function pauseAll(cluster: VirtualCluster): Promise<void> {
 }
 
 Deno.test("a pause does not count towards --replace-after of a dead broker", async () => {
-  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 4, upkeep, liveness });
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 4, maintenance, liveness });
   await cluster.settle(cluster.createTopic("t", 4));
   await cluster.run(2_000);
   const { deployment } = cluster;
@@ -36,7 +39,7 @@ Deno.test("a pause does not count towards --replace-after of a dead broker", asy
 });
 
 Deno.test("a voter that resumes a little later than the others keeps its vote", async () => {
-  const cluster = await VirtualCluster.start(2, { ...serversOptions(3, 1), upkeep });
+  const cluster = await VirtualCluster.start(2, { ...serversOptions(3, 1), maintenance });
   startServer(cluster, 4);
   await cluster.run(5_000);
   const { deployment } = cluster;

@@ -1,4 +1,4 @@
-/** The readiness probe of a manager and a broker behind one port. */
+/** These tests check the readiness probe of a manager and a broker behind one port. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -14,7 +14,7 @@ import { temporaryDirectory } from "../surroundings.ts";
 const OUTER = "outer.invalid:19001";
 const HTTP = { isShared: true, tls: null, hostNames: [], operations: false, maxConnections: 8 };
 
-Deno.test("a server is ready when its broker is registered, and then takes a first request", async () => {
+Deno.test("a server is ready once its broker is registered, and then serves its first request", async () => {
   const root = temporaryDirectory();
   const [manager, broker] = ["manager", "broker"]
     .map((part) => ({ disk: new DenoDisk(join(root, part)), syncTimes: new Histogram() }));
@@ -27,7 +27,7 @@ Deno.test("a server is ready when its broker is registered, and then takes a fir
   const { address, stop } = startServer({
     ...serverOptions("s1"),
     listen: "127.0.0.1:0",
-    // The outer side of a port mapping, which the server cannot reach itself.
+    // This is the external side of a port mapping, which the server itself cannot reach.
     advertise: OUTER,
     token: "",
     sockets: { ...tcpSockets, connect },
@@ -36,14 +36,14 @@ Deno.test("a server is ready when its broker is registered, and then takes a fir
     join: [],
     manager: {
       liveness: { intervalMs: 100, timeToDeadMs: 60_000, takeoverMs: 60_000 },
-      upkeep: { replaceAfterMs: 600_000, rebalancing: "off" },
+      maintenance: { replaceAfterMs: 600_000, rebalancing: "off" },
       groupRetentionMs: 0,
       maxPartitions: 100,
     },
     broker: {
       rack: "",
       segmentBytes: 2 ** 20,
-      makesTopics: false,
+      autoCreatesTopics: false,
       logDirectory: "data",
       newRequestId: randomIdentity,
     },

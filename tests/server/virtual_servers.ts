@@ -1,23 +1,28 @@
-/** Simulated `trilog server` processes, and what `cluster status` reads from them. */
+/**
+ * This module simulates `trilog server` processes and reads their status as `cluster status` does.
+ */
 
-import { type Evidence, evidenceOf } from "../../lib/tools/explain/evidence.ts";
-import { readContacts, readStatus } from "../../lib/tools/explain/reading.ts";
-import type { DeploymentOptions } from "../../lib/tools/sim/deployment/options.ts";
+import { type Evidence, evidenceOf } from "../../lib/monitor/explain/evidence.ts";
+import { readContacts, readStatus } from "../../lib/monitor/explain/collect_evidence.ts";
+import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
 import type { VirtualCluster } from "../virtual_cluster.ts";
 
-/** The first `founders` servers run; {@link startServer} starts the others. */
-export function serversOptions(founders: number, spares = 0): Partial<DeploymentOptions> {
+/**
+ * Returns options with which the first `initialMembers` servers run. {@link startServer} starts the
+ * others.
+ */
+export function serversOptions(initialMembers: number, spares = 0): Partial<DeploymentOptions> {
   return {
     managers: 0,
     spares,
-    growth: { founders, joinsAtMs: [], secondIsLostAtMs: null },
+    growth: { initialMembers, joinsAtMs: [], secondIsLostAtMs: null },
     liveness: { intervalMs: 1_000, timeToDeadMs: 10_000, takeoverMs: 60_000 },
   };
 }
 
 export function startServer({ deployment }: VirtualCluster, number: number): void {
   const server = deployment.brokers[number - 1];
-  server.part = "member";
+  server.lifecycle = "member";
   server.start();
 }
 

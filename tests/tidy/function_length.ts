@@ -1,4 +1,4 @@
-/** A plugin of `deno lint`: a function of the source fits a screen. */
+/** This `deno lint` plugin limits the length of functions, so that each fits on a screen. */
 
 export const MAX_FUNCTION_LINES = 70;
 

@@ -1,22 +1,46 @@
-/** Which file of the tree imports which, and which may: the layers of the architecture. */
+/** This module defines the layers of the architecture, and checks the imports of files against them. */
 
 import { dirname, join, normalize } from "@std/path";
 
 export interface SourceFile {
-  /** From the root of the repository, with `/` between parts. */
+  /** The path from the root of the repository, with `/` as its separator. */
   readonly path: string;
   readonly text: string;
 }
 
+/** The top-level folders of lib, from the bottom up. No folder may import from a later one. */
+export const LAYER_ORDER: readonly string[] = [
+  "types",
+  "base",
+  "terminal",
+  "consensus",
+  "queue",
+  "monitor",
+  "apps",
+  "server",
+  "cli",
+  "verify",
+  "course",
+  "client",
+  "module",
+];
+
+const STATE_MACHINE = "consensus/multiraft/state_machine.ts";
+const RPC = "consensus/net/rpc.ts";
+
 /**
- * What each folder of lib may import besides itself: folders, or single files of them. A file
+ * The folders and single files that each folder of lib may import, besides its own files. A file
  * belongs to the deepest folder that is named here.
+ *
+ * `queue/compat` and `queue/registrations` extend other folders of the queue, so those folders
+ * and they import each other. No single file may import itself through others.
  */
 export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "types": [],
   "base": [],
+  "terminal": ["base"],
   "consensus/raft": ["base"],
-  // The words of the core, and the stored form of a membership.
+  // Storage needs only the types of the Raft core and the stored form of a membership.
   "consensus/storage": ["base", "consensus/raft/types.ts", "consensus/raft/membership.ts"],
   "consensus/net": ["base", "consensus/raft/types.ts"],
   "consensus/multiraft": ["base", "consensus/raft", "consensus/storage", "consensus/net"],
@@ -29,206 +53,129 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "consensus/embedded": ["base", "consensus/raft"],
   "queue/batch": ["base"],
-  "queue/protocol": ["base"],
-  "queue/access": [
+  "queue/protocol": ["base", "queue/compat/protocol"],
+  "queue/access": ["base", "queue/protocol", "consensus/net/credentials.ts", RPC],
+  "queue/partition": ["base", "queue/batch", "queue/compat/partition", STATE_MACHINE],
+  "queue/metadata": [
     "base",
     "queue/protocol",
-    "consensus/net/credentials.ts",
-    "consensus/net/rpc.ts",
+    "queue/compat/metadata",
+    "queue/registrations/state.ts",
+    STATE_MACHINE,
   ],
-  "queue/partition": ["base", "queue/batch", "consensus/multiraft/state_machine.ts"],
-  "queue/metadata": ["base", "queue/protocol", "consensus/multiraft/state_machine.ts"],
   "queue/client": ["base", "queue/batch", "queue/protocol", "consensus/net"],
-  "queue/members": [
-    "base",
-    "queue/protocol",
-    "queue/access",
-    "queue/metadata",
-    "consensus/net/rpc.ts",
-  ],
-  "queue/groups": [
+  "queue/replica": ["base", "consensus", "queue/protocol"],
+  "queue/coordinator": [
+    "queue/replica",
     "base",
     "queue/batch",
-    "queue/partition",
     "queue/protocol",
     "queue/access",
+    "queue/partition",
     "queue/metadata",
-    "queue/members",
-    "consensus/multiraft/state_machine.ts",
-    "consensus/net/rpc.ts",
+    "queue/client",
+    "queue/compat",
+    "queue/registrations",
+    "consensus/multiraft",
+    RPC,
   ],
   "queue/broker": [
+    "queue/replica",
     "base",
     "queue/batch",
     "queue/protocol",
-    "queue/partition",
-    "queue/groups",
-    "queue/members",
-    "queue/client",
     "queue/access",
+    "queue/partition",
+    "queue/client",
+    "queue/coordinator",
+    "queue/compat",
+    "queue/registrations",
     "consensus",
   ],
   "queue/manager": [
     "base",
     "queue/protocol",
-    "queue/metadata",
-    "queue/members",
-    "queue/client",
     "queue/access",
+    "queue/metadata",
+    "queue/client",
+    "queue/compat/manager",
+    "queue/registrations",
     "consensus",
   ],
-  "queue/http": ["base", "queue/protocol", "queue/client", "queue/access", "consensus/net"],
+  "queue/http": [
+    "base",
+    "queue/protocol",
+    "queue/access",
+    "queue/client",
+    "queue/registrations",
+    "consensus/net",
+  ],
   "queue/kafka": [
+    "queue/replica",
     "base",
     "queue/batch",
     "queue/protocol",
-    "queue/client",
     "queue/access",
+    "queue/client",
     "queue/broker",
     "consensus/net",
   ],
-  "server": ["base", "consensus", "queue", "apps", "tools/cli", "tools/dashboard"],
-  "tools/inspect": [
+  "queue/registrations": ["base", "consensus/net", "queue"],
+  "queue/compat": ["base", "consensus", "queue"],
+  "monitor/web": [],
+  "monitor/explain": ["base", "terminal", "queue/protocol", "queue/metadata/survivors.ts"],
+  "monitor/dashboard": ["base", "consensus/node", "queue", "monitor/explain", "monitor/web"],
+  "apps/history": ["base"],
+  "apps/replicated_app": ["base", "terminal", "consensus", "monitor/explain"],
+  "apps/bank": ["base", "terminal", "consensus", "apps/replicated_app"],
+  "apps/kv": ["base", "terminal", "consensus", "apps/replicated_app"],
+  "server": ["base", "terminal", "consensus", "queue", "monitor", "apps"],
+  "cli": ["base", "terminal", "consensus", "queue", "monitor", "apps", "server"],
+  "verify/failure": ["base"],
+  "verify/check": ["base", "terminal", "monitor/web", "apps/history", "verify/failure"],
+  "verify/sim": [
     "base",
     "consensus",
     "queue",
+    "monitor/explain",
     "apps",
     "server",
-    "tools/cli",
-    "tools/operations/log_position.ts",
+    "verify/check/log_audit.ts",
+  ],
+  "verify/chaos": [
+    "base",
+    "terminal",
+    "consensus",
+    "queue",
+    "monitor",
+    "apps",
+    "cli/credentials",
+    "cli/inspect",
+    "verify/check",
+    "verify/failure",
+  ],
+  "course/lab": ["base", "terminal", "consensus", "queue", "monitor/web", "apps", "verify"],
+  "course/grade": ["base", "terminal", "monitor/web", "verify/failure", "course/lab"],
+  "course/scenarios": [
+    "base",
+    "consensus/embedded",
+    "apps/history",
+    "verify",
+    "course/lab",
+    "course/grade",
   ],
   "client": ["queue/client"],
   "module": ["consensus/embedded"],
-  "apps/replicated_app": [
-    "base",
-    "queue/batch/crc32c.ts",
-    "consensus",
-    "tools/cli",
-    "tools/explain",
-  ],
-  "apps/bank": ["base", "consensus", "tools/cli", "apps/replicated_app"],
-  "apps/kv": ["base", "consensus", "tools/cli", "apps/replicated_app"],
-  "tools/cli": ["base"],
-  "tools/credentials": ["base", "consensus/net", "tools/cli"],
-  "tools/operations": [
-    "base",
-    "consensus",
-    "queue",
-    "tools/cli",
-    "tools/credentials",
-    "tools/explain",
-  ],
-  "tools/admin": [
-    "base",
-    "consensus",
-    "queue",
-    "server/stored_commands.ts",
-    "tools/cli",
-    "tools/credentials",
-    "tools/explain",
-    "tools/inspect",
-    "tools/operations",
-    "tools/receipts",
-  ],
-  "tools/messages": ["base", "queue", "tools/cli", "tools/operations", "tools/receipts"],
-  "tools/launch": [
-    "base",
-    "consensus",
-    "queue",
-    "server",
-    "tools/admin/managers.ts",
-    "tools/cli",
-    "tools/credentials",
-    "tools/inspect",
-    "tools/operations",
-  ],
-  "tools/applications": [
-    "base",
-    "consensus",
-    "queue",
-    "apps",
-    "server",
-    "tools/check",
-    "tools/cli",
-    "tools/credentials",
-    "tools/dashboard",
-    "tools/launch",
-  ],
-  "tools/bench": [
-    "base",
-    "consensus",
-    "queue",
-    "apps",
-    "tools/applications",
-    "tools/cli",
-    "tools/credentials",
-    "tools/launch",
-    "tools/operations",
-  ],
-  "tools/chaos": [
-    "base",
-    "consensus",
-    "queue",
-    "apps",
-    "tools/check",
-    "tools/cli",
-    "tools/credentials",
-    "tools/explain",
-    "tools/failure",
-    "tools/inspect",
-    "tools/web",
-  ],
-  "tools/check": ["base", "tools/cli", "tools/failure", "tools/web"],
-  "tools/explain": ["base", "queue/protocol", "queue/metadata/survivors.ts", "tools/cli"],
-  "tools/receipts": [
-    "base",
-    "queue/batch",
-    "queue/client",
-    "queue/protocol",
-    "tools/cli",
-    "tools/operations",
-  ],
-  "tools/why": [
-    "base",
-    "queue/batch",
-    "queue/client",
-    "queue/protocol",
-    "tools/cli",
-    "tools/operations",
-  ],
-  "tools/web": [],
-  "tools/dashboard": ["base", "consensus/node", "queue", "tools/explain", "tools/web"],
-  "tools/sim": [
-    "base",
-    "consensus",
-    "queue",
-    "apps",
-    "server",
-    "tools/check/log_audit.ts",
-    "tools/explain/stuck.ts",
-  ],
-  "tools/failure": ["base"],
-  "tools/lab": [
-    "base",
-    "consensus",
-    "queue",
-    "apps",
-    "tools/cli",
-    "tools/failure",
-    "tools/sim",
-    "tools/web",
-  ],
-  "tools/grade": ["base", "tools/cli", "tools/failure", "tools/lab", "tools/web"],
 };
 
 const COMMENT_OR_STRING = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
 
-/** The code without its comments; strings stay, for they may be module names. */
+/** Removes comments, but keeps strings because they may be module names. */
 function withoutComments(text: string): string {
   return text.replace(COMMENT_OR_STRING, (part) => part.startsWith("/") ? " " : part);
 }
 
-/** The code without comments and without what plain strings say. */
+/** Removes comments and the contents of plain strings. */
 export function withoutProse(text: string): string {
   return text.replace(
     COMMENT_OR_STRING,
@@ -236,7 +183,7 @@ export function withoutProse(text: string): string {
   );
 }
 
-/** Our own files that a file imports, from the root; packages are left out. */
+/** Returns the paths of the project's own files that a file imports. */
 export function importsOf(file: SourceFile): string[] {
   const statement = /(?:\bfrom\s*|\bimport\s*\(?\s*)["'](\.{1,2}\/[^"']+)["']/g;
   return [...withoutComments(file.text).matchAll(statement)]
@@ -258,22 +205,23 @@ function mayImport(from: string, target: string): boolean {
   if (from.startsWith("lib/")) {
     const folder = libFolder(from);
     const allowed = LAYERS[folder] ?? [];
-    return [folder, ...allowed].some((place) =>
-      target === `lib/${place}` || target.startsWith(`lib/${place}/`)
+    return [folder, ...allowed].some((allowedPath) =>
+      target === `lib/${allowedPath}` || target.startsWith(`lib/${allowedPath}/`)
     );
   }
   if (/^tests\/(e2e|chaos)\//.test(from)) {
-    // A network that can be cut and a disk that can be filled know nothing of the program.
-    return /^(tests\/(e2e\/|chaos\/|programs\.ts)|lib\/tools\/chaos\/(links|small_disk)\.ts$)/.test(
-      target,
-    );
+    // Black-box tests may import only the fault injectors, which know nothing about the program.
+    return /^(tests\/(e2e\/|chaos\/|programs\.ts)|lib\/verify\/chaos\/(links|small_disk)\.ts$)/
+      .test(
+        target,
+      );
   }
   if (from.startsWith("tests/")) return true;
   return !target.startsWith("tests/");
 }
 
-/** Files that import each other, directly or through others, cannot be read one after the other. */
-export function importCircles(files: readonly SourceFile[]): string[] {
+/** Reports import cycles, because files in a cycle cannot be read in dependency order. */
+export function importCycles(files: readonly SourceFile[]): string[] {
   const imports = new Map(files.filter(isCode).map((file) => [file.path, importsOf(file)]));
   const done = new Set<string>();
   const circles: string[] = [];
@@ -289,16 +237,16 @@ export function importCircles(files: readonly SourceFile[]): string[] {
 
 export function knownFolders(files: readonly SourceFile[]): string[] {
   return libFolders(files).filter((folder) => !Object.hasOwn(LAYERS, folder))
-    .map((folder) => `lib/${folder} has no place in the layers`);
+    .map((folder) => `lib/${folder} is missing from the layers`);
 }
 
-/** The folders of lib that hold files, each as the layers name it. */
+/** Returns the folders of lib that contain files, named as in {@link LAYERS}. */
 export function libFolders(files: readonly SourceFile[]): string[] {
   const inFolders = files.filter(({ path }) => /^lib\/[^/]+\/.+\.ts$/.test(path));
   return [...new Set(inFolders.map(({ path }) => libFolder(path)))];
 }
 
-/** `lib/tools/check/models/kv.ts` belongs to `tools/check`: the deepest folder of the layers. */
+/** Returns the deepest folder of {@link LAYERS} that contains the file. */
 export function libFolder(path: string): string {
   const folders = path.split("/").slice(1, -1);
   for (let depth = folders.length; depth > 0; depth -= 1) {

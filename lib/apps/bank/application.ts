@@ -1,38 +1,38 @@
-/** The commands and answers of the bank; each command is declared in `commands/`. */
+/** This module lists the bank's commands and responses. Each command is declared in `commands/`. */
 
 import { whole } from "../../base/codec.ts";
 import * as app from "../replicated_app/application.ts";
 import { Form } from "../replicated_app/variants.ts";
-import { accounts, accountsAnswer } from "./commands/accounts.ts";
-import { balance, balanceAnswer } from "./commands/balance.ts";
+import { accounts, accountsResponse } from "./commands/accounts.ts";
+import { balance, balanceResponse } from "./commands/balance.ts";
 import { deposit } from "./commands/deposit.ts";
-import { history, historyAnswer } from "./commands/history.ts";
+import { history, historyResponse } from "./commands/history.ts";
 import { transfer, transferred } from "./commands/transfer.ts";
 import { withdraw } from "./commands/withdraw.ts";
 import { reasonOf, refuse, refused } from "./refusals.ts";
 
-/** Characters of one line; more is no command. */
+/** The maximum length of a command line, in characters. */
 export const LINE_CHARACTERS = 4_096;
 
 export const bankApp = new app.Application({
   name: "bank",
   commands: { deposit, withdraw, balance, transfer, accounts, history },
-  answers: {
+  responses: {
     refused,
-    balance: balanceAnswer,
+    balance: balanceResponse,
     transferred,
-    accounts: accountsAnswer,
-    history: historyAnswer,
+    accounts: accountsResponse,
+    history: historyResponse,
     requests: new Form(6, { requests: whole }),
   },
   refuse,
   reasonOf,
-  undone: { code: "unavailable", text: "nothing moved; " },
+  noEffectError: { code: "unavailable", text: "nothing moved; " },
   separator: "; ",
   lineCharacters: LINE_CHARACTERS,
 });
 
 export type Request = app.RequestOf<typeof bankApp>;
 export type Command = app.CommandOf<typeof bankApp>;
-export type Question = app.QuestionOf<typeof bankApp>;
-export type Answer = app.AnswerOf<typeof bankApp>;
+export type Query = app.QueryOf<typeof bankApp>;
+export type BankResponse = app.ResponseOf<typeof bankApp>;

@@ -1,22 +1,23 @@
 /**
- * PURE. The state of the bank: accounts with a balance in whole cents and a history, and what was
- * deposited and withdrawn in all.
+ * PURE. This module holds the state of the bank, which consists of the accounts and the totals of
+ * all deposits and withdrawals. Each account has a balance in cents and a history of its latest
+ * movements (deposits, withdrawals and transfers).
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { mix } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { batched } from "../../consensus/multiraft/state_stream.ts";
-import type { Frozen } from "../replicated_app/machine.ts";
+import type { FrozenState } from "../replicated_app/machine.ts";
 import { HistoryRing, type Movement, RECORD_BYTES } from "./history.ts";
 
 export interface Account {
   readonly name: string;
-  /** From 1, in the order of opening. */
+  /** The account number. Accounts are numbered from 1 in the order in which they were opened. */
   readonly number: number;
-  /** From 0 to `limits.balanceCents`. */
+  /** The balance, from 0 to `limits.balanceCents`. */
   balanceCents: number;
   readonly history: HistoryRing;
 }
@@ -24,14 +25,17 @@ export interface Account {
 /** An account in a snapshot. */
 export type PackedAccount = readonly [name: string, balanceCents: number, history: Uint8Array];
 
-/** Accounts of one frame of a snapshot. */
+/** The target size of one snapshot frame of accounts. */
 const FRAME_BYTES = 64 * 1024;
-/** About what an account takes in a snapshot beside its name and its history. */
+/** The approximate size of an account in a snapshot, excluding its name and history. */
 const PACKED_ACCOUNT_BYTES = 64;
-/** The same in memory: its objects, and room for its first movements. */
+/** The approximate memory overhead of an account, for its objects and its first history records. */
 const ACCOUNT_OVERHEAD_BYTES = 1_000;
 
-/** Sums in cents, counted independently of each other. Money is conserved while `total` is `deposited - withdrawn`. */
+/**
+ * Totals in cents that are tracked independently of each other. Money is conserved if `total`
+ * equals `deposited - withdrawn`.
+ */
 export interface Totals {
   readonly total: bigint;
   readonly deposited: bigint;
@@ -39,22 +43,22 @@ export interface Totals {
 }
 
 export class Bank {
-  /** By name; a map keeps the order of insertion, which is that of the numbers. */
+  /** The accounts by name. The map's insertion order is also the order of the account numbers. */
   private readonly accounts = new Map<string, Account>();
-  /** Account n at n - 1. */
+  /** Account number n is at index n - 1. */
   private readonly byNumber: Account[] = [];
   private depositedCents = 0n;
   private withdrawnCents = 0n;
-  /** What {@link limits.stateBytes} bounds. */
-  private heldBytes = 0;
-  /** Sum of {@link checksumOf} of all accounts, modulo 2^32. */
+  /** The current size of the state, which must not exceed {@link limits.stateBytes}. */
+  private usedBytes = 0;
+  /** The sum of {@link checksumOf} over all accounts, modulo 2^32. */
   private accountsSum = 0;
-  /** The accounts that a checkpoint is being made of. */
+  /** The frozen view of the accounts from which a checkpoint is being written. */
   private frozenAccounts: FrozenAccounts | null = null;
-  /** Account names in order; null before they are asked for. */
+  /** The sorted account names. This is null until they are first needed. */
   private sortedNames: string[] | null = null;
 
-  /** `stateBytes`: the largest state, in bytes of accounts and their histories. */
+  /** `stateBytes` is the maximum size of the accounts and their histories. */
   constructor(private readonly stateBytes: number) {}
 
   account(name: string): Account | undefined {
@@ -65,7 +69,9 @@ export class Bank {
     return this.byNumber[number - 1].name;
   }
 
-  /** Names are ASCII, so that the order of UTF-16 units is the same everywhere. */
+  /**
+   * Returns the sorted account names. Names are ASCII, so the order is the same on every replica.
+   */
   names(): readonly string[] {
     this.sortedNames ??= [...this.accounts.keys()].sort();
     return this.sortedNames;
@@ -81,7 +87,9 @@ export class Bank {
     return this.add(name, 0, new HistoryRing());
   }
 
-  /** Changes a balance and notes it in the account's history. `cents`: above zero. */
+  /**
+   * Changes a balance and records the change in the account's history. `cents` must be positive.
+   */
   move(
     account: Account,
     movement: Movement,
@@ -89,42 +97,48 @@ export class Bank {
     { index, timeMs }: ApplyContext,
     other: number = 0,
   ): void {
-    this.frozenAccounts?.keep(account);
-    this.heldBytes -= bytesOf(account);
+    this.frozenAccounts?.preserve(account);
+    this.usedBytes -= bytesOf(account);
     this.accountsSum -= checksumOf(account);
     if (movement === "deposit") this.depositedCents += BigInt(cents);
     else if (movement === "withdraw") this.withdrawnCents += BigInt(cents);
-    const comesIn = movement === "deposit" || movement === "transfer_in";
-    account.balanceCents += comesIn ? cents : -cents;
+    const isCredit = movement === "deposit" || movement === "transfer_in";
+    account.balanceCents += isCredit ? cents : -cents;
     const { balanceCents } = account;
     account.history.add({ index, timeMs, movement, cents, balanceCents, other });
-    this.heldBytes += bytesOf(account);
+    this.usedBytes += bytesOf(account);
     this.accountsSum = (this.accountsSum + checksumOf(account)) | 0;
   }
 
-  /** Whether one more movement of each of these fits; a name is that of a new account. */
-  hasRoom(...places: readonly (Account | string)[]): boolean {
-    const growth = places.reduce((sum, place) => {
-      if (typeof place === "string") return sum + newAccountBytes(place) + RECORD_BYTES;
-      return sum + (place.history.isFull ? 0 : RECORD_BYTES);
+  /**
+   * Whether the state has capacity for one more history record for each account. A string stands
+   * for a new account with that name.
+   */
+  hasCapacity(...targets: readonly (Account | string)[]): boolean {
+    const growth = targets.reduce((sum, target) => {
+      if (typeof target === "string") return sum + newAccountBytes(target) + RECORD_BYTES;
+      return sum + (target.history.isFull ? 0 : RECORD_BYTES);
     }, 0);
-    return growth === 0 || this.heldBytes + growth <= this.stateBytes;
+    return growth === 0 || this.usedBytes + growth <= this.stateBytes;
   }
 
-  /** A checksum of all balances. */
+  /** Returns a checksum of all balances. */
   checksum(): number {
     return mix(this.accounts.size, this.accountsSum);
   }
 
-  /** The state now; `changing`: accounts change while they are taken. */
-  frozen(changing: boolean): Frozen {
+  /**
+   * Returns a point-in-time view of the state. Pass `mayChange` if accounts may change while the
+   * view is read.
+   */
+  frozen(mayChange: boolean): FrozenState {
     const accounts = new FrozenAccounts(this.byNumber);
-    if (changing) this.frozenAccounts = accounts;
+    if (mayChange) this.frozenAccounts = accounts;
     const head = [String(this.depositedCents), String(this.withdrawnCents)];
     return { head, lists: accounts.frames() };
   }
 
-  /** The bank of a snapshot. Throws `malformed` when money was made or lost. */
+  /** Restores a bank from a snapshot. Throws `malformed` if money was created or lost. */
   static restored(
     stateBytes: number,
     [deposited, withdrawn]: readonly Packable[],
@@ -137,8 +151,8 @@ export class Bank {
     bank.depositedCents = BigInt(deposited as string);
     bank.withdrawnCents = BigInt(withdrawn as string);
     if (bank.totals().total !== bank.depositedCents - bank.withdrawnCents) {
-      const state = "the balances are not what was deposited less what was withdrawn";
-      throw new TrilogError("malformed", `Cannot restore the bank: ${state}`);
+      const reason = "the sum of the balances does not equal deposits minus withdrawals";
+      throw new TrilogError("malformed", `Cannot restore the bank: ${reason}`);
     }
     return bank;
   }
@@ -147,34 +161,35 @@ export class Bank {
     const account: Account = { name, number: this.accounts.size + 1, balanceCents, history };
     this.accounts.set(name, account);
     this.byNumber.push(account);
-    this.heldBytes += bytesOf(account);
+    this.usedBytes += bytesOf(account);
     this.accountsSum = (this.accountsSum + checksumOf(account)) | 0;
-    // To sort all of them again takes a third of a second where there are 400,000.
+    // The name is inserted in place, because sorting 400,000 names again takes a third of a second.
     const names = this.sortedNames;
-    names?.splice(firstPlace(0, names.length, (at) => names[at] > name), 0, name);
+    names?.splice(binarySearch(0, names.length, (at) => names[at] > name), 0, name);
     return account;
   }
 }
 
 /**
- * All accounts as of a moment, taken one by one. An account that changes before its turn is kept as
- * it was, so the cost is that of the accounts that change meanwhile.
+ * A point-in-time view of all accounts, which are read one by one. An account is copied only if it
+ * changes before it has been read, so the cost depends on the number of accounts that change
+ * meanwhile.
  */
 class FrozenAccounts {
   private readonly count: number;
   private next = 1;
-  private readonly kept = new Map<number, PackedAccount>();
+  private readonly preserved = new Map<number, PackedAccount>();
 
-  /** `accounts`: account n at n - 1; only new ones may be added to the list. */
+  /** `accounts` has account number n at index n - 1. The list may only be appended to. */
   constructor(private readonly accounts: readonly Account[]) {
     this.count = accounts.length;
   }
 
-  /** Call it before an account changes. */
-  keep(account: Account): void {
+  /** Saves the account's current state if necessary. Call this before the account changes. */
+  preserve(account: Account): void {
     const { number } = account;
-    if (number < this.next || number > this.count || this.kept.has(number)) return;
-    this.kept.set(number, packed(account));
+    if (number < this.next || number > this.count || this.preserved.has(number)) return;
+    this.preserved.set(number, packed(account));
   }
 
   *frames(): Generator<Packable, void, void> {
@@ -187,8 +202,8 @@ class FrozenAccounts {
   private *take(): Generator<PackedAccount, void, void> {
     while (this.next <= this.count) {
       const number = this.next;
-      const account = this.kept.get(number) ?? packed(this.accounts[number - 1]);
-      this.kept.delete(number);
+      const account = this.preserved.get(number) ?? packed(this.accounts[number - 1]);
+      this.preserved.delete(number);
       this.next += 1;
       yield account;
     }

@@ -1,10 +1,11 @@
 /**
- * The last movements of one account, in a ring of fixed-size records. A bank keeps up to a million
- * of them: as objects they would fill the memory and stop the node for a second at each snapshot,
- * as bytes they are copied into it.
+ * This module stores the latest movements (deposits, withdrawals and transfers) of one account in a
+ * ring of fixed-size records. A bank keeps up to a million records. As objects they would fill the
+ * memory and block the node for a second at each snapshot, whereas bytes can simply be copied.
  *
- * A record is 37 bytes, numbers little-endian: index, time in milliseconds, cents and balance as
- * 64-bit floats (whole, below 2^53), the other account's number as 32 bits, the movement as 8.
+ * A record has 37 bytes in little-endian order. The index, time in milliseconds, cents and balance
+ * are 64-bit floats (integers below 2^53). They are followed by the other account's number in 32
+ * bits and the movement type in 8 bits.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -12,7 +13,7 @@ import { concatBytes, EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
 import type { Codec } from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
 
-/** Stored by their place: never reorder. */
+/** A movement type is stored as its index in this list, so never reorder it. */
 const MOVEMENTS = ["deposit", "withdraw", "transfer_in", "transfer_out"] as const;
 export type Movement = typeof MOVEMENTS[number];
 
@@ -21,17 +22,17 @@ export const movement: Codec<Movement> = {
   decode: (packed) => MOVEMENTS[packed as number],
 };
 
-/** A movement as the machine keeps it. */
+/** A movement as the state machine stores it. */
 export interface HistoryRecord {
-  /** Index of the log entry that did it: the order over all accounts. */
+  /** The index of the log entry that made the movement. It orders the movements of all accounts. */
   readonly index: number;
-  /** The leader's stamp, milliseconds since 1970. */
+  /** The log append time, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly movement: Movement;
   readonly cents: number;
-  /** Balance of this account afterwards. */
+  /** The balance of this account after the movement. */
   readonly balanceCents: number;
-  /** Number of the other account of a transfer, from 1; else 0. */
+  /** The number of the other account of a transfer, or 0 for other movements. */
   readonly other: number;
 }
 
@@ -42,22 +43,22 @@ export class HistoryRing {
   private bytes: Uint8Array = EMPTY_BYTES;
   private view = viewOf(EMPTY_BYTES);
   private count = 0;
-  /** Place of the oldest record; other than 0 only in a ring of full size. */
+  /** The index of the oldest record in the ring. It is 0 until the ring is full. */
   private first = 0;
 
-  /** Whether the next record takes the oldest one's place. */
+  /** Whether the next record will overwrite the oldest one. */
   get isFull(): boolean {
     return this.count === limits.historyEntries;
   }
 
-  /** Adds a record; beyond `limits.historyEntries` the oldest one goes. */
+  /** Adds a record, and drops the oldest one if there are more than `limits.historyEntries`. */
   add(record: HistoryRecord): void {
     const full = this.isFull;
     if (!full && this.count * RECORD_BYTES === this.bytes.length) this.grow();
-    const place = full ? this.first : this.count;
+    const ringIndex = full ? this.first : this.count;
     if (full) this.first = (this.first + 1) % limits.historyEntries;
     else this.count += 1;
-    const at = place * RECORD_BYTES;
+    const at = ringIndex * RECORD_BYTES;
     this.view.setFloat64(at, record.index, true);
     this.view.setFloat64(at + 8, record.timeMs, true);
     this.view.setFloat64(at + 16, record.cents, true);
@@ -66,7 +67,7 @@ export class HistoryRing {
     this.view.setUint8(at + 36, MOVEMENTS.indexOf(record.movement));
   }
 
-  /** All records, oldest first. */
+  /** Returns all records, oldest first. */
   list(): HistoryRecord[] {
     return Array.from({ length: this.count }, (_, position) => {
       const at = ((this.first + position) % limits.historyEntries) * RECORD_BYTES;
@@ -85,14 +86,14 @@ export class HistoryRing {
     return this.count * RECORD_BYTES;
   }
 
-  /** A copy of the records' bytes, oldest first. */
+  /** Returns a copy of the records' bytes, oldest first. */
   pack(): Uint8Array {
     const { bytes, packedBytes } = this;
     const split = this.first * RECORD_BYTES;
     return concatBytes([bytes.subarray(split, packedBytes), bytes.subarray(0, split)]);
   }
 
-  /** The ring whose bytes are `packed`. */
+  /** Creates a ring from the output of `pack`. */
   static unpack(packed: Uint8Array): HistoryRing {
     const count = packed.length / RECORD_BYTES;
     assert(

@@ -1,6 +1,6 @@
 /**
- * MACHINE. The bank's state machine. It judges every command itself, whatever a terminal checked
- * before: an entry in the log may come from any node.
+ * MACHINE. This module implements the bank's state machine. It validates every command itself, even
+ * if a terminal already did, because a log entry may come from any node.
  */
 
 import { limits } from "../../base/limits.ts";
@@ -13,7 +13,7 @@ import { bankApp } from "./application.ts";
 export class BankMachine extends AppMachine<Bank> {
   protected state: Bank;
 
-  /** `stateBytes`: the largest state, in bytes of accounts and their histories. */
+  /** `stateBytes` is the maximum size of the accounts and their histories. */
   constructor(private readonly stateBytes: number = limits.stateBytes) {
     super(bankApp);
     this.state = new Bank(stateBytes);
@@ -28,7 +28,10 @@ export class BankMachine extends AppMachine<Bank> {
     return Bank.restored(this.stateBytes, head, accounts);
   }
 
-  /** Histories were stored one behind the other, and of each account the length of its own. */
+  /**
+   * Version 1 stored all histories in one byte array, and each account stored the length of its
+   * history.
+   */
   protected readFirstVersion(body: readonly Packable[]): Bank {
     const [, , accounts, histories] = body as unknown as readonly [
       depositedCents: string,

@@ -1,4 +1,7 @@
-/** What the bank refuses: at the terminal before it is sent, and in the machine. */
+/**
+ * This module validates bank commands, both in the terminal and in the state machine, and explains
+ * refusals.
+ */
 
 import { nullable, text, whole } from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
@@ -9,8 +12,8 @@ import { errorCode, type FieldsOf, Form } from "../replicated_app/variants.ts";
 import { formatCents, isAmount } from "./amounts.ts";
 
 /**
- * Nothing moved. `account` is the one that is the reason and `balanceCents` what it holds, where
- * the code is about one.
+ * The response to a refused command, which moved no money. If the code concerns an account,
+ * `account` names it and `balanceCents` is its balance.
  */
 export const refused = new Form(0, {
   code: errorCode,
@@ -26,8 +29,11 @@ export function refuse(
   return refused.encode({ code, account, balanceCents });
 }
 
-/** What is wrong with a movement whatever the bank holds, or null. */
-export function faultOf(cents: number, account: string, other?: string): Packable | null {
+/**
+ * Returns the refusal for a deposit, withdrawal or transfer that is invalid regardless of the
+ * bank's state. Returns null if the command is valid.
+ */
+export function validationRefusal(cents: number, account: string, other?: string): Packable | null {
   if (!isValidName(account) || (other !== undefined && !isValidName(other))) {
     return refuse("invalid_account");
   }
@@ -35,7 +41,7 @@ export function faultOf(cents: number, account: string, other?: string): Packabl
   return isAmount(cents) ? null : refuse("invalid_amount");
 }
 
-/** The account name that was typed; throws `invalid_account`. */
+/** Returns the account name that the user typed. Throws `invalid_account` if it is invalid. */
 export function accountName(typed: string): string {
   if (isValidName(typed)) return typed;
   throw new TrilogError(
@@ -45,22 +51,26 @@ export function accountName(typed: string): string {
   );
 }
 
-/** Why the bank refused, to follow "Cannot deposit 1.00 to alice:". */
+/**
+ * Returns the reason for a refusal, worded to follow a prefix such as "Cannot deposit 1.00 to
+ * alice:".
+ */
 export function reasonOf(
   { code, account, balanceCents }: FieldsOf<typeof refused["fields"]>,
 ): string {
   const balance = formatCents(balanceCents ?? 0);
-  const most = formatCents(limits.balanceCents);
+  const maxBalance = formatCents(limits.balanceCents);
   const reasons: Partial<Record<ErrorCode, string>> = {
     insufficient_funds: `${account} has ${balance}`,
     no_such_account: `there is no account ${account}`,
-    balance_limit: `${account} has ${balance}, and no balance goes above ${most}`,
-    storage_full: "the bank's state is full: it takes no new accounts and no movements",
+    balance_limit: `${account} has ${balance}, and a balance cannot exceed ${maxBalance}`,
+    storage_full: "the bank's state is full, so it accepts no new accounts or transactions",
     same_account: `both are ${account}`,
-    invalid_account: "the bank does not take that account name",
-    invalid_amount: "the bank does not take that amount",
-    invalid_argument: "its request id was used for another command",
-    unsupported_version: "the node does not know that command: it is of another version, or no ATM",
+    invalid_account: "the account name is invalid",
+    invalid_amount: "the amount is invalid",
+    invalid_argument: "the request id was already used for another command",
+    unsupported_version:
+      "the node does not know that command; it runs another version or is not an ATM node",
   };
-  return reasons[code] ?? `the bank refused it (${code})`;
+  return reasons[code] ?? `the bank refused the request (${code})`;
 }

@@ -1,30 +1,36 @@
-/** The commands and answers of the key-value store; each command is declared in `commands/`. */
+/**
+ * This module lists the commands and responses of the key-value store. Each command is declared in
+ * `commands/`.
+ */
 
 import { whole } from "../../base/codec.ts";
 import * as app from "../replicated_app/application.ts";
 import { Form } from "../replicated_app/variants.ts";
 import { cas } from "./commands/cas.ts";
 import { deleted, deletion } from "./commands/delete.ts";
-import { get, valueAnswer } from "./commands/get.ts";
-import { entriesAnswer, list } from "./commands/list.ts";
-import { set, setAnswer } from "./commands/set.ts";
-import { changes, changesAnswer, revision, revisionAnswer, watch } from "./commands/watch.ts";
+import { get, valueResponse } from "./commands/get.ts";
+import { entriesResponse, list } from "./commands/list.ts";
+import { set, setResponse } from "./commands/set.ts";
+import { changes, changesResponse, revision, revisionResponse, watch } from "./commands/watch.ts";
 import { reasonOf, refuse, refused } from "./refusals.ts";
 
-/** Changes nothing but the time: every key ends that is due by the command's stamp. */
+/**
+ * A command whose only effect is to add an entry with a new timestamp to the log. Every key whose
+ * expiry time is at or before that timestamp then expires.
+ */
 const expire = { kind: "change", form: new Form(4, {}), apply: revision.apply } as const;
 
 export const kvApp = new app.Application({
   name: "store",
   commands: { set, get, delete: deletion, cas, list, watch, expire, revision, changes },
-  answers: {
+  responses: {
     refused,
-    set: setAnswer,
+    set: setResponse,
     deleted,
-    value: valueAnswer,
-    entries: entriesAnswer,
-    revision: revisionAnswer,
-    changes: changesAnswer,
+    value: valueResponse,
+    entries: entriesResponse,
+    revision: revisionResponse,
+    changes: changesResponse,
     requests: new Form(7, { requests: whole }),
   },
   refuse,
@@ -33,5 +39,5 @@ export const kvApp = new app.Application({
 
 export type Request = app.RequestOf<typeof kvApp>;
 export type Command = app.CommandOf<typeof kvApp>;
-export type Question = app.QuestionOf<typeof kvApp>;
-export type Answer = app.AnswerOf<typeof kvApp>;
+export type Query = app.QueryOf<typeof kvApp>;
+export type KvResponse = app.ResponseOf<typeof kvApp>;

@@ -1,69 +1,79 @@
 /**
- * The last changes, for watchers: numbered by revision without a gap, bounded by count and
- * by bytes. They are part of the replicated state, so that a watcher may go on at another node.
+ * This module keeps the most recent changes to keys for watchers, which are clients that run the
+ * `watch` command. Each change has a consecutive number, called its revision. Both the count and
+ * the total size of the retained changes are limited. The changes are part of the replicated state,
+ * so a watcher can resume at another node.
  */
 
 import { limits } from "../../base/limits.ts";
-import type { Kept } from "./kept.ts";
+import type { StoredBytes } from "./stored_bytes.ts";
 
 export type ChangeKind = "set" | "delete" | "expire";
 
 export interface Change {
-  /** From 1, one higher with each change of any key. */
+  /** The revision starts at 1 and increases with every change to any key. */
   readonly revision: number;
   readonly kind: ChangeKind;
   readonly key: string;
-  /** Null where the key is gone. */
-  readonly value: Kept | null;
+  /** The new value, or null if the key was deleted or expired. */
+  readonly value: StoredBytes | null;
 }
 
-export class Changes {
-  /** Those before `first` are forgotten, and cut off when they are more than half of the list. */
+export class ChangeLog {
+  /**
+   * The changes before index `first` are evicted. They are removed from the array once they make up
+   * more than half of it.
+   */
   private list: Change[] = [];
   private first = 0;
-  /** Bytes of all changes ever added here, and the same when the listed changes were added. */
+  /**
+   * The total size of all changes ever added, and the value of that total after each listed change.
+   */
   private addedBytes = 0;
-  private addedAt: number[] = [];
-  /** Bytes of all that are forgotten. */
-  private forgottenBytes = 0;
+  private cumulativeBytes: number[] = [];
+  /** The total size of all evicted changes. */
+  private evictedBytes = 0;
 
   add(change: Change): void {
     this.list.push(change);
     this.addedBytes += change.key.length + (change.value?.length ?? 0);
-    this.addedAt.push(this.addedBytes);
+    this.cumulativeBytes.push(this.addedBytes);
     while (
       this.list.length - this.first > limits.watchedChanges ||
-      this.addedBytes - this.forgottenBytes > limits.watchedBytes
+      this.addedBytes - this.evictedBytes > limits.watchedBytes
     ) {
-      this.forgottenBytes = this.addedAt[this.first];
+      this.evictedBytes = this.cumulativeBytes[this.first];
       this.first += 1;
     }
     if (this.first * 2 > this.list.length) {
       this.list = this.list.slice(this.first);
-      this.addedAt = this.addedAt.slice(this.first);
+      this.cumulativeBytes = this.cumulativeBytes.slice(this.first);
       this.first = 0;
     }
   }
 
-  /** All that are remembered, oldest first. */
+  /** Returns all retained changes, oldest first. */
   all(): readonly Change[] {
     return this.list.slice(this.first);
   }
 
   /**
-   * Whether more than half of what can be remembered came after `revision`: a position that is not
-   * moved forward may soon be forgotten.
+   * Whether the changes after `revision` fill more than half of the capacity. A watcher that stays
+   * at this revision may soon miss changes.
    */
-  isOld(revision: number, newest: number): boolean {
+  isNearEviction(revision: number, newest: number): boolean {
     const since = newest - revision;
     if (since <= 0) return false;
     if (since * 2 > limits.watchedChanges || since >= this.list.length - this.first) return true;
-    const before = this.addedAt[this.list.length - since - 1];
+    const before = this.cumulativeBytes[this.list.length - since - 1];
     return (this.addedBytes - before) * 2 > limits.watchedBytes;
   }
 
-  /** Whether a change after `revision` is of a key that begins with `prefix`, or is forgotten. */
-  concern(prefix: string, revision: number, newest: number): boolean {
+  /**
+   * Whether any change after `revision` affects a key that starts with `prefix`, or has been
+   * evicted.
+   */
+  affectsPrefix(prefix: string, revision: number, newest: number): boolean {
     const oldest = newest - (this.list.length - this.first) + 1;
     if (revision + 1 < oldest) return true;
     for (let at = this.first + (revision + 1 - oldest); at < this.list.length; at += 1) {
@@ -72,7 +82,9 @@ export class Changes {
     return false;
   }
 
-  /** Changes after `revision`, oldest first; null: some of them are forgotten. */
+  /**
+   * Returns the changes after `revision`, oldest first, or null if some of them have been evicted.
+   */
   after(revision: number, newest: number): readonly Change[] | null {
     if (revision >= newest) return [];
     const oldest = newest - (this.list.length - this.first) + 1;

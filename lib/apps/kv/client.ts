@@ -1,4 +1,4 @@
-/** What is typed at the key-value store, and the client that asks it. */
+/** This module provides the command language of the key-value store and its client. */
 
 import type { Packable } from "../../base/msgpack.ts";
 import type { Attempts } from "../../consensus/node/attempts.ts";
@@ -6,28 +6,31 @@ import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import { AppClient, type AppClientOptions, type Outcome } from "../replicated_app/client.ts";
 import { Language } from "../replicated_app/language.ts";
 import { AppRepl } from "../replicated_app/repl.ts";
-import { type Answer, kvApp, type Request } from "./application.ts";
+import { kvApp, type KvResponse, type Request } from "./application.ts";
 import type { WatchedChange } from "./commands/watch.ts";
-import { WATCH_METHOD, watchCodec } from "./watching.ts";
+import { WATCH_METHOD, watchCodec } from "./watch_service.ts";
 
 export const language = new Language(kvApp, false);
-/** Keys and values are written in base64. */
+/** The variant of the language in which keys and values are written in base64. */
 export const base64Language = new Language(kvApp, true);
 
 export type KvOutcome = Outcome<typeof kvApp>;
 
-/** One way to the store. */
+/** A transport to the store. */
 export interface KvBackend extends Backend {
-  /** Waits for changes after a revision, at most for about `timeoutMs`; the machine's answer. */
+  /**
+   * Waits up to about `timeoutMs` for changes after a revision, and returns the state machine's
+   * response.
+   */
   watch(prefix: Uint8Array, after: number, timeoutMs: number): Promise<Packable>;
 }
 
-/** The store over a connection to one of several nodes. */
+/** A backend that reaches the store through a connection to one of several nodes. */
 export class KvRemoteBackend extends RemoteBackend implements KvBackend {
   async watch(prefix: Uint8Array, after: number, timeoutMs: number): Promise<Packable> {
-    const deadlineMs = this.timeThere(timeoutMs);
+    const deadlineMs = this.remoteTimeoutMs(timeoutMs);
     const params = watchCodec.encode({ prefix, after, deadlineMs });
-    return await this.call(WATCH_METHOD, params, deadlineMs, (answer) => answer);
+    return await this.call(WATCH_METHOD, params, deadlineMs, (response) => response);
   }
 }
 
@@ -41,33 +44,33 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
   }
 
   /**
-   * Hands changes to `take` as they come, until it returns false or `signal` aborts. Fails when no
-   * node answers at the beginning, and when changes were missed. Later it waits for as long as it
-   * takes.
+   * Passes changes to `onChange` as they happen, until `onChange` returns false or `signal` aborts.
+   * The watch fails if no node responds at the start, or if changes were missed. Once the watch has
+   * started, it waits indefinitely for a node.
    */
   async watch(
     request: WatchRequest,
-    take: (change: WatchedChange) => Promise<boolean>,
+    onChange: (change: WatchedChange) => Promise<boolean>,
     signal: AbortSignal,
   ): Promise<KvOutcome> {
     const done = { ok: true, request, answer: { kind: "done" } } as const;
-    let seen = request.after;
+    let lastRevision = request.after;
     while (!signal.aborted) {
       const attempts = this.newAttempts();
-      const answer = seen === null
-        ? await this.ask({ op: "revision" }, attempts)
-        : await this.changesAfter(request.prefix, seen, attempts);
-      if (answer === null) {
-        if (seen === null || attempts.error?.retryable === false) {
-          return this.notDone(request, attempts);
+      const response = lastRevision === null
+        ? await this.query({ op: "revision" }, attempts)
+        : await this.changesAfter(request.prefix, lastRevision, attempts);
+      if (response === null) {
+        if (lastRevision === null || attempts.error?.retryable === false) {
+          return this.failedWithoutEffect(request, attempts);
         }
-      } else if (answer.kind === "revision") seen = answer.revision;
-      else if (answer.kind === "changes") {
-        seen = answer.upTo;
-        for (const change of answer.changes) {
-          if (!await take(change)) return done;
+      } else if (response.kind === "revision") lastRevision = response.revision;
+      else if (response.kind === "changes") {
+        lastRevision = response.upTo;
+        for (const change of response.changes) {
+          if (!await onChange(change)) return done;
         }
-      } else return this.answered(request, answer);
+      } else return this.toOutcome(request, response);
     }
     return done;
   }
@@ -76,34 +79,36 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
     prefix: Uint8Array,
     after: number,
     attempts: Attempts,
-  ): Promise<Answer | null> {
-    const answer = await attempts.run((timeoutMs) => this.backend.watch(prefix, after, timeoutMs));
-    return answer === null ? null : kvApp.decodeAnswer(answer);
+  ): Promise<KvResponse | null> {
+    const response = await attempts.run((timeoutMs) =>
+      this.backend.watch(prefix, after, timeoutMs)
+    );
+    return response === null ? null : kvApp.decodeResponse(response);
   }
 }
 
 export interface KvReplOptions {
   readonly client: KvClient;
-  /** Whether keys and values are written in base64, in and out. */
+  /** Whether keys and values are in base64, in both input and output. */
   readonly base64: boolean;
-  /** Shows a change while changes are watched. */
+  /** Prints one change during a watch. */
   readonly show: (change: WatchedChange) => Promise<void> | void;
-  /** Ends watching. */
+  /** Aborting this signal ends a watch. */
   readonly signal: AbortSignal;
 }
 
-/** The store's commands at a terminal. */
+/** Returns the REPL for the store's commands. */
 export function kvRepl(
   { client, base64, show, signal }: KvReplOptions,
 ): AppRepl<typeof kvApp, boolean> {
   return new AppRepl(base64 ? base64Language : language, async (request) => {
     if (request.op !== "watch") return await client.run(request);
-    let left = request.max ?? Infinity;
-    if (left === 0) return { ok: true, request, answer: { kind: "done" } };
+    let remaining = request.max ?? Infinity;
+    if (remaining === 0) return { ok: true, request, answer: { kind: "done" } };
     return await client.watch(request, async (change) => {
       await show(change);
-      left -= 1;
-      return left > 0;
+      remaining -= 1;
+      return remaining > 0;
     }, signal);
   });
 }

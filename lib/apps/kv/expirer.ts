@@ -1,9 +1,10 @@
 /**
- * When a key is due by the leader's stamps, the leader proposes an entry whose stamp expires it on
- * all replicas. Without that the key would live until the next command.
+ * This module expires keys promptly. Keys expire by the timestamps of log entries, so a key would
+ * otherwise remain until the next command. When the leader's clock reaches the expiry time of a
+ * key, the leader proposes an entry whose timestamp expires the key on all replicas.
  */
 
-import { Chores } from "../../base/chores.ts";
+import { BackgroundTasks } from "../../base/background_tasks.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -15,22 +16,27 @@ export interface ExpirerOptions {
   readonly logger: Logger;
   readonly machine: Pick<KvMachine, "nextExpiryMs">;
   readonly isLeader: () => boolean;
-  /** The stamp that this leader would give an entry now: keys expire by stamps. */
-  readonly stampMs: () => number;
-  /** Has a command replicated. */
+  /**
+   * Returns the timestamp that this leader would give a new entry. Keys expire by log timestamps.
+   */
+  readonly logTimeMs: () => number;
+  /** Replicates a command. */
   readonly propose: (command: Uint8Array) => Promise<unknown>;
 }
 
-/** How often the leader looks: a key ends at most so much later, and the time of one commit. */
-export const LOOK_MS = 50;
+/**
+ * The interval at which the leader checks for keys that are due to expire. A key outlives its
+ * expiry time by at most this interval plus the time of one commit.
+ */
+export const CHECK_INTERVAL_MS = 50;
 
-/** Runs until it is cancelled. */
+/** Starts the periodic check, which runs until it is cancelled. */
 export function startExpirer(options: ExpirerOptions): Timer {
-  const { clock, logger, machine, isLeader, stampMs, propose } = options;
-  const proposals = new Chores(logger, "keys that are due could not be ended yet");
-  return every(clock, LOOK_MS, () => {
+  const { clock, logger, machine, isLeader, logTimeMs, propose } = options;
+  const proposals = new BackgroundTasks(logger, "cannot expire keys yet; will retry");
+  return every(clock, CHECK_INTERVAL_MS, () => {
     const dueMs = machine.nextExpiryMs;
-    if (dueMs === null || proposals.isBusy() || !isLeader() || dueMs > stampMs()) return;
-    proposals.begin(() => propose(kvApp.encodeCommand({ op: "expire" })));
+    if (dueMs === null || proposals.isBusy() || !isLeader() || dueMs > logTimeMs()) return;
+    proposals.start(() => propose(kvApp.encodeCommand({ op: "expire" })));
   });
 }

@@ -1,61 +1,64 @@
-/** Which key ends when: earliest first, equal times in the order of the keys. */
+/** This module orders keys by expiry time. Keys with equal times are ordered by key. */
 
 export interface Expiry {
   readonly key: string;
-  /** Milliseconds since 1970, in the time of the entries. */
+  /** The expiry time in milliseconds since 1970, measured by log timestamps. */
   readonly atMs: number;
-  /** Position in the heap. */
-  place: number;
+  /** The index in the heap. */
+  index: number;
 }
 
 /**
- * A binary heap whose entries can be moved and removed. So keys that are kept alive by the hundred
- * thousand leave nothing behind.
+ * A binary heap that supports updating and removing entries, so that renewing many keys leaves no
+ * stale entries behind.
  */
-export class Expiries {
+export class ExpiryHeap {
   private readonly heap: Expiry[] = [];
 
-  /** The earliest, or null. */
+  /** The earliest expiry, or null if there is none. */
   get first(): Expiry | null {
     return this.heap[0] ?? null;
   }
 
-  /** `former`: the key's expiry before, which ends with this; null: there was none. */
-  add(key: string, atMs: number, former: Expiry | null): Expiry {
-    const expiry = { key, atMs, place: former?.place ?? this.heap.length };
-    this.settle(expiry);
+  /** Adds an expiry. It replaces `previous`, the key's previous expiry, unless that is null. */
+  add(key: string, atMs: number, previous: Expiry | null): Expiry {
+    const expiry = { key, atMs, index: previous?.index ?? this.heap.length };
+    this.sift(expiry);
     return expiry;
   }
 
   remove(expiry: Expiry): void {
     const last = this.heap.pop()!;
     if (last === expiry) return;
-    last.place = expiry.place;
-    this.settle(last);
+    last.index = expiry.index;
+    this.sift(last);
   }
 
-  /** Moves an expiry from its place, which no other one has, to where it belongs. */
-  private settle(expiry: Expiry): void {
+  /**
+   * Sifts an expiry up or down from its slot, which no other expiry occupies, to restore the heap
+   * order.
+   */
+  private sift(expiry: Expiry): void {
     const { heap } = this;
-    let { place } = expiry;
-    while (place > 0) {
-      const above = heap[(place - 1) >> 1];
-      if (!isBefore(expiry, above)) break;
-      [place, above.place] = [above.place, place];
-      heap[above.place] = above;
+    let { index } = expiry;
+    while (index > 0) {
+      const parent = heap[(index - 1) >> 1];
+      if (!isBefore(expiry, parent)) break;
+      [index, parent.index] = [parent.index, index];
+      heap[parent.index] = parent;
     }
     for (;;) {
-      const [left, right] = [heap[2 * place + 1], heap[2 * place + 2]];
-      const below = right !== undefined && isBefore(right, left) ? right : left;
-      if (below === undefined || !isBefore(below, expiry)) break;
-      [place, below.place] = [below.place, place];
-      heap[below.place] = below;
+      const [left, right] = [heap[2 * index + 1], heap[2 * index + 2]];
+      const child = right !== undefined && isBefore(right, left) ? right : left;
+      if (child === undefined || !isBefore(child, expiry)) break;
+      [index, child.index] = [child.index, index];
+      heap[child.index] = child;
     }
-    expiry.place = place;
-    heap[place] = expiry;
+    expiry.index = index;
+    heap[index] = expiry;
   }
 }
 
-function isBefore(one: Expiry, other: Expiry): boolean {
-  return one.atMs < other.atMs || (one.atMs === other.atMs && one.key < other.key);
+function isBefore(left: Expiry, right: Expiry): boolean {
+  return left.atMs < right.atMs || (left.atMs === right.atMs && left.key < right.key);
 }

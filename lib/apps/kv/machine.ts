@@ -1,10 +1,11 @@
 /**
- * MACHINE. The state machine of the key-value store. It judges every command itself, whatever a client
- * checked before: an entry in the log may come from any node.
+ * MACHINE. This module implements the state machine of the key-value store. It validates every
+ * command itself, even if a client already did, because a log entry may come from any node.
  *
- * A key with a time to live ends in log order: before a command takes effect, every key ends that
- * is due by the command's stamp. No clock is read, so all replicas agree, and a key is there for
- * every reader until an entry has ended it; the leader proposes such an entry soon (`expirer.ts`).
+ * Keys with a time to live expire in log order. Before a command takes effect, every key that is
+ * due by the command's timestamp expires. No clock is read, so all replicas agree. A key remains
+ * visible to every reader until an entry has expired it, and the leader proposes such an entry
+ * promptly (`expirer.ts`).
  */
 
 import { limits } from "../../base/limits.ts";
@@ -16,36 +17,42 @@ import { digestFrom, digestOf } from "../replicated_app/request_memory.ts";
 import { kvApp } from "./application.ts";
 import { type PackedChange, type PackedEntry, Store } from "./store.ts";
 
-/** Older snapshots have commands up to this long whole, of others so many bytes. */
+/**
+ * Older snapshots store commands up to this length in full, and only this many bytes of longer
+ * ones.
+ */
 const SHORT_BYTES = 64;
 
 export class KvMachine extends AppMachine<Store> {
   protected state: Store;
 
-  /** `stateBytes`: the largest state, in keys and values and some bytes for each. */
+  /** `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. */
   constructor(private readonly stateBytes: number = limits.stateBytes) {
     super(kvApp);
     this.state = new Store(stateBytes);
   }
 
-  /** How many changes there were. */
+  /** The number of changes so far. */
   get revision(): number {
     return this.state.revision;
   }
 
-  /** When the next key is due, milliseconds since 1970; null: none is. */
+  /** The next expiry time in milliseconds since 1970, or null if no key expires. */
   get nextExpiryMs(): number | null {
     return this.state.nextExpiryMs;
   }
 
-  /** Whether a watcher's position will be forgotten soon unless it moves on. */
-  forgetsSoon(revision: number): boolean {
-    return this.state.changes.isOld(revision, this.state.revision);
+  /** Whether the changes after a watcher's revision will soon be evicted. */
+  isNearEviction(revision: number): boolean {
+    return this.state.changes.isNearEviction(revision, this.state.revision);
   }
 
-  /** Whether a key that begins with `prefix` has changed after `revision`, or that is forgotten. */
-  hasNews(prefix: string, revision: number): boolean {
-    return this.state.changes.concern(prefix, revision, this.state.revision);
+  /**
+   * Whether a key that starts with `prefix` changed after `revision`, or changes since then were
+   * evicted.
+   */
+  hasChanges(prefix: string, revision: number): boolean {
+    return this.state.changes.affectsPrefix(prefix, revision, this.state.revision);
   }
 
   override apply(command: Uint8Array, context: ApplyContext): Packable {
@@ -55,10 +62,10 @@ export class KvMachine extends AppMachine<Store> {
 
   protected read(head: readonly Packable[], reader: StateReader): Store {
     const [revision, changes] = head as readonly [number, number];
-    const store = this.blank();
-    for (const batch of reader.list()) store.takeEntries(batch as unknown as PackedEntry[]);
+    const store = this.resetState();
+    for (const batch of reader.list()) store.loadEntries(batch as unknown as PackedEntry[]);
     const listed = [...reader.list()].flat() as unknown as PackedChange[];
-    store.takeChanges(listed, changes, revision);
+    store.loadChanges(listed, changes, revision);
     return store;
   }
 
@@ -68,19 +75,22 @@ export class KvMachine extends AppMachine<Store> {
       readonly PackedEntry[],
       readonly PackedChange[],
     ];
-    const store = this.blank();
-    store.takeEntries(entries);
-    store.takeChanges(changes, changes.length, revision);
+    const store = this.resetState();
+    store.loadEntries(entries);
+    store.loadChanges(changes, changes.length, revision);
     return store;
   }
 
-  /** A blank state in the place of the old one: both together might not fit into the memory. */
-  private blank(): Store {
+  /**
+   * Replaces the state with an empty one before a restore, because two full states might not fit
+   * into memory.
+   */
+  private resetState(): Store {
     this.state = new Store(this.stateBytes);
     return this.state;
   }
 
-  /** A long command was stored as its length and checksum, and its first bytes. */
+  /** Older snapshots store a long command as its length, its checksum and its first bytes. */
   protected override olderDigest(stored: Uint8Array): number {
     if (stored.length <= SHORT_BYTES) return digestOf(stored);
     const sum = unpack(stored.subarray(0, stored.length - SHORT_BYTES));

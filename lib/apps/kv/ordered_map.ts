@@ -1,27 +1,34 @@
 /**
- * A map in the order of its keys that can be frozen at once: keys and values lie in short sorted
- * chunks, and a frozen view shares them. A chunk that is older than the last view is copied before
- * it changes, so a view costs only the chunks that change while it is in use.
+ * This module provides a sorted map with cheap point-in-time views. Keys and values are stored in
+ * short sorted chunks, which a view shares. A chunk that is older than the latest view is copied
+ * before it is modified (copy-on-write), so a view costs only the chunks that change while it is in
+ * use.
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 
-/** A chunk of this many keys is cut in two. */
+/** A chunk with more keys than this is split in two. */
 const CHUNK_KEYS = 256;
 
 interface Chunk<V> {
-  /** The map's epoch when this chunk was made: older ones may be shared with a view. */
+  /**
+   * The map's epoch when this chunk was created. The epoch increases whenever a view is created, so
+   * chunks of older epochs may be shared with a view.
+   */
   readonly epoch: number;
   readonly keys: string[];
   readonly values: V[];
 }
 
 export class OrderedMap<V> {
-  /** In the order of the keys; none is empty. */
+  /** The chunks in key order. No chunk is empty. */
   private chunks: Chunk<V>[] = [];
   private epoch = 0;
-  /** The key that was last looked for, and its place: a change mostly follows a look at its key. */
-  private sought: string | null = null;
+  /**
+   * The key that was last looked up, the index of its chunk, and its index within that chunk. They
+   * are cached because a write usually follows a read of the same key.
+   */
+  private cachedKey: string | null = null;
   private slot = 0;
   private at = 0;
 
@@ -34,12 +41,12 @@ export class OrderedMap<V> {
   set(key: string, value: V): void {
     this.seek(key);
     const { slot, at } = this;
-    this.sought = null;
+    this.cachedKey = null;
     if (slot === this.chunks.length) {
       this.chunks.push({ epoch: this.epoch, keys: [key], values: [value] });
       return;
     }
-    const { keys, values } = this.own(slot);
+    const { keys, values } = this.writableChunk(slot);
     if (keys[at] === key) {
       values[at] = value;
       return;
@@ -52,16 +59,19 @@ export class OrderedMap<V> {
   delete(key: string): boolean {
     this.seek(key);
     const { slot, at } = this;
-    this.sought = null;
+    this.cachedKey = null;
     if (this.chunks[slot]?.keys[at] !== key) return false;
-    const { keys, values } = this.own(slot);
+    const { keys, values } = this.writableChunk(slot);
     keys.splice(at, 1);
     values.splice(at, 1);
     if (keys.length === 0) this.chunks.splice(slot, 1);
     return true;
   }
 
-  /** Entries whose key begins with `prefix`, those after `after` ("" for all), in order. */
+  /**
+   * Yields, in order, the entries whose keys start with `prefix` and sort after `after` ("" for
+   * all).
+   */
   *from(prefix: string, after: string): Generator<readonly [string, V], void, void> {
     const start = after >= prefix ? after : prefix;
     for (let slot = this.chunkOf(start); slot < this.chunks.length; slot += 1) {
@@ -74,27 +84,30 @@ export class OrderedMap<V> {
     }
   }
 
-  /** All entries of this moment, in order, whatever is changed while they are taken. */
+  /** Returns all current entries in order. Later changes to the map do not affect the result. */
   frozen(): Iterable<readonly [string, V]> {
     this.epoch += 1;
     return entriesOf([...this.chunks]);
   }
 
   private seek(key: string): void {
-    if (key === this.sought) return;
-    this.sought = key;
+    if (key === this.cachedKey) return;
+    this.cachedKey = key;
     this.slot = this.chunkOf(key);
     this.at = this.slot === this.chunks.length ? 0 : lowerBound(this.chunks[this.slot].keys, key);
   }
 
-  /** Slot of the chunk that `key` is in, or belongs to: the last that begins at or before it. */
+  /**
+   * Returns the index of the chunk for `key`, which is the last chunk whose first key is at or
+   * before `key`.
+   */
   private chunkOf(key: string): number {
     const { chunks } = this;
-    return Math.max(0, firstPlace(0, chunks.length, (at) => chunks[at].keys[0] > key) - 1);
+    return Math.max(0, binarySearch(0, chunks.length, (at) => chunks[at].keys[0] > key) - 1);
   }
 
-  /** The chunk at `slot`, which no view shows. */
-  private own(slot: number): Chunk<V> {
+  /** Returns the chunk at this index, copying it first if a view may share it. */
+  private writableChunk(slot: number): Chunk<V> {
     const chunk = this.chunks[slot];
     if (chunk.epoch === this.epoch) return chunk;
     const { keys, values } = chunk;
@@ -103,13 +116,16 @@ export class OrderedMap<V> {
     return copy;
   }
 
-  /** Cuts a chunk of the present epoch in two; one that grew at its end keeps most of its keys. */
+  /**
+   * Splits a chunk of the current epoch. The last chunk keeps most of its keys, which suits
+   * ascending inserts.
+   */
   private split(slot: number): void {
     const { keys, values } = this.chunks[slot];
     const last = slot === this.chunks.length - 1;
     const at = last ? keys.length - CHUNK_KEYS / 8 : keys.length >>> 1;
-    const rest = { epoch: this.epoch, keys: keys.splice(at), values: values.splice(at) };
-    this.chunks.splice(slot + 1, 0, rest);
+    const upperChunk = { epoch: this.epoch, keys: keys.splice(at), values: values.splice(at) };
+    this.chunks.splice(slot + 1, 0, upperChunk);
   }
 }
 
@@ -119,7 +135,7 @@ function* entriesOf<V>(chunks: readonly Chunk<V>[]): Generator<readonly [string,
   }
 }
 
-/** Where the first key at or above `key` is. */
+/** Returns the index of the first key at or above `key`. */
 function lowerBound(keys: readonly string[], key: string): number {
-  return firstPlace(0, keys.length, (at) => keys[at] >= key);
+  return binarySearch(0, keys.length, (at) => keys[at] >= key);
 }

@@ -1,10 +1,13 @@
-/** What the key-value store refuses: at the terminal before it is sent, and in the machine. */
+/**
+ * This module validates key-value commands, both in the terminal and in the state machine, and
+ * explains refusals.
+ */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { formatDuration, formatSize, parseDuration } from "../../tools/cli/units.ts";
-import { type Typed, wrongUsage } from "../replicated_app/command.ts";
+import { formatDuration, formatSize, parseDuration } from "../../base/units.ts";
+import { type ParsedArgs, usageError } from "../replicated_app/command.ts";
 import { errorCode, Form } from "../replicated_app/variants.ts";
 import { bytesFrom, keyText } from "./texts.ts";
 
@@ -14,8 +17,11 @@ export function refuse(code: ErrorCode): Packable {
   return refused.encode({ code });
 }
 
-/** What is wrong with a change whatever the store holds, or null. `valueBytes`: of all its values. */
-export function faultOf(
+/**
+ * Returns the refusal for a write that is invalid regardless of the store's state, or null if it is
+ * valid. `valueBytes` is the total size of its values.
+ */
+export function validationRefusal(
   key: Uint8Array,
   valueBytes: number,
   ttlMs: number | null,
@@ -30,7 +36,7 @@ function isTimeToLive(ms: number): boolean {
   return ms > 0 && ms <= limits.timeToLiveMs;
 }
 
-/** The key that was typed; throws `invalid_key` or `key_too_large`. */
+/** Returns the key that the user typed. Throws `invalid_key` or `key_too_large`. */
 export function keyFrom(typed: string, base64: boolean): Uint8Array {
   const key = bytesFrom(typed, base64);
   if (key.length === 0) throw new TrilogError("invalid_key", "Cannot use key: it is empty");
@@ -42,38 +48,47 @@ export function keyFrom(typed: string, base64: boolean): Uint8Array {
   );
 }
 
-/** Throws `value_too_large`. `what`: the values that together have so many bytes. */
-export function checkSize(op: string, key: Uint8Array, what: string, sizeBytes: number): void {
+/**
+ * Throws `value_too_large` if `sizeBytes` exceeds the limit. `description` describes the values in the
+ * message.
+ */
+export function checkSize(
+  op: string,
+  key: Uint8Array,
+  description: string,
+  sizeBytes: number,
+): void {
   if (sizeBytes <= limits.valueBytes) return;
   throw new TrilogError(
     "value_too_large",
-    `Cannot ${op} ${keyText(key)}: ${what} at most ${formatSize(limits.valueBytes)}, ` +
+    `Cannot ${op} ${keyText(key)}: ${description} at most ${formatSize(limits.valueBytes)}, ` +
       `not ${sizeBytes} bytes`,
   );
 }
 
-/** The value of `--ttl` in milliseconds; null where it is not given. */
-export function timeToLive(op: string, { flags }: Typed): number | null {
+/** Returns the value of `--ttl` in milliseconds, or null if the flag is absent. */
+export function timeToLive(op: string, { flags }: ParsedArgs): number | null {
   const text = flags.get("--ttl");
   if (text === undefined) return null;
   const ttlMs = parseDuration(text);
   if (ttlMs !== null && isTimeToLive(ttlMs)) return ttlMs;
-  const most = formatDuration(limits.timeToLiveMs);
-  throw wrongUsage(op, `--ttl needs a duration such as 10s, at most ${most}`);
+  const maxTtl = formatDuration(limits.timeToLiveMs);
+  throw usageError(op, `--ttl needs a duration such as 10s, at most ${maxTtl}`);
 }
 
 const REASONS: Partial<Record<ErrorCode, string>> = {
   no_such_key: "there is no such key",
-  key_exists: "the key is there already",
-  value_differs: "its value is another one",
-  invalid_argument: "its request id was used for another command",
-  changes_forgotten: "changes since then are forgotten; begin again from a list",
+  key_exists: "the key already exists",
+  value_differs: "the key has a different value",
+  invalid_argument: "the request id was already used for another command",
+  changes_forgotten:
+    "the changes since that revision are no longer kept; list the keys and watch again",
   storage_full: "the store is full; delete keys or write smaller values",
   unsupported_version:
-    "the node does not know that command: it is of another version, or no key-value node",
+    "the node does not know that command; it runs another version or is not a key-value " + "node",
 };
 
-/** Why the store refused, to follow `Cannot get "color":`. */
+/** Returns the reason for a refusal, worded to follow a prefix such as `Cannot get "color":`. */
 export function reasonOf({ code }: { readonly code: ErrorCode }): string {
-  return REASONS[code] ?? `it was refused (${code})`;
+  return REASONS[code] ?? `the store refused the request (${code})`;
 }

@@ -1,26 +1,27 @@
 /**
- * PURE. The state of the key-value store: bytes by bytes, in the order of the keys. Every change gets
- * the next revision and can be watched for a while.
+ * PURE. This module holds the state of the key-value store, a sorted map from byte keys to byte
+ * values. Every change gets a consecutive number, called its revision, and remains available to the
+ * `watch` command for a while.
  */
 
 import { mix, mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { batched } from "../../consensus/multiraft/state_stream.ts";
-import type { Frozen } from "../replicated_app/machine.ts";
-import { type Change, type ChangeKind, Changes } from "./changes.ts";
-import { Expiries, type Expiry } from "./expiries.ts";
-import { byteAt, bytesOf, keep, type Kept, keyOf } from "./kept.ts";
+import type { FrozenState } from "../replicated_app/machine.ts";
+import { type Change, type ChangeKind, ChangeLog } from "./changes.ts";
+import { type Expiry, ExpiryHeap } from "./expiries.ts";
+import { byteAt, bytesOf, keyOf, type StoredBytes, toStored } from "./stored_bytes.ts";
 import { OrderedMap } from "./ordered_map.ts";
 
-/** Keys and values of one frame of a snapshot. */
+/** The target size of one snapshot frame of keys and values. */
 const FRAME_BYTES = 64 * 1024;
-/** What a key costs in the state beside its own bytes and those of its value. */
+/** The overhead that is counted for each key in addition to the bytes of the key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 
-export interface Held {
-  readonly value: Kept;
+export interface StoredEntry {
+  readonly value: StoredBytes;
   readonly revision: number;
-  /** Null: it does not expire. */
+  /** The expiry, or null if the key does not expire. */
   readonly expiry: Expiry | null;
 }
 
@@ -33,29 +34,29 @@ export type PackedEntry = readonly [
 export type PackedChange = readonly [kind: ChangeKind, key: Uint8Array, value: Uint8Array | null];
 
 export class Store {
-  readonly entries = new OrderedMap<Held>();
-  readonly changes = new Changes();
-  private readonly expiries = new Expiries();
-  /** What {@link limits.stateBytes} bounds. */
-  private heldBytes = 0;
-  /** Sum of {@link checksumOf} of all keys, modulo 2^32. */
+  readonly entries = new OrderedMap<StoredEntry>();
+  readonly changes = new ChangeLog();
+  private readonly expiries = new ExpiryHeap();
+  /** The current size of the state, which must not exceed {@link limits.stateBytes}. */
+  private usedBytes = 0;
+  /** The sum of {@link checksumOf} over all keys, modulo 2^32. */
   private contentSum = 0;
   private lastRevision = 0;
 
-  /** `stateBytes`: the largest state, in keys and values and some bytes for each. */
+  /** `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. */
   constructor(private readonly stateBytes: number) {}
 
-  /** How many changes there were. */
+  /** The number of changes so far. */
   get revision(): number {
     return this.lastRevision;
   }
 
-  /** When the next key is due, milliseconds since 1970; null: none is. */
+  /** The next expiry time in milliseconds since 1970, or null if no key expires. */
   get nextExpiryMs(): number | null {
     return this.expiries.first?.atMs ?? null;
   }
 
-  /** Ends every key whose time has come, earliest first. */
+  /** Expires every key that is due at `timeMs`, earliest first. */
   expireUntil(timeMs: number): void {
     for (let due = this.expiries.first; due !== null; due = this.expiries.first) {
       if (due.atMs > timeMs) return;
@@ -63,54 +64,56 @@ export class Store {
     }
   }
 
-  /** Sets a value; returns the revision of the change, or null where there is no room for it. */
+  /** Sets a value and returns the revision of the change, or null if the store is full. */
   set(key: string, value: Uint8Array, expiresAtMs: number | null): number | null {
     const before = this.entries.get(key);
     const growth = sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before.value));
-    if (growth > 0 && this.heldBytes + growth > this.stateBytes) return null;
-    const kept = keep(value);
-    const revision = this.addChange("set", key, kept);
-    this.put(key, before, kept, revision, expiresAtMs);
+    if (growth > 0 && this.usedBytes + growth > this.stateBytes) return null;
+    const stored = toStored(value);
+    const revision = this.addChange("set", key, stored);
+    this.put(key, before, stored, revision, expiresAtMs);
     return revision;
   }
 
-  /** Deletes a key that is there. */
+  /** Deletes a key, which must exist. */
   delete(key: string, kind: "delete" | "expire"): void {
-    const held = this.entries.get(key)!;
-    this.release(key, held);
-    if (held.expiry !== null) this.expiries.remove(held.expiry);
+    const entry = this.entries.get(key)!;
+    this.release(key, entry);
+    if (entry.expiry !== null) this.expiries.remove(entry.expiry);
     this.entries.delete(key);
     this.addChange(kind, key, null);
   }
 
-  /** A checksum of every key's revision, expiry and value, of which three bytes stand for all. */
+  /**
+   * Returns a checksum of every key's revision and expiry, and of three sample bytes of its value.
+   */
   checksum(): number {
-    return mixOf(this.contentSum, this.heldBytes, this.lastRevision);
+    return mixOf(this.contentSum, this.usedBytes, this.lastRevision);
   }
 
-  /** The state now; its frames are made while they are taken. */
-  frozen(): Frozen {
+  /** Returns a point-in-time view of the state. Its frames are built lazily. */
+  frozen(): FrozenState {
     const [entries, changes] = [this.entries.frozen(), this.changes.all()];
     return { head: [this.lastRevision, changes.length], lists: framesOf(entries, changes) };
   }
 
-  /** Takes entries and then changes of a snapshot into a blank store. */
-  takeEntries(entries: readonly PackedEntry[]): void {
+  /** Loads entries from a snapshot into an empty store. Call it before loading the changes. */
+  loadEntries(entries: readonly PackedEntry[]): void {
     for (const [bytes, value, revision, expiresAtMs] of entries) {
       const key = keyOf(bytes);
-      this.put(key, this.entries.get(key), keep(value), revision, expiresAtMs);
+      this.put(key, this.entries.get(key), toStored(value), revision, expiresAtMs);
     }
   }
 
-  /** `revision`: that of the last one. */
-  takeChanges(changes: Iterable<PackedChange>, count: number, revision: number): void {
+  /** Loads the changes from a snapshot. `revision` is the revision of the last one. */
+  loadChanges(changes: Iterable<PackedChange>, count: number, revision: number): void {
     this.lastRevision = revision - count;
     for (const [kind, key, value] of changes) {
-      this.addChange(kind, keyOf(key), value === null ? null : keep(value));
+      this.addChange(kind, keyOf(key), value === null ? null : toStored(value));
     }
   }
 
-  private addChange(kind: ChangeKind, key: string, value: Kept | null): number {
+  private addChange(kind: ChangeKind, key: string, value: StoredBytes | null): number {
     this.lastRevision += 1;
     this.changes.add({ revision: this.lastRevision, kind, key, value });
     return this.lastRevision;
@@ -118,8 +121,8 @@ export class Store {
 
   private put(
     key: string,
-    before: Held | undefined,
-    value: Kept,
+    before: StoredEntry | undefined,
+    value: StoredBytes,
     revision: number,
     expiresAtMs: number | null,
   ): void {
@@ -129,20 +132,20 @@ export class Store {
     if (expiry === null && former !== null) this.expiries.remove(former);
     const next = { value, revision, expiry };
     this.entries.set(key, next);
-    this.heldBytes += sizeOf(key, value);
+    this.usedBytes += sizeOf(key, value);
     this.contentSum = (this.contentSum + checksumOf(next)) | 0;
   }
 
-  /** What was held under a key is no more. */
-  private release(key: string, before: Held): void {
-    this.heldBytes -= sizeOf(key, before.value);
+  /** Subtracts a key's old entry from the size and the checksum. */
+  private release(key: string, before: StoredEntry): void {
+    this.usedBytes -= sizeOf(key, before.value);
     this.contentSum = (this.contentSum - checksumOf(before)) | 0;
   }
 }
 
-/** Entries and changes in batches, each list ended by null. */
+/** Yields the entries and then the changes in batches. Each of the two lists ends with null. */
 function* framesOf(
-  entries: Iterable<readonly [string, Held]>,
+  entries: Iterable<readonly [string, StoredEntry]>,
   changes: readonly Change[],
 ): Generator<Packable, void, void> {
   for (const batch of batched(entries, ([key, { value }]) => sizeOf(key, value), FRAME_BYTES)) {
@@ -159,8 +162,11 @@ function* framesOf(
   yield null;
 }
 
-/** No two keys have the same revision, so that a key's bytes need not be summed up. */
-function checksumOf({ value, revision, expiry }: Held): number {
+/**
+ * Returns the checksum of an entry. The key's bytes are not included, because the entry's revision
+ * already identifies the key.
+ */
+function checksumOf({ value, revision, expiry }: StoredEntry): number {
   const { length } = value;
   const bytes = length === 0
     ? 0
@@ -168,6 +174,6 @@ function checksumOf({ value, revision, expiry }: Held): number {
   return mix(mix(revision, bytes), expiry?.atMs ?? 0);
 }
 
-function sizeOf(key: string, value: Kept | null): number {
+function sizeOf(key: string, value: StoredBytes | null): number {
   return key.length + (value?.length ?? 0) + KEY_OVERHEAD_BYTES;
 }

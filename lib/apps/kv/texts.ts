@@ -1,4 +1,4 @@
-/** Keys and values as people and scripts write them: as text, or all of them in base64. */
+/** This module parses and prints keys and values, either as text or in base64. */
 
 import { displayText, equalBytes, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -13,12 +13,15 @@ export function bytesFrom(text: string, base64: boolean): Uint8Array {
   }
 }
 
-/** `"key"`, for messages. */
+/** Returns a key in quotes, for messages. */
 export function keyText(key: Uint8Array): string {
   return visible(displayText(key));
 }
 
-/** Bytes within a line: as text where they are text without control characters, else quoted. */
+/**
+ * Formats bytes for a line of output. They are quoted and escaped unless they are text without
+ * control characters.
+ */
 export function lineText(bytes: Uint8Array, base64: boolean): string {
   if (base64) return bytes.toBase64();
   const text = displayText(bytes);
@@ -26,13 +29,16 @@ export function lineText(bytes: Uint8Array, base64: boolean): string {
   return plain ? text : visible(text);
 }
 
-/** Bytes as one word of a line: in quotes where there are blanks in it. */
+/** Formats bytes as one word of a line, in quotes if they contain whitespace. */
 export function wordText(bytes: Uint8Array, base64: boolean): string {
   const text = lineText(bytes, base64);
   return /[\s"]/.test(text) && !text.startsWith('"') ? JSON.stringify(text) : text;
 }
 
-/** `name` as text. Bytes that are no UTF-8 are written in base64, as `nameBase64`. */
+/**
+ * Returns a JSON field `name` with the bytes as text. Invalid UTF-8 is written in base64 as
+ * `nameBase64`.
+ */
 export function bytesJson(
   name: string,
   bytes: Uint8Array,

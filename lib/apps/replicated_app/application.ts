@@ -1,15 +1,16 @@
 /**
- * PURE. A replicated application as tables of its commands and answers, and what follows from them: the
- * types of requests and answers, and their stored forms.
+ * PURE. This module describes a replicated application as tables of its commands and responses. The
+ * request and response types and their stored formats are derived from these tables.
  */
 
 import type { ErrorCode } from "../../base/errors.ts";
-import { type Packable, packBriefly } from "../../base/msgpack.ts";
+import { type Packable, packTemporary } from "../../base/msgpack.ts";
 import { type Fields, Form, type Forms, type UnionOf, type Variant, Variants } from "./variants.ts";
 
 /**
- * What `change` and `question` make; or the same without `usage`, for programs only; or a command
- * of kind "other", which is typed and neither stored nor sent.
+ * A declaration made by `change` or `query`. The kind "change" is a write command, and "question"
+ * is a read-only query. A command of kind "other" exists only in the terminal and is neither stored
+ * nor sent. A declaration without `usage` is available only to programs.
  */
 interface Command {
   readonly kind: "change" | "question" | "other";
@@ -17,40 +18,52 @@ interface Command {
 }
 type Commands = { readonly [op: string]: Command };
 
-/** The stored forms of the commands of one kind. */
+/** The stored formats of the commands of one kind. */
 type FormsOf<C extends Commands, Kind> = {
   readonly [Op in keyof C as C[Op]["kind"] extends Kind ? Op : never]: NonNullable<C[Op]["form"]>;
 };
 
-/** A request as it is typed; `requestId` is null where the user gave none. */
+/** A request as parsed from user input. `requestId` is null if the user gave none. */
 type Requests<C extends Commands> = {
-  [Op in keyof C]: C[Op] extends { read(...given: never): infer Asked }
-    ? { readonly op: Op } & Asked & OwnRequestId<C[Op]["kind"]>
+  [Op in keyof C]: C[Op] extends { read(...parameters: never): infer Asked }
+    ? { readonly op: Op } & Asked & UserRequestId<C[Op]["kind"]>
     : never;
 }[keyof C];
-type OwnRequestId<Kind> = Kind extends "change" ? { readonly requestId: string | null } : unknown;
+type UserRequestId<Kind> = Kind extends "change" ? { readonly requestId: string | null } : unknown;
 
-/** How many mutating requests were remembered so far: every application is asked that. */
-const countQuestion = { requests: new Form(5, {}) };
-type Questions<C extends Commands> = FormsOf<C, "question"> & typeof countQuestion;
+/** The query for the number of write requests recorded so far. Every application supports it. */
+const countQuery = { requests: new Form(5, {}) };
+type Queries<C extends Commands> = FormsOf<C, "question"> & typeof countQuery;
 
 export interface ApplicationOptions<C extends Commands, A extends Forms> {
-  /** As in "the bank refused it". */
+  /** The application's name for messages, such as "bank". */
   readonly name: string;
-  /** In the order of the help. */
+  /** The commands, in the order in which the help lists them. */
   readonly commands: C;
-  /** Among them `refused`, with a code, and `requests`, the answer to that question. */
-  readonly answers: A;
-  /** An encoded refusal that is about no value of the state. */
+  /**
+   * The responses. They must include `refused`, which has an error code, and `requests`, the
+   * response to the request count query.
+   */
+  readonly responses: A;
+  /** Returns an encoded refusal that does not refer to any value in the state. */
   refuse(code: ErrorCode): Packable;
-  /** Why something was refused, to follow "Cannot deposit 1.00 to alice:". */
+  /**
+   * Returns the reason for a refusal, worded to follow a prefix such as "Cannot deposit 1.00 to
+   * alice:".
+   */
   // deno-lint-ignore no-explicit-any
   reasonOf(refusal: any): string;
-  /** How a request that certainly did nothing is reported; default: by the code of its last error. */
-  readonly undone?: { readonly code: ErrorCode; readonly text: string };
-  /** Between the lines of an answer in a pipe; default: a newline. */
+  /**
+   * The code and text for a request that certainly had no effect. By default, the code of its last
+   * error is used.
+   */
+  readonly noEffectError?: { readonly code: ErrorCode; readonly text: string };
+  /**
+   * The separator between the lines of a response when the output is a pipe. The default is a
+   * newline.
+   */
   readonly separator?: string;
-  /** Longest line that is typed; a longer one is no command. */
+  /** The maximum length of a command line. */
   readonly lineCharacters?: number;
 }
 
@@ -59,13 +72,13 @@ export type AnyApplication = Application<any, any>;
 
 export type RequestOf<App> = App extends Application<infer C, infer _> ? Requests<C> : never;
 export type CommandOf<App extends AnyApplication> = Variant<App["changes"]>;
-export type QuestionOf<App extends AnyApplication> = Variant<App["questions"]>;
-export type AnswerOf<App extends AnyApplication> = Variant<App["answers"]>;
+export type QueryOf<App extends AnyApplication> = Variant<App["queries"]>;
+export type ResponseOf<App extends AnyApplication> = Variant<App["responses"]>;
 
 export class Application<C extends Commands, A extends Forms> {
   readonly changes: Variants<"op", FormsOf<C, "change">>;
-  readonly questions: Variants<"op", Questions<C>>;
-  readonly answers: Variants<"kind", A>;
+  readonly queries: Variants<"op", Queries<C>>;
+  readonly responses: Variants<"kind", A>;
 
   constructor(readonly options: ApplicationOptions<C, A>) {
     const formsOf = <Kind>(kind: Kind) => {
@@ -73,41 +86,44 @@ export class Application<C extends Commands, A extends Forms> {
       return Object.fromEntries(found.map(([op, { form }]) => [op, form])) as FormsOf<C, Kind>;
     };
     this.changes = new Variants("op", formsOf("change" as const));
-    this.questions = new Variants("op", { ...formsOf("question" as const), ...countQuestion });
-    this.answers = new Variants("kind", options.answers);
+    this.queries = new Variants("op", { ...formsOf("question" as const), ...countQuery });
+    this.responses = new Variants("kind", options.responses);
   }
 
   readonly encodeCommand = (command: UnionOf<"op", FormsOf<C, "change">>): Uint8Array =>
     this.changes.pack(command);
 
-  /** The same under an id, which is the first field: a copy of the request costs more than this. */
+  /**
+   * Encodes a command with a request id. The id is set as the first encoded field, which is cheaper
+   * than copying the request.
+   */
   encodeChange(request: UnionOf<"op", FormsOf<C, "change">>, requestId: string): Uint8Array {
     const fields = this.changes.encode(request) as Packable[];
     fields[1] = requestId;
-    return packBriefly(fields);
+    return packTemporary(fields);
   }
 
-  /** The command in `bytes`, its values not yet judged; null where it is none. */
+  /**
+   * Decodes a command without validating its values. Returns null if the bytes are not a command.
+   */
   readonly decodeCommand = (bytes: Uint8Array): UnionOf<"op", FormsOf<C, "change">> | null =>
     this.changes.unpack(bytes);
 
-  readonly encodeQuestion = (question: UnionOf<"op", Questions<C>>): Uint8Array =>
-    this.questions.pack(question);
+  readonly encodeQuery = (query: UnionOf<"op", Queries<C>>): Uint8Array => this.queries.pack(query);
 
-  readonly decodeQuestion = (bytes: Uint8Array): UnionOf<"op", Questions<C>> | null =>
-    this.questions.unpack(bytes);
+  readonly decodeQuery = (bytes: Uint8Array): UnionOf<"op", Queries<C>> | null =>
+    this.queries.unpack(bytes);
 
-  /** An answer of the machine; one of a kind that a newer version added reads as a refusal. */
-  readonly decodeAnswer = (packed: Packable): UnionOf<"kind", A> =>
-    this.answers.decode(packed) ??
-      this.answers.decode(this.options.refuse("unsupported_version"))!;
+  /** Decodes a response. A kind of response that a newer version added is decoded as a refusal. */
+  readonly decodeResponse = (packed: Packable): UnionOf<"kind", A> =>
+    this.responses.decode(packed) ??
+      this.responses.decode(this.options.refuse("unsupported_version"))!;
 
-  /** A stored command in the words of a log. */
+  /** Describes a stored command for the event log. */
   readonly describeCommand = (bytes: Uint8Array): string =>
     this.describe(this.decodeCommand(bytes));
 
-  readonly describeQuestion = (bytes: Uint8Array): string =>
-    this.describe(this.decodeQuestion(bytes));
+  readonly describeQuery = (bytes: Uint8Array): string => this.describe(this.decodeQuery(bytes));
 
   private describe(request: { readonly op: string } | null): string {
     if (request === null) return "nonsense";

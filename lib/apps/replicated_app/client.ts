@@ -1,7 +1,8 @@
 /**
- * A client of a replicated application: turns requests into stored commands and questions, repeats
- * them while that is safe, and reports what became of them. It answers within its time limit
- * whatever the network does, and `unavailable` only where certainly nothing was changed.
+ * This module implements the client of a replicated application. It encodes requests as commands
+ * and queries, retries them while that is safe, and reports their outcome. It returns within its
+ * timeout regardless of the network, and reports `unavailable` only if it is certain that nothing
+ * changed.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -10,43 +11,43 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
-import type { AnswerOf, AnyApplication, QuestionOf, RequestOf } from "./application.ts";
-import { askNode, type CommonAnswer, type CommonRequest } from "./common.ts";
+import type { AnyApplication, QueryOf, RequestOf, ResponseOf } from "./application.ts";
+import { type CommonRequest, type CommonResponse, queryNode } from "./common.ts";
 import { type Failed, failed, type Language } from "./language.ts";
 import { ticketedRequestId } from "./request_memory.ts";
 
 export interface AppClientOptions<B extends Backend = Backend> {
   readonly backend: B;
   readonly clock: Clock;
-  /** A text of [a-z0-9] that was never made before, such as 16 random digits. */
+  /** Returns a unique string of [a-z0-9], such as 16 random digits. */
   readonly unique: () => string;
-  /** Time for one request, all its repeats included; default: `limits.answerMs`. */
+  /** The timeout for one request, including all retries. The default is `limits.responseMs`. */
   readonly timeoutMs?: number;
 }
 
-/** What a request came to. */
+/** The outcome of a request. */
 export type Outcome<App extends AnyApplication> = Failed | {
   readonly ok: true;
   readonly request: RequestOf<App> | CommonRequest;
-  readonly answer: AnswerOf<App> | CommonAnswer;
+  readonly answer: ResponseOf<App> | CommonResponse;
 };
 
-/** Of any application. Their fields are checked where the commands are declared. */
+/** A request of any application. Its fields are type-checked in the command's declaration. */
 // deno-lint-ignore no-explicit-any
 type AnyRequest = any;
-type AnyAnswer = AnyRequest;
+type AnyResponse = AnyRequest;
 
-/** The first attempt at a request. `requestId`: null for a question. */
-interface Made {
+/** The first attempt of a request. `requestId` is null for a query. */
+interface FirstAttempt {
   readonly requestId: string | null;
-  readonly answer: Promise<Packable>;
+  readonly response: Promise<Packable>;
 }
 
 export class AppClient<App extends AnyApplication, B extends Backend = Backend> {
   protected readonly backend: B;
-  /** The random part of this client's request ids, and how many it has made. */
+  /** The random part of this client's request ids, and the number of ids that it has created. */
   private random: string | null = null;
-  private ids = 0;
+  private idCount = 0;
 
   constructor(
     private readonly language: Language<App, unknown>,
@@ -56,41 +57,44 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   }
 
   /**
-   * Carries out a request; never rejects. Nearly every one is answered at its first attempt: so what
-   * repeats it, which costs more than the attempt, is only made when that has failed.
+   * Executes a request and never rejects. Nearly all requests succeed at the first attempt, so the
+   * retry state, which costs more than the attempt itself, is created only after a failure.
    */
   run(request: RequestOf<App> | CommonRequest): Promise<Outcome<App>> {
     const startMs = this.options.clock.monotonicMs();
-    const made = this.firstAttempt(request);
-    const goOn = () => this.runWith(this.newAttempts(startMs), request, made);
-    if (made === undefined) return goOn();
-    return made.answer.then((packed) => {
-      const answer: AnyAnswer = this.language.application.decodeAnswer(packed);
-      return isForgotten(answer) ? goOn() : this.answered(request, answer);
-    }, goOn);
+    const started = this.firstAttempt(request);
+    const continueWithRetries = () => this.runWith(this.newAttempts(startMs), request, started);
+    if (started === undefined) return continueWithRetries();
+    return started.response.then((packed) => {
+      const response: AnyResponse = this.language.application.decodeResponse(packed);
+      return isSessionExpired(response) ? continueWithRetries() : this.toOutcome(request, response);
+    }, continueWithRetries);
   }
 
-  /** Undefined where the request is more than one call, or has no time for one. */
-  private firstAttempt(request: AnyRequest): Made | undefined {
+  /**
+   * Starts the first attempt of a write command (kind "change") or of a query (kind "question").
+   * Returns undefined if the request needs several calls or if there is no time for an attempt.
+   */
+  private firstAttempt(request: AnyRequest): FirstAttempt | undefined {
     const { backend, language: { application } } = this;
     const command = application.options.commands[request.op];
     const timeoutMs = firstAttemptMs(this.timeoutMs);
     if (timeoutMs === null) return undefined;
     if (command?.kind === "question" && command.page === undefined) {
-      const answer = backend.query(application.questions.pack(request), false, timeoutMs);
-      return { requestId: null, answer };
+      const response = backend.query(application.queries.pack(request), false, timeoutMs);
+      return { requestId: null, response };
     }
     if (command?.kind !== "change") return undefined;
-    const requestId: string | null = request.requestId ?? this.knownRequestId();
+    const requestId: string | null = request.requestId ?? this.requestIdFromCachedCount();
     if (requestId === null) return undefined;
     const bytes = application.encodeChange(request, requestId);
-    return { requestId, answer: backend.command(bytes, timeoutMs) };
+    return { requestId, response: backend.command(bytes, timeoutMs) };
   }
 
   private async runWith(
     attempts: Attempts,
     request: RequestOf<App> | CommonRequest,
-    made?: Made,
+    started?: FirstAttempt,
   ): Promise<Outcome<App>> {
     switch (request.op) {
       case "help":
@@ -101,133 +105,150 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       case "member":
       case "status":
       case "explain": {
-        const answer = await askNode(request, this.backend, attempts);
-        return answer === null ? this.notDone(request, attempts) : { ok: true, request, answer };
+        const response = await queryNode(request, this.backend, attempts);
+        return response === null
+          ? this.failedWithoutEffect(request, attempts)
+          : { ok: true, request, answer: response };
       }
     }
     const command = this.language.application.options.commands[request.op];
-    if (command.kind === "change") return await this.change(request, attempts, made);
-    const answer = command.page === undefined
-      ? await this.ask(request as AnyRequest, attempts, false, made)
-      : await this.askPages(request, attempts);
-    return answer === null ? this.notDone(request, attempts) : this.answered(request, answer);
+    if (command.kind === "change") return await this.change(request, attempts, started);
+    const response = command.page === undefined
+      ? await this.query(request as AnyRequest, attempts, false, started)
+      : await this.queryPages(request, attempts);
+    return response === null
+      ? this.failedWithoutEffect(request, attempts)
+      : this.toOutcome(request, response);
   }
 
   private get timeoutMs(): number {
-    return this.options.timeoutMs ?? limits.answerMs;
+    return this.options.timeoutMs ?? limits.responseMs;
   }
 
-  /** The attempts of one request. */
+  /** Creates the retry state for one request. */
   protected newAttempts(startMs: number = this.options.clock.monotonicMs()): Attempts {
     return new Attempts(this.options.clock, startMs + this.timeoutMs);
   }
 
-  /** The answer, or null: see the attempts' error. `stale`: any replica's, as it is. */
-  protected async ask(
-    question: QuestionOf<App>,
+  /**
+   * Runs a query. Returns null on failure, and `attempts` then holds the error. If `stale` is true,
+   * any replica may respond from its current state.
+   */
+  protected async query(
+    query: QueryOf<App>,
     attempts: Attempts,
     stale: boolean = false,
-    made?: Made,
-  ): Promise<AnswerOf<App> | null> {
+    started?: FirstAttempt,
+  ): Promise<ResponseOf<App> | null> {
     const { application } = this.language;
-    const bytes = application.questions.pack(question);
+    const bytes = application.queries.pack(query);
     const attempt = (timeoutMs: number) => this.backend.query(bytes, stale, timeoutMs);
-    const packed = await attempts.run(attempt, made?.answer);
-    return packed === null ? null : application.decodeAnswer(packed) as AnyAnswer;
+    const packed = await attempts.run(attempt, started?.response);
+    return packed === null ? null : application.decodeResponse(packed) as AnyResponse;
   }
 
-  /** The items of all pages as one answer. Each page shows one moment of the state. */
-  private async askPages(request: AnyRequest, attempts: Attempts): Promise<AnyAnswer> {
+  /** Fetches all pages and combines them into one response. Each page is consistent in itself. */
+  private async queryPages(request: AnyRequest, attempts: Attempts): Promise<AnyResponse> {
     const { page } = this.language.application.options.commands[request.op];
     const items: unknown[] = [];
     for (;;) {
-      const question: AnyRequest = { op: request.op, ...page(request, items.at(-1)) };
-      const answer: AnyAnswer = await this.ask(question, attempts);
-      if (answer === null || !("items" in answer)) return answer;
-      for (const item of answer.items) items.push(item);
-      if (!answer.more) return { ...answer, items };
+      const query: AnyRequest = { op: request.op, ...page(request, items.at(-1)) };
+      const response: AnyResponse = await this.query(query, attempts);
+      if (response === null || !("items" in response)) return response;
+      for (const item of response.items) items.push(item);
+      if (!response.more) return { ...response, items };
     }
   }
 
   private async change(
     request: AnyRequest,
     attempts: Attempts,
-    made?: Made,
+    started?: FirstAttempt,
   ): Promise<Outcome<App>> {
     const { application } = this.language;
-    // Under an id of the user's own an earlier call may have had the effect that this one had not.
-    const given: string | null = request.requestId;
-    // A replica that lags behind counts too few requests: then the application itself is asked.
+    // If the user supplied the request id, an earlier call with the same id may have taken effect
+    // even if this call did not.
+    const userRequestId: string | null = request.requestId;
+    // A lagging replica may report too low a request count, and the new id is then refused as
+    // expired. The second pass therefore reads the count linearizably.
     for (const fresh of [false, true]) {
-      const first = fresh ? undefined : made;
-      const requestId = first?.requestId ?? given ?? await this.newRequestId(attempts, fresh);
+      const first = fresh ? undefined : started;
+      const requestId = first?.requestId ?? userRequestId ??
+        await this.newRequestId(attempts, fresh);
       if (requestId === null) break;
       const bytes = application.encodeChange(request, requestId);
       const attempt = (timeoutMs: number) => this.backend.command(bytes, timeoutMs);
-      const packed = await attempts.run(attempt, first?.answer);
-      const certain = attempts.certain && given === null;
-      const answer: AnyAnswer = packed === null ? null : application.decodeAnswer(packed);
-      const forgotten = isForgotten(answer);
-      if (answer !== null && !forgotten) return this.answered(request, answer);
+      const packed = await attempts.run(attempt, first?.response);
+      const certain = attempts.certainlyHadNoEffect && userRequestId === null;
+      const response: AnyResponse = packed === null ? null : application.decodeResponse(packed);
+      const isExpired = isSessionExpired(response);
+      if (response !== null && !isExpired) return this.toOutcome(request, response);
       if (!certain) {
         const { name } = application.options;
-        const reason = forgotten ? `the ${name} no longer remembers that request` : attempts.reason;
+        const reason = isExpired ? `the ${name} no longer remembers that request` : attempts.reason;
         const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
         return failed({ op: request.op, code: "outcome_unknown", message, requestId });
       }
-      if (!forgotten) break;
+      if (!isExpired) break;
     }
-    return this.notDone(request, attempts);
+    return this.failedWithoutEffect(request, attempts);
   }
 
   /**
-   * An id with a ticket: the count of requests that the last answer brought. Before the first answer
-   * the nearest replica is asked; a `fresh` count is that of the application itself.
+   * Creates a request id. The id contains the number of write requests that the application has
+   * recorded so far (see request_memory.ts). This count is taken from the last response, or is read
+   * from the nearest replica if there has been no response yet. If `fresh` is true, the count is
+   * read linearizably.
    */
   private async newRequestId(attempts: Attempts, fresh: boolean): Promise<string | null> {
-    const known = fresh ? null : this.knownRequestId();
-    if (known !== null) return known;
-    const question: AnyRequest = { op: "requests" };
-    const answer: AnyAnswer = await this.ask(question, attempts, !fresh);
-    if (answer === null) return null;
-    attempts.forgetDoubt();
-    return this.nextRequestId(answer.requests ?? 0);
+    const cachedId = fresh ? null : this.requestIdFromCachedCount();
+    if (cachedId !== null) return cachedId;
+    const query: AnyRequest = { op: "requests" };
+    const response: AnyResponse = await this.query(query, attempts, !fresh);
+    if (response === null) return null;
+    attempts.markReadOnly();
+    return this.nextRequestId(response.requests ?? 0);
   }
 
-  /** A new id with the count of the last answer; null before the first. */
-  private knownRequestId(): string | null {
+  /**
+   * Returns a new id with the request count from the last response, or null before the first
+   * response.
+   */
+  private requestIdFromCachedCount(): string | null {
     const { requests } = this.backend;
     return requests === null ? null : this.nextRequestId(requests);
   }
 
   private nextRequestId(requests: number): string {
     this.random ??= this.options.unique();
-    this.ids += 1;
-    return ticketedRequestId(requests, `${this.random}-${this.ids}`);
+    this.idCount += 1;
+    return ticketedRequestId(requests, `${this.random}-${this.idCount}`);
   }
 
-  protected answered(request: AnyRequest, answer: AnyAnswer): Outcome<App> {
-    const { answers, commands, reasonOf } = this.language.application.options;
-    if (answers[answer.kind] === commands[request.op].answer) {
-      return { ok: true, request, answer };
+  protected toOutcome(request: AnyRequest, response: AnyResponse): Outcome<App> {
+    const { responses, commands, reasonOf } = this.language.application.options;
+    if (responses[response.kind] === commands[request.op].response) {
+      return { ok: true, request, answer: response };
     }
-    const isRefusal = answer.kind === "refused";
-    const code: ErrorCode = isRefusal ? answer.code : "unsupported_version";
-    const reason = isRefusal ? reasonOf(answer) : "the answer is of a kind not known here";
+    const isRefusal = response.kind === "refused";
+    const code: ErrorCode = isRefusal ? response.code : "unsupported_version";
+    const reason = isRefusal
+      ? reasonOf(response)
+      : "this client does not support the response that the node sent";
     const message = `Cannot ${this.textOf(request)}: ${reason}`;
     return failed({ op: request.op, code, message });
   }
 
-  /** A request that certainly had no effect and will have none. */
-  protected notDone(request: AnyRequest, { error, reason }: Attempts): Failed {
+  /** Returns the failure for a request that certainly had no effect and never will. */
+  protected failedWithoutEffect(request: AnyRequest, { error, reason }: Attempts): Failed {
     const { op } = request;
     const code = error === null || error.retryable ? "unavailable" : error.code;
-    // What the managing node says of members is a whole sentence.
+    // Errors about membership changes are already complete sentences.
     if (op === "member") return failed({ op, code, message: reason });
-    const { undone } = this.language.application.options;
-    const message = `Cannot ${this.textOf(request)}: ${undone?.text ?? ""}${reason}`;
+    const { noEffectError } = this.language.application.options;
+    const message = `Cannot ${this.textOf(request)}: ${noEffectError?.text ?? ""}${reason}`;
     const leader = error?.leader === undefined ? {} : { leader: error.leader };
-    return failed({ op, code: undone?.code ?? code, message, ...leader });
+    return failed({ op, code: noEffectError?.code ?? code, message, ...leader });
   }
 
   private textOf(request: AnyRequest): string {
@@ -235,6 +256,6 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   }
 }
 
-function isForgotten(answer: AnyAnswer): boolean {
-  return answer?.code === "session_expired";
+function isSessionExpired(response: AnyResponse): boolean {
+  return response?.code === "session_expired";
 }

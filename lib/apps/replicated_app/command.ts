@@ -1,7 +1,7 @@
 /**
- * PURE. A command of a replicated application, declared in one place: how it is typed, how it is stored,
- * what it does, and how its answer reads. The language of the terminal, the codecs, the machine and
- * the client follow from the declarations.
+ * PURE. This module lets an application declare each command in one place, with its syntax, its
+ * stored format, its effect and the display of its response. The terminal language, the codecs, the
+ * state machine and the client are derived from these declarations.
  */
 
 import { type Codec, text } from "../../base/codec.ts";
@@ -10,104 +10,113 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { type Fields, type FieldsOf, Form } from "./variants.ts";
 
-/** The words after a command: its flags by name, and the others in their order. */
-export interface Typed {
+/** The arguments of a command, split into named flags and positional arguments. */
+export interface ParsedArgs {
   readonly args: readonly string[];
   readonly flags: ReadonlyMap<string, string>;
 }
 
-/** How a command is typed. `Style`: how the terminal writes values, where there is a choice. */
-export interface Usage<Asked, Style = unknown> {
+/**
+ * The syntax of a command. `Style` selects how the terminal writes values, if there is a choice.
+ */
+export interface Usage<Args, Style = unknown> {
   /**
-   * Such as `deposit ACCOUNT AMOUNT`: a word for each that is typed. `[PREFIX]` may be left out, and
-   * a flag may stand for `OLD|--absent`.
+   * The usage line, such as `deposit ACCOUNT AMOUNT`, with one word per argument. `[PREFIX]` is
+   * optional, and `OLD|--absent` may be replaced by the flag.
    */
   readonly usage: string;
   readonly summary: string;
   /** Flags that take a value, such as `--ttl`. */
   readonly flags?: readonly string[];
-  /** Flags that take none. */
+  /** Flags that take no value. */
   readonly bareFlags?: readonly string[];
-  /** Reads the words, whose number is right; throws what is wrong with them. */
-  read(typed: Typed, style: Style): Asked;
-  /** What is asked, to follow "Cannot": `withdraw 5.00 from alice`. */
-  text(asked: Asked): string;
-  /** The same for the event log, where it says more. */
-  logged?(asked: Asked): string;
+  /** Parses the arguments, whose count has already been checked. Throws if they are invalid. */
+  read(args: ParsedArgs, style: Style): Args;
+  /**
+   * Describes the request in words that can follow "Cannot", such as `withdraw 5.00 from alice`.
+   */
+  text(request: Args): string;
+  /** Describes the request for the event log, if that needs more detail than `text`. */
+  logged?(request: Args): string;
   /** A refusal with this code prints nothing. */
   readonly silentCode?: ErrorCode;
 }
 
-/** How an answer reads. `asked`: the request that it answers. */
-export interface Shown<Answered, Asked, Style> {
-  /** Lines for a person, or the bytes of a value as they are. */
-  lines(answer: Answered, asked: Asked, style: Style): readonly string[] | Uint8Array;
-  /** The fields of a JSON object for a script. */
-  json(answer: Answered, asked: Asked, style: Style): Record<string, unknown>;
+/** The display of a response. The methods also receive the request that it answers. */
+export interface ResponseView<Result, Args, Style> {
+  /** Returns lines of text, or the raw bytes of a value. */
+  lines(response: Result, request: Args, style: Style): readonly string[] | Uint8Array;
+  /** Returns the fields of the JSON output. */
+  json(response: Result, request: Args, style: Style): Record<string, unknown>;
 }
 
-/** The stored form of an answer, and how it reads. */
-export class Answer<F extends Fields, Asked, Style> extends Form<F> {
-  constructor(number: number, fields: F, readonly shown: Shown<FieldsOf<F>, Asked, Style>) {
+/** The stored format of a response, together with its display. */
+export class ResponseForm<F extends Fields, Args, Style> extends Form<F> {
+  constructor(number: number, fields: F, readonly view: ResponseView<FieldsOf<F>, Args, Style>) {
     super(number, fields);
   }
 }
 
 // deno-lint-ignore no-explicit-any
-type AnyAnswer = Answer<any, any, any>;
+type AnyResponseForm = ResponseForm<any, any, any>;
 
-/** What a change states. It is stored as its number, a request id, and the fields. */
-interface ChangeRules<F extends Fields, State, Style> extends Usage<FieldsOf<F>, Style> {
+/** The declaration of a write command. It is stored as its number, a request id and its fields. */
+interface ChangeSpec<F extends Fields, State, Style> extends Usage<FieldsOf<F>, Style> {
   readonly number: number;
-  /** The level that it came with; default: the first. */
+  /** The feature level that introduced the command. The default is the first level. */
   readonly since?: number;
   readonly fields: F;
-  /** The refusal of a command that is wrong whatever the state is, else null. */
-  fault(command: FieldsOf<F>): Packable | null;
-  /** Changes the state; gives the encoded answer, which may be a refusal. */
+  /**
+   * Returns the refusal for a command that is invalid regardless of the state, or null if it is
+   * valid.
+   */
+  validate(command: FieldsOf<F>): Packable | null;
+  /** Applies the command and returns the encoded response, which may be a refusal. */
   apply(state: State, command: FieldsOf<F>, context: ApplyContext): Packable;
-  /** The answer where it is not refused. */
-  readonly answer: AnyAnswer;
+  /** The response on success. */
+  readonly response: AnyResponseForm;
 }
 
-export interface Change<F extends Fields, State, Style> extends ChangeRules<F, State, Style> {
+export interface Change<F extends Fields, State, Style> extends ChangeSpec<F, State, Style> {
   readonly kind: "change";
   readonly form: Form<{ readonly requestId: Codec<string> } & F>;
 }
 
 export function change<F extends Fields, State, Style>(
-  rules: ChangeRules<F, State, Style>,
+  spec: ChangeSpec<F, State, Style>,
 ): Change<F, State, Style> {
-  const form = new Form(rules.number, { requestId: text, ...rules.fields }, rules.since);
-  return { ...rules, kind: "change", form };
+  const form = new Form(spec.number, { requestId: text, ...spec.fields }, spec.since);
+  return { ...spec, kind: "change", form };
 }
 
-/** What a question states. It changes nothing, and is stored nowhere. */
-interface QuestionRules<F extends Fields, State, Asked, Style> extends Usage<Asked, Style> {
+/**
+ * The declaration of a query. A query changes nothing and is not stored. Its `kind` is "question".
+ */
+interface QuerySpec<F extends Fields, State, Args, Style> extends Usage<Args, Style> {
   readonly number: number;
   readonly fields: F;
   /**
-   * Where the answer comes by pages (`items`, `more`): the question for those after `last`, which
-   * is undefined at first. Else a request is its question.
+   * For a paged response (with `items` and `more`), returns the query for the items after `last`,
+   * which is undefined for the first page. Without this method, the request itself is the query.
    */
   // deno-lint-ignore no-explicit-any
-  page?(asked: Asked, last: any): FieldsOf<F>;
-  apply(state: State, question: FieldsOf<F>): Packable;
-  readonly answer: AnyAnswer;
+  page?(request: Args, last: any): FieldsOf<F>;
+  apply(state: State, query: FieldsOf<F>): Packable;
+  readonly response: AnyResponseForm;
 }
 
-export interface Question<F extends Fields, State, Asked, Style>
-  extends QuestionRules<F, State, Asked, Style> {
+export interface Query<F extends Fields, State, Args, Style>
+  extends QuerySpec<F, State, Args, Style> {
   readonly kind: "question";
   readonly form: Form<F>;
 }
 
-export function question<F extends Fields, State, Asked, Style>(
-  rules: QuestionRules<F, State, Asked, Style>,
-): Question<F, State, Asked, Style> {
-  return { ...rules, kind: "question", form: new Form(rules.number, rules.fields) };
+export function query<F extends Fields, State, Args, Style>(
+  spec: QuerySpec<F, State, Args, Style>,
+): Query<F, State, Args, Style> {
+  return { ...spec, kind: "question", form: new Form(spec.number, spec.fields) };
 }
 
-export function wrongUsage(op: string, state: string): TrilogError {
-  return new TrilogError("unknown_command", `Cannot run ${op}: ${state}`);
+export function usageError(op: string, reason: string): TrilogError {
+  return new TrilogError("unknown_command", `Cannot run ${op}: ${reason}`);
 }

@@ -1,4 +1,7 @@
-/** Commands that every application has: they are about its nodes and about the terminal. */
+/**
+ * This module declares the commands that every application has. They concern its nodes and the
+ * terminal.
+ */
 
 import type { Attempts } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
@@ -12,101 +15,112 @@ import {
   statusLines,
 } from "../../consensus/node/member_commands.ts";
 import type { MemberChange, MemberState, NodeStatus } from "../../consensus/node/protocol.ts";
-import type { Finding } from "../../tools/explain/evidence.ts";
-import { explainMembers } from "../../tools/explain/reading.ts";
-import { findingLines } from "../../tools/explain/wording.ts";
-import type { Shown, Usage } from "./command.ts";
+import type { Finding } from "../../monitor/explain/evidence.ts";
+import { explainMembers } from "../../monitor/explain/collect_evidence.ts";
+import { findingLines } from "../../monitor/explain/format_findings.ts";
+import type { ResponseView, Usage } from "./command.ts";
 
 export type CommonRequest =
   | { readonly op: "member"; readonly change: MemberChange }
   | { readonly op: "members" | "status" | "explain" | "help" | "quit" };
 
-/** A command of an application in its help. */
+/** The help entry for one command. */
 export interface HelpLine {
   readonly command: string;
   readonly usage: string;
   readonly summary: string;
 }
 
-export type CommonAnswer =
+export type CommonResponse =
   | { readonly kind: "status"; readonly status: NodeStatus }
   | { readonly kind: "member"; readonly state: MemberState }
   | { readonly kind: "explain"; readonly findings: readonly Finding[] }
   | { readonly kind: "help"; readonly commands: readonly HelpLine[] }
   | { readonly kind: "done" };
 
-interface CommonCommand<Asked, Answered> extends Usage<Asked> {
-  readonly answer: { readonly shown: Shown<Answered, Asked, unknown> };
+interface CommonCommand<Args, Result> extends Usage<Args> {
+  readonly response: { readonly view: ResponseView<Result, Args, unknown> };
 }
 
-type AnswerOf<Kind> = Extract<CommonAnswer, { kind: Kind }>;
+type ResponseOf<Kind> = Extract<CommonResponse, { kind: Kind }>;
 
-/** A command without arguments. `text`: what is asked, to follow "Cannot". */
-function bare<Kind>(
+/** Declares a command without arguments. `text` describes it in words that can follow "Cannot". */
+function withoutArguments<Kind>(
   { usage, summary, text }: Readonly<Record<"usage" | "summary" | "text", string>>,
-  shown: Shown<AnswerOf<Kind>, object, unknown>,
-): CommonCommand<object, AnswerOf<Kind>> {
-  return { usage, summary, read: () => ({}), text: () => text, answer: { shown } };
+  view: ResponseView<ResponseOf<Kind>, object, unknown>,
+): CommonCommand<object, ResponseOf<Kind>> {
+  return { usage, summary, read: () => ({}), text: () => text, response: { view } };
 }
 
-const members = bare<"status">(
-  { usage: "members", summary: "every node", text: "read the members" },
+const members = withoutArguments<"status">(
+  { usage: "members", summary: "list all nodes", text: "read the members" },
   { lines: ({ status }) => memberLines(status), json: ({ status: { members } }) => ({ members }) },
 );
 
-const member: CommonCommand<{ readonly change: MemberChange }, AnswerOf<"member">> = {
+const member: CommonCommand<{ readonly change: MemberChange }, ResponseOf<"member">> = {
   usage: MEMBER_USAGE,
-  summary: "change nodes; a new one is NAME=HOST:PORT",
+  summary: "change the members; give a new node as NAME=HOST:PORT",
   read: ({ args }) => ({ change: parseMemberChange(args) }),
   text: ({ change }) => memberChangeText(change),
-  answer: {
-    shown: {
+  response: {
+    view: {
       lines: ({ state }, { change }) => [memberStateText(change, state)],
       json: ({ state }, { change: { action, name } }) => ({ action, member: name, state }),
     },
   },
 };
 
-const status = bare<"status">(
-  { usage: "status", summary: "this node and the others", text: "read the status" },
+const status = withoutArguments<"status">(
+  {
+    usage: "status",
+    summary: "show the status of this node and the others",
+    text: "read the status",
+  },
   {
     lines: ({ status }) => statusLines(status),
     json: ({ status: { name, ...rest } }) => ({ id: name, ...rest }),
   },
 );
 
-const explain = bare<"explain">(
-  { usage: "explain", summary: "what is wrong, why, and what helps", text: "explain the state" },
+const explain = withoutArguments<"explain">(
+  {
+    usage: "explain",
+    summary: "explain any problems and how to fix them",
+    text: "explain the state",
+  },
   {
     lines: ({ findings }) => findingLines(findings, Infinity).filter((line) => line !== ""),
     json: ({ findings }) => ({ findings }),
   },
 );
 
-const help = bare<"help">(
-  { usage: "help", summary: "this list", text: "help" },
+const help = withoutArguments<"help">(
+  { usage: "help", summary: "show this list", text: "help" },
   { lines: ({ commands }) => helpLines(commands), json: ({ commands }) => ({ commands }) },
 );
 
-const quit = bare<"done">(
+const quit = withoutArguments<"done">(
   { usage: "quit", summary: "leave", text: "quit" },
   { lines: () => ["bye"], json: () => ({}) },
 );
 
 export const commonCommands = { members, member, status, explain, help, quit };
 
-/** One line a command, summaries in a column. */
+/** Formats the help with one line per command and the summaries aligned. */
 export function helpLines(help: readonly HelpLine[]): readonly string[] {
   const width = Math.max(...help.map(({ usage }) => usage.length)) + 3;
   return help.map(({ usage, summary }) => `${usage.padEnd(width)}${summary}`);
 }
 
-/** The answer of the node that a backend leads to, or null: see the attempts' error. */
-export async function askNode(
+/**
+ * Sends a request to the backend's node. Returns null on failure, and `attempts` then holds the
+ * error.
+ */
+export async function queryNode(
   request: Exclude<CommonRequest, { op: "help" | "quit" }>,
   backend: Backend,
   attempts: Attempts,
-): Promise<CommonAnswer | null> {
+): Promise<CommonResponse | null> {
   if (request.op === "member") {
     const state = await changeMember(attempts, backend, request.change);
     return state === null ? null : { kind: "member", state };

@@ -1,26 +1,29 @@
-/** What a person types at an application, read into requests, and its help and completions. */
+/**
+ * This module parses an application's command lines into requests, and provides its help and
+ * completions.
+ */
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { visible } from "../../base/visible.ts";
 import { suggestion } from "../../base/suggest.ts";
 import type { AnyApplication, RequestOf } from "./application.ts";
-import { type Shown, type Typed, type Usage, wrongUsage } from "./command.ts";
+import { type ParsedArgs, type ResponseView, type Usage, usageError } from "./command.ts";
 import { commonCommands, type CommonRequest, type HelpLine } from "./common.ts";
 
-/** Why a command did nothing, or may have done something that is not known. */
+/** The reason why a command had no effect, or why its outcome is unknown. */
 export interface Failure {
-  /** The command as typed, also where there is no such command. */
+  /** The command name as typed, even if there is no such command. */
   readonly op: string;
   readonly code: ErrorCode;
   readonly message: string;
-  /** With `outcome_unknown`: repeat the command with this id to learn the outcome. */
+  /** For `outcome_unknown`, the id with which to retry the command to find out its outcome. */
   readonly requestId?: string;
-  /** Address of the leader, where a node named it. */
+  /** The address of the leader, if a node reported it. */
   readonly leader?: string;
 }
 
-/** A word of a line; a quoted one is never a flag. */
+/** A word of a command line. A quoted word is never a flag. */
 interface Word {
   readonly text: string;
   readonly quoted: boolean;
@@ -34,59 +37,62 @@ export function failed(failure: Failure): Failed {
 
 export type Parsed<Request> = { readonly ok: true; readonly request: Request } | Failed;
 
-/** A command as it is typed and as its answer reads. */
+/** The syntax of a command and the display of its response. */
 // deno-lint-ignore no-explicit-any
-export interface TypedCommand extends Usage<any, any> {
+export interface TerminalCommand extends Usage<any, any> {
   readonly kind?: string;
-  /** Absent where nothing is printed. */
+  /** This is absent if the command prints nothing. */
   // deno-lint-ignore no-explicit-any
-  readonly answer?: { readonly shown: Shown<any, any, any> };
+  readonly response?: { readonly view: ResponseView<any, any, any> };
 }
 
 const COMMENT = /^\s*#/;
-/** What parts words. No-break spaces come with text from pages and from some keyboards. */
-const BLANKS = /^[\t\p{Zs}]+/u;
+/**
+ * The whitespace between words. It includes no-break spaces, which come from web pages and some
+ * keyboards.
+ */
+const WHITESPACE = /^[\t\p{Zs}]+/u;
 
-/** The flag of every change: repeated under one id it is carried out once. */
+/** The flag that every write command accepts. Retries with the same id are executed only once. */
 const REQUEST_ID_FLAG = "--request-id";
 
 export class Language<App extends AnyApplication, Style = undefined> {
-  /** What can be typed, in the order of the help. */
-  readonly commands: Readonly<Record<string, TypedCommand>>;
+  /** The available commands, in the order in which the help lists them. */
+  readonly commands: Readonly<Record<string, TerminalCommand>>;
 
-  /** `style`: how values are written. */
+  /** `style` selects how values are written. */
   constructor(readonly application: App, readonly style: Style) {
-    const { commands } = application.options as { commands: Record<string, TypedCommand> };
+    const { commands } = application.options as { commands: Record<string, TerminalCommand> };
     const typed = Object.entries(commands).filter(([, { usage }]) => usage !== undefined);
     this.commands = { ...Object.fromEntries(typed), ...commonCommands };
   }
 
-  /** One typed line as a request; null for a line of blanks and for a `#` comment. */
+  /** Parses one line. Returns null for an empty line or a `#` comment. */
   line(line: string): Parsed<RequestOf<App> | CommonRequest> | null {
     if (COMMENT.test(line)) return null;
     const { lineCharacters = Infinity } = this.application.options;
     if (line.length > lineCharacters) {
-      return noCommand(`a line has at most ${lineCharacters} characters`);
+      return invalidCommand(`a line has at most ${lineCharacters} characters`);
     }
     const words = splitLine(line);
-    if (words === null) return noCommand("a quote is not closed");
+    if (words === null) return invalidCommand("a quote is not closed");
     return words.length === 0 ? null : this.parse(words);
   }
 
-  /** One command given as words, such as those after `--`. */
+  /** Parses a command that is already split into words, such as the arguments after `--`. */
   words(words: readonly string[]): Parsed<RequestOf<App> | CommonRequest> {
-    if (words.length === 0) return noCommand("no command was given");
+    if (words.length === 0) return invalidCommand("no command was given");
     return this.parse(words.map((text) => ({ text, quoted: false })));
   }
 
-  /** Completions for the last word of `line`: commands, while the first word is being typed. */
+  /** Returns the completions for `line`. Only the first word, the command name, is completed. */
   completionsOf(line: string): readonly string[] {
     const typed = line.trimStart();
     if (/[ \t]/.test(typed)) return [];
     return Object.keys(this.commands).filter((op) => op.startsWith(typed));
   }
 
-  /** Every command with its usage and summary. */
+  /** Returns every command with its usage and summary. */
   help(): readonly HelpLine[] {
     return Object.entries(this.commands)
       .map(([command, { usage, summary }]) => ({ command, usage, summary }));
@@ -104,24 +110,24 @@ export class Language<App extends AnyApplication, Style = undefined> {
 
   private read(op: string, words: readonly Word[]): RequestOf<App> {
     if (!Object.hasOwn(this.commands, op)) {
-      const known = Object.keys(this.commands);
-      const hint = suggestion(op, known) || `; expected ${known.join(", ")}`;
-      const state = `there is no such command${hint}`;
-      throw new TrilogError("unknown_command", `Cannot run ${visible(op)}: ${state}`);
+      const names = Object.keys(this.commands);
+      const hint = suggestion(op, names) || `; expected ${names.join(", ")}`;
+      const reason = `there is no such command${hint}`;
+      throw new TrilogError("unknown_command", `Cannot run ${visible(op)}: ${reason}`);
     }
     const command = this.commands[op];
-    const typed = typedWords(op, command, words);
+    const typed = splitFlags(op, command, words);
     const { usage } = command;
-    const [least, most] = wordCounts(usage);
-    if (typed.args.length < least || typed.args.length > most) {
-      throw wrongUsage(op, `it is typed ${usage}`);
+    const [min, max] = wordCounts(usage);
+    if (typed.args.length < min || typed.args.length > max) {
+      throw usageError(op, `usage: ${usage}`);
     }
-    const asked = { op, ...command.read(typed, this.style) };
-    return command.kind === "change" ? { ...asked, requestId: requestIdOf(op, typed) } : asked;
+    const request = { op, ...command.read(typed, this.style) };
+    return command.kind === "change" ? { ...request, requestId: requestIdOf(op, typed) } : request;
   }
 }
 
-/** The least and the largest number of words that a usage allows after the command. */
+/** Returns the minimum and maximum number of arguments that a usage line allows. */
 function wordCounts(usage: string): readonly [least: number, most: number] {
   const words = usage.replace(/ \[--[^\]]*\]/g, "").split(" ").slice(1);
   const optional = words.filter((word) => word.startsWith("[") || word.includes("|--")).length;
@@ -129,57 +135,61 @@ function wordCounts(usage: string): readonly [least: number, most: number] {
 }
 
 /**
- * Takes `--flag VALUE` and `--flag=VALUE` out of the words, wherever they are. A quoted word is no
- * flag, and neither is one that no flag of the command is called.
+ * Extracts `--flag VALUE` and `--flag=VALUE` from any position. A word is positional if it is
+ * quoted or does not name a flag of the command.
  */
-function typedWords(op: string, command: TypedCommand, words: readonly Word[]): Typed {
-  const { kind, flags: valued = [], bareFlags = [], usage } = command;
+function splitFlags(op: string, command: TerminalCommand, words: readonly Word[]): ParsedArgs {
+  const { kind, flags: valueFlags = [], bareFlags = [], usage } = command;
   const args: string[] = [];
   const flags = new Map<string, string>();
   for (let at = 0; at < words.length; at += 1) {
     const { text, quoted } = words[at];
-    const [, name = "", given] = /^(--[a-z-]+)(?:=(.*))?$/s.exec(text) ?? [];
+    const [, name = "", inlineValue] = /^(--[a-z-]+)(?:=(.*))?$/s.exec(text) ?? [];
     const bare = bareFlags.includes(name);
-    if (quoted || !(bare || valued.includes(name) || name === REQUEST_ID_FLAG)) {
+    if (quoted || !(bare || valueFlags.includes(name) || name === REQUEST_ID_FLAG)) {
       args.push(text);
       continue;
     }
-    if (name === REQUEST_ID_FLAG && kind !== "change") throw wrongUsage(op, `it takes no ${name}`);
-    if (flags.has(name)) throw wrongUsage(op, `${name} is given twice`);
-    const value = bare ? (given === undefined ? "" : undefined) : given ?? words[at += 1]?.text;
+    if (name === REQUEST_ID_FLAG && kind !== "change") throw usageError(op, `it takes no ${name}`);
+    if (flags.has(name)) throw usageError(op, `${name} is given twice`);
+    const value = bare
+      ? (inlineValue === undefined ? "" : undefined)
+      : inlineValue ?? words[at += 1]?.text;
     if (value === undefined) {
-      throw wrongUsage(op, bare ? `it is typed ${usage}` : `${name} needs a value`);
+      throw usageError(op, bare ? `usage: ${usage}` : `${name} needs a value`);
     }
     flags.set(name, value);
   }
   return { args, flags };
 }
 
-/** The request id that the user gave, or null; throws `unknown_command` where it is none. */
-function requestIdOf(op: string, { flags }: Typed): string | null {
+/**
+ * Returns the request id that the user gave, or null. Throws `unknown_command` if it is invalid.
+ */
+function requestIdOf(op: string, { flags }: ParsedArgs): string | null {
   const requestId = flags.get(REQUEST_ID_FLAG) ?? null;
   if (requestId === null || isValidName(requestId)) return requestId;
-  throw wrongUsage(op, `${REQUEST_ID_FLAG} needs an ID of a-z A-Z 0-9 . _ -`);
+  throw usageError(op, `${REQUEST_ID_FLAG} needs an ID of a-z A-Z 0-9 . _ -`);
 }
 
-function noCommand(state: string): Failed {
-  return failed({ op: "", code: "unknown_command", message: `Cannot run a command: ${state}` });
+function invalidCommand(reason: string): Failed {
+  return failed({ op: "", code: "unknown_command", message: `Cannot run a command: ${reason}` });
 }
 
 /**
- * Words are parted by blanks of any kind; single or double quotes hold a word together. The carriage
- * return of a line that ended in CR LF is not part of it. Null where a quote is not closed.
+ * Splits a line into words at any whitespace outside single or double quotes. A trailing carriage
+ * return is ignored. Returns null if a quote is not closed.
  */
 function splitLine(line: string): Word[] | null {
   const text = line.endsWith("\r") ? line.slice(0, -1) : line;
   const words: Word[] = [];
-  let rest = text.replace(BLANKS, "");
+  let rest = text.replace(WHITESPACE, "");
   while (rest !== "") {
     const quoted = rest[0] === '"' || rest[0] === "'";
     const parts = quoted ? /^(?:"([^"]*)"|'([^']*)')/.exec(rest) : /^([^\t\p{Zs}]+)/u.exec(rest);
     if (parts === null) return null;
     words.push({ text: parts[1] ?? parts[2] ?? "", quoted });
-    rest = rest.slice(parts[0].length).replace(BLANKS, "");
+    rest = rest.slice(parts[0].length).replace(WHITESPACE, "");
   }
   return words;
 }

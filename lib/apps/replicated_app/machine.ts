@@ -1,9 +1,11 @@
 /**
- * MACHINE. The state machine of an application: commands as they are declared, each request carried out
- * once, and snapshots of the state together with the remembered requests.
+ * MACHINE. This module provides the base state machine of an application. It applies the declared
+ * commands, and remembers recent requests so that a retry is not executed twice. Its snapshots
+ * contain both the application's state and the remembered requests.
  *
- * A snapshot is a stream (`state_stream.ts`) of version 3: a head, which ends with the number of
- * requests ever; the lists of the application's state; the list of remembered requests.
+ * A snapshot is a stream (`state_stream.ts`) of version 3. It begins with a "head", which is an
+ * array of single values that ends with the total number of requests. The lists of the
+ * application's state follow, and then the list of remembered requests.
  */
 
 import { concatBytes } from "../../base/bytes.ts";
@@ -17,23 +19,29 @@ import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts
 import type { AnyApplication } from "./application.ts";
 import { digestOf, type PackedRequest, RequestMemory } from "./request_memory.ts";
 
-/** Snapshots of version 1 were one value: `[1, [...state, [requests ever, requests]]]`. */
+/** A version 1 snapshot is a single value, `[1, [...state, [total requests, requests]]]`. */
 const FIRST_VERSION = 1;
 const SECOND_VERSION = 2;
 const SNAPSHOT_VERSION = 3;
 
-/** A state as of one moment. */
-export interface Frozen {
+/** A point-in-time view of the state. */
+export interface FrozenState {
   readonly head: readonly Packable[];
-  /** Frames of about 64 KiB; null ends a list. They may be made while commands are applied. */
+  /**
+   * Frames of about 64 KiB, with null at the end of each list. They may be built while commands are
+   * applied.
+   */
   readonly lists: Iterable<Packable>;
 }
 
 interface AppState {
-  /** What replicas compare; see {@link StateMachine.checksum}. */
+  /** Returns the checksum that replicas compare. See {@link StateMachine.checksum}. */
   checksum(): number;
-  /** The state now; `changing`: commands are applied while its lists are taken. */
-  frozen(changing: boolean): Frozen;
+  /**
+   * Returns a view of the current state. Pass `changing` if commands are applied while its lists
+   * are read.
+   */
+  frozen(changing: boolean): FrozenState;
 }
 
 export abstract class AppMachine<State extends AppState> implements StateMachine {
@@ -50,25 +58,32 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
     const { changes, options: { commands, refuse } } = this.application;
     const command = changes.unpack(bytes, levelOf(context));
     if (command === null) return refuse("malformed");
-    const { fault, apply } = commands[command.op];
+    const { validate, apply } = commands[command.op];
     const { requestId } = command;
-    // The command of a node, not of a client: a repeat of it is harmless.
+    // A command without an id comes from a node rather than a client, and duplicates of it are
+    // harmless.
     if (requestId === undefined) return apply(this.state, command, context);
     if (!isValidName(requestId)) return refuse("malformed");
-    // A refusal that depends on the command alone is the same at every repeat: not remembered.
-    return fault(command) ??
-      this.requests.once(requestId, bytes, () => apply(this.state, command, context), refuse);
+    // A refusal that depends only on the command is the same on every retry, so it is not
+    // remembered.
+    return validate(command) ??
+      this.requests.executeOnce(
+        requestId,
+        bytes,
+        () => apply(this.state, command, context),
+        refuse,
+      );
   }
 
   query(bytes: Uint8Array): Packable {
-    const { questions, answers, options: { commands, refuse } } = this.application;
-    const question = questions.unpack(bytes);
-    if (question === null) return refuse("malformed");
-    if (question.op !== "requests") return commands[question.op].apply(this.state, question);
-    return answers.encode({ kind: "requests", requests: this.requestsSeen });
+    const { queries, responses, options: { commands, refuse } } = this.application;
+    const query = queries.unpack(bytes);
+    if (query === null) return refuse("malformed");
+    if (query.op !== "requests") return commands[query.op].apply(this.state, query);
+    return responses.encode({ kind: "requests", requests: this.requestsSeen });
   }
 
-  /** Equal states give equal bytes. */
+  /** Returns a snapshot. Equal states give equal bytes. */
   snapshot(): Uint8Array {
     return concatBytes([...this.partsOf(this.state.frozen(false))]);
   }
@@ -81,70 +96,83 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
     return mixOf(this.state.checksum(), this.requests.seen);
   }
 
-  olderAnswer(packed: Uint8Array): Packable {
+  decodeLegacyResponse(packed: Uint8Array): Packable {
     return unpack(packed);
   }
 
-  /** A later call ends an earlier one, whose parts must not be taken any more. */
+  /**
+   * Returns the parts of a snapshot lazily. A later call invalidates the iterator of an earlier
+   * one.
+   */
   freeze(): Iterable<Uint8Array> {
     return this.partsOf(this.state.frozen(true));
   }
 
   requireKnown(parts: Iterable<Uint8Array>): void {
-    this.knownReader(parts);
+    this.checkedReader(parts);
   }
 
-  /** Throws `unsupported_version` and leaves everything as before, or `malformed`. */
+  /**
+   * Restores a snapshot. Throws `unsupported_version`, leaving the state unchanged, or `malformed`.
+   */
   restoreParts(parts: Iterable<Uint8Array>): void {
-    const reader = this.knownReader(parts);
+    const reader = this.checkedReader(parts);
     const { version } = reader;
-    if (version === null) return this.restoreFirstVersion(concatBytes([...reader.rest()]));
+    if (version === null) {
+      return this.restoreFirstVersion(concatBytes([...reader.remainingParts()]));
+    }
     const head = reader.next() as readonly Packable[];
-    const seen = head[head.length - 1] as number;
+    const requestCount = head[head.length - 1] as number;
     const state = this.read(head, reader);
     const requests = [...reader.list()].flat() as Packable[];
     this.requests = version === SECOND_VERSION
-      ? this.readOlderRequests(seen, requests)
-      : RequestMemory.restored(seen, requests as unknown as PackedRequest[]);
+      ? this.readOlderRequests(requestCount, requests)
+      : RequestMemory.restored(requestCount, requests as unknown as PackedRequest[]);
     this.state = state;
   }
 
-  /** The state of a snapshot: `reader` brings its lists. */
+  /** Reads the state from a snapshot. `reader` supplies its lists. */
   protected abstract read(head: readonly Packable[], reader: StateReader): State;
 
-  /** The state of a snapshot of version 1. */
+  /** Reads the state from a version 1 snapshot. */
   protected abstract readFirstVersion(body: readonly Packable[]): State;
 
-  /** The digest of a command as older snapshots stored it. */
+  /** Returns the digest of a command from the form in which older snapshots stored it. */
   protected olderDigest(command: Uint8Array): number {
     return digestOf(command);
   }
 
-  private partsOf({ head, lists }: Frozen): Iterable<Uint8Array> {
-    const { seen } = this.requests;
-    return streamOf(SNAPSHOT_VERSION, framesOf([...head, seen], lists, this.requests.frames()));
+  private partsOf({ head, lists }: FrozenState): Iterable<Uint8Array> {
+    const { seen: requestCount } = this.requests;
+    return streamOf(
+      SNAPSHOT_VERSION,
+      framesOf([...head, requestCount], lists, this.requests.frames()),
+    );
   }
 
   private restoreFirstVersion(snapshot: Uint8Array): void {
     const [version, body] = unpack(snapshot) as [number, readonly Packable[]];
     if (version !== FIRST_VERSION) throw this.unknownVersion(version);
-    const [seen, requests] = body[body.length - 1] as [number, readonly Packable[]];
+    const [requestCount, requests] = body[body.length - 1] as [number, readonly Packable[]];
     const state = this.readFirstVersion(body);
-    this.requests = this.readOlderRequests(seen, requests);
+    this.requests = this.readOlderRequests(requestCount, requests);
     this.state = state;
   }
 
-  /** Versions 1 and 2 store the command and the answer of a request as bytes. */
-  private readOlderRequests(seen: number, stored: readonly Packable[]): RequestMemory {
+  /** Versions 1 and 2 store a request's command and response as bytes. */
+  private readOlderRequests(requestCount: number, stored: readonly Packable[]): RequestMemory {
     const requests = stored.map((request): PackedRequest => {
-      const [id, command, answer] = request as readonly [string, Uint8Array, Uint8Array];
-      return [id, this.olderDigest(command), unpack(answer)];
+      const [id, command, response] = request as readonly [string, Uint8Array, Uint8Array];
+      return [id, this.olderDigest(command), unpack(response)];
     });
-    return RequestMemory.restored(seen, requests);
+    return RequestMemory.restored(requestCount, requests);
   }
 
-  /** The first version is no stream, and judged where it is restored. */
-  private knownReader(parts: Iterable<Uint8Array>): StateReader {
+  /**
+   * Returns a reader after checking the snapshot's version. Version 1 is not a stream and is
+   * checked during the restore.
+   */
+  private checkedReader(parts: Iterable<Uint8Array>): StateReader {
     const reader = new StateReader(parts);
     const { version } = reader;
     if (version !== null && (version < SECOND_VERSION || version > SNAPSHOT_VERSION)) {
@@ -154,7 +182,8 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
   }
 
   private unknownVersion(version: number): TrilogError {
-    const state = `its snapshot has version ${version}, known is ${SNAPSHOT_VERSION}`;
+    const state = `its snapshot has version ${version}, but this build supports versions up to ` +
+      `${SNAPSHOT_VERSION}`;
     const { name } = this.application.options;
     return new TrilogError("unsupported_version", `Cannot restore the ${name}: ${state}`);
   }

@@ -1,15 +1,18 @@
-/** An application's commands at a terminal: lines in, outcomes out, as people and scripts read them. */
+/**
+ * This module runs an application's commands at a terminal and formats the outcomes for people and
+ * scripts.
+ */
 
 import type { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/visible.ts";
-import type { Layout, Repl, Reply } from "../../tools/cli/repl.ts";
+import type { Layout, Repl, Reply } from "../../terminal/repl.ts";
 import type { AnyApplication, RequestOf } from "./application.ts";
 import type { Outcome } from "./client.ts";
 import type { CommonRequest } from "./common.ts";
 import type { Failure, Language, Parsed } from "./language.ts";
 
 export class AppRepl<App extends AnyApplication, Style> implements Repl {
-  /** `run` carries out a request and never rejects. */
+  /** `run` executes a request and never rejects. */
   constructor(
     private readonly language: Language<App, Style>,
     private readonly run: (request: RequestOf<App> | CommonRequest) => Promise<Outcome<App>>,
@@ -42,8 +45,9 @@ export class AppRepl<App extends AnyApplication, Style> implements Repl {
 }
 
 /**
- * An outcome without its last newline: one JSON object, lines for a terminal, or all of it in one
- * line for a pipe; a value as its bytes. Null: there is nothing to print.
+ * Formats an outcome without a final newline. Depending on the layout, the result is one JSON
+ * object, several lines for a terminal, or a single line for a pipe. A stored value is returned as
+ * raw bytes. Returns null if there is nothing to print.
  */
 export function formatOutcome<App extends AnyApplication, Style>(
   { application, commands, style }: Language<App, Style>,
@@ -57,26 +61,29 @@ export function formatOutcome<App extends AnyApplication, Style>(
     if (layout !== "json") {
       return command?.silentCode === failure.code ? null : failureText(failure);
     }
-    // `op` may be anything that was typed; JSON escapes it, but a screenful of it helps no reader.
-    const shown = command !== undefined || op === "" ? op : visible(op).slice(1, -1);
-    return JSON.stringify({ ok: false, ...failure, op: shown });
+    // `op` can be any user input. JSON would escape it, but it is truncated to keep the output
+    // readable.
+    const displayedOp = command !== undefined || op === "" ? op : visible(op).slice(1, -1);
+    return JSON.stringify({ ok: false, ...failure, op: displayedOp });
   }
-  const { request, answer } = outcome;
-  const { shown } = commands[request.op].answer ?? {};
-  if (shown === undefined) return null;
+  const { request, answer: response } = outcome;
+  const { view } = commands[request.op].response ?? {};
+  if (view === undefined) return null;
   if (layout === "json") {
-    return JSON.stringify({ ok: true, op: request.op, ...shown.json(answer, request, style) });
+    return JSON.stringify({ ok: true, op: request.op, ...view.json(response, request, style) });
   }
-  const lines = shown.lines(answer, request, style);
+  const lines = view.lines(response, request, style);
   const separator = layout === "line" ? application.options.separator ?? "\n" : "\n";
   if (lines instanceof Uint8Array) return lines;
   return lines.length === 0 ? null : lines.join(separator);
 }
 
 function failureText({ code, message, requestId, leader }: Failure): string {
-  const where = leader === undefined || message.includes(leader) ? "" : `; the leader is ${leader}`;
-  const repeat = requestId === undefined
+  const leaderHint = leader === undefined || message.includes(leader)
+    ? ""
+    : `; the leader is ${leader}`;
+  const retryHint = requestId === undefined
     ? ""
     : `; repeat it with --request-id ${requestId} to learn the outcome`;
-  return `error ${code}: ${message}${where}${repeat}`;
+  return `error ${code}: ${message}${leaderHint}${retryHint}`;
 }

@@ -1,34 +1,35 @@
 /**
- * PURE. What makes a repeat harmless: the last mutating requests with their answers, in log order. A
- * request id that is among them gets its first answer and changes nothing.
+ * PURE. This module deduplicates retries. It keeps the most recent write requests with their
+ * responses, in log order. A request whose id is among them gets its original response and changes
+ * nothing.
  *
- * The memory is bounded, so an id could outlive it. Ids that trilog makes therefore carry a
- * ticket, the number of requests remembered when the id was made (`t4711.9f...`). Once so many
- * followed that the id may have been forgotten, it is refused (`session_expired`) instead of being
- * carried out a second time. An id of the user's own making has no ticket and is safe to repeat
- * only within the window.
+ * The window is bounded, so a retry could arrive after its id was evicted. The ids that trilog
+ * creates therefore carry a ticket, which is the request count at the time the id was created
+ * (`t4711.9f...`). Once enough requests have followed that the id may have been evicted, it is
+ * refused with `session_expired` instead of being executed twice. An id that the user supplies has
+ * no ticket and is safe to retry only within the window.
  */
 
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { batched } from "../../consensus/multiraft/state_stream.ts";
-import { crc32c } from "../../queue/batch/crc32c.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { hashOf, IdRing } from "./id_ring.ts";
 
-/** Requests remembered; the oldest in log order is forgotten first. */
+/** The number of requests that are remembered. The oldest in log order is evicted first. */
 export const REQUEST_WINDOW = 65_536;
 
-/** Requests of one frame of a snapshot, in bytes. */
+/** The target size of one snapshot frame of requests. */
 const FRAME_BYTES = 64 * 1024;
-/** About what a request takes in a snapshot beside its id. */
+/** The approximate size of a request in a snapshot, excluding its id. */
 const REQUEST_BYTES = 32;
 
-/** A request id for a machine that has remembered `requests` so far. */
+/** Returns a request id whose ticket is `requests`, the state machine's current request count. */
 export function ticketedRequestId(requests: number, unique: string): string {
   return `t${requests}.${unique}`;
 }
 
-/** The requests that an id of {@link ticketedRequestId} carries; Infinity for any other id. */
+/** Returns the ticket of an id from {@link ticketedRequestId}, or Infinity for any other id. */
 function ticketOf(requestId: string): number {
   if (requestId.charCodeAt(0) !== LETTER_T) return Infinity;
   const end = requestId.indexOf(".");
@@ -45,7 +46,10 @@ function ticketOf(requestId: string): number {
 const LETTER_T = 0x74;
 const DIGIT_0 = 0x30;
 
-/** By which a command is recognised among the remembered ones: its length and its checksum. */
+/**
+ * Returns the digest by which a retried command is recognized. It combines the length and the
+ * checksum.
+ */
 export function digestOf(command: Uint8Array): number {
   return digestFrom(command.length, crc32c(command));
 }
@@ -59,22 +63,22 @@ export type PackedRequest = readonly [id: string, digest: number, answer: Packab
 
 export class RequestMemory {
   private readonly ring = new IdRing(REQUEST_WINDOW);
-  /** By the places of the ring. */
+  /** The digests and responses, by ring index. */
   private readonly digests: number[] = [];
-  private readonly answers: Packable[] = [];
+  private readonly responses: Packable[] = [];
   private count = 0;
 
-  /** Requests remembered so far, ever. */
+  /** The total number of requests recorded so far, including evicted ones. */
   get seen(): number {
     return this.count;
   }
 
   /**
-   * The answer to a request: that of `run` where the request is new, its first answer where it is a
-   * repeat. `refuse` answers one whose id was used for another command (`invalid_argument`), or may
-   * have been used and forgotten (`session_expired`).
+   * Returns the result of `run` for a new request, and the original response for a retry. Calls
+   * `refuse` if the id was used for another command (`invalid_argument`) or may have been used and
+   * evicted (`session_expired`).
    */
-  once(
+  executeOnce(
     requestId: string,
     command: Uint8Array,
     run: () => Packable,
@@ -82,41 +86,41 @@ export class RequestMemory {
   ): Packable {
     const digest = digestOf(command);
     const hash = hashOf(requestId);
-    const place = this.ring.placeOf(requestId, hash);
-    if (place >= 0) {
-      return this.digests[place] === digest ? this.answers[place] : refuse("invalid_argument");
+    const index = this.ring.indexOf(requestId, hash);
+    if (index >= 0) {
+      return this.digests[index] === digest ? this.responses[index] : refuse("invalid_argument");
     }
     if (ticketOf(requestId) + REQUEST_WINDOW < this.count) return refuse("session_expired");
-    const answer = run();
-    this.remember(requestId, digest, answer, hash);
-    return answer;
+    const response = run();
+    this.remember(requestId, digest, response, hash);
+    return response;
   }
 
-  private remember(id: string, digest: number, answer: Packable, hash = hashOf(id)): void {
+  private remember(id: string, digest: number, response: Packable, hash = hashOf(id)): void {
     this.count += 1;
-    const place = this.ring.add(id, hash);
-    this.digests[place] = digest;
-    this.answers[place] = answer;
+    const index = this.ring.add(id, hash);
+    this.digests[index] = digest;
+    this.responses[index] = response;
   }
 
-  /** The list of all that is remembered now, oldest first, as frames of a snapshot. */
+  /** Returns the currently remembered requests, oldest first, as snapshot frames. */
   frames(): Iterable<Packable> {
     const { oldest } = this.ring;
     const ids = this.ring.ids.slice();
-    const [digests, answers] = [this.digests.slice(), this.answers.slice()];
+    const [digests, responses] = [this.digests.slice(), this.responses.slice()];
     const requests = function* (): Generator<PackedRequest, void, void> {
       for (let at = 0; at < ids.length; at += 1) {
-        const place = (oldest + at) % ids.length;
-        yield [ids[place], digests[place], answers[place]];
+        const index = (oldest + at) % ids.length;
+        yield [ids[index], digests[index], responses[index]];
       }
     };
     return batched(requests(), ([id]) => id.length + REQUEST_BYTES, FRAME_BYTES);
   }
 
-  /** The memory of a snapshot: `seen` requests in all, of which these are remembered. */
+  /** Restores the remembered requests from a snapshot. `seen` is the total request count. */
   static restored(seen: number, requests: readonly PackedRequest[]): RequestMemory {
     const memory = new RequestMemory();
-    for (const [id, digest, answer] of requests) memory.remember(id, digest, answer);
+    for (const [id, digest, response] of requests) memory.remember(id, digest, response);
     memory.count = seen;
     return memory;
   }

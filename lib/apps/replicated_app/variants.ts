@@ -1,23 +1,27 @@
 /**
- * PURE. Commands, questions and answers as MessagePack arrays: a number that says which one it is, then
- * its fields in their order. A form is the only statement of both; the types follow from it. The
- * numbers are stored in logs and snapshots: never reuse one.
+ * PURE. This module encodes commands, queries and responses as MessagePack arrays. Each array has a
+ * number that identifies the variant, followed by the variant's fields in order. A `Form` defines
+ * the number and the fields of one variant, and the TypeScript types are derived from it. The
+ * numbers are stored in logs and snapshots, so never reuse one.
  */
 
 import { type Codec, type Decoded, record } from "../../base/codec.ts";
 import { type ErrorCode, isErrorCode } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
-import { type Packable, packBriefly, unpack } from "../../base/msgpack.ts";
+import { type Packable, packTemporary, unpack } from "../../base/msgpack.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Fields = { readonly [name: string]: Codec<any> };
 export type FieldsOf<F extends Fields> = { readonly [Name in keyof F]: Decoded<F[Name]> };
 
-/** The stored form of one command, question or answer. */
+/** The stored format of one command, query or response. */
 export class Form<F extends Fields = Fields> {
   private readonly record: Codec<FieldsOf<F>>;
 
-  /** `since`: the level that it came with; before that it does not exist. */
+  /**
+   * `since` is the feature level that introduced the variant. The variant does not exist below that
+   * level.
+   */
   constructor(readonly number: number, readonly fields: F, readonly since: number = FIRST_LEVEL) {
     this.record = this.tagged("", "");
   }
@@ -26,7 +30,10 @@ export class Form<F extends Fields = Fields> {
     return this.record.encode(value);
   }
 
-  /** The number is a field like the others, which decodes as `name` under `tag`: nothing is copied. */
+  /**
+   * Returns a codec that treats the number as an ordinary field, decoded as `name` in the property
+   * `tag`. This avoids copying the object.
+   */
   tagged(tag: string, name: string): Codec<FieldsOf<F>> {
     const first: Codec<string> = { encode: () => this.number, decode: () => name };
     return record({ [tag]: first, ...this.fields }) as unknown as Codec<FieldsOf<F>>;
@@ -42,8 +49,11 @@ export type UnionOf<Tag extends string, T extends Forms> = {
 /** The type that a {@link Variants} describes. */
 export type Variant<V> = V extends Variants<infer Tag, infer T> ? UnionOf<Tag, T> : never;
 
-/** More values than any command or question has: a million would keep a node busy for long. */
-const MOST_VALUES = 16;
+/**
+ * A limit on the number of decoded values, which no valid command or query reaches. Decoding a
+ * million values would block a node for too long.
+ */
+const MAX_VALUES = 16;
 
 export class Variants<Tag extends string, T extends Forms> {
   private readonly byNumber = new Map<Packable, { since: number; codec: Codec<object> }>();
@@ -59,7 +69,10 @@ export class Variants<Tag extends string, T extends Forms> {
     return (this.forms[value[this.tag]] as unknown as Form).encode(value);
   }
 
-  /** Null where it is none of these at `level`; whether its fields make sense is not judged. */
+  /**
+   * Decodes a variant without validating its field values. Returns null if it is not a valid
+   * variant at the feature level `level`.
+   */
   decode(packed: Packable, level: number = Infinity): UnionOf<Tag, T> | null {
     const form = Array.isArray(packed) ? this.byNumber.get(packed[0]) : undefined;
     if (form === undefined || form.since > level) return null;
@@ -70,29 +83,35 @@ export class Variants<Tag extends string, T extends Forms> {
     }
   }
 
-  /** The bytes of a value, for callers that soon drop them. */
+  /** Encodes a value for short-lived use. */
   pack(value: UnionOf<Tag, T>): Uint8Array {
-    return packBriefly(this.encode(value));
+    return packTemporary(this.encode(value));
   }
 
-  /** As {@link decode}, for one whose fields are single values: a command or question. */
+  /**
+   * Like {@link decode}, but from bytes. It is meant for commands and queries, whose fields are
+   * scalar values.
+   */
   unpack(bytes: Uint8Array, level?: number): UnionOf<Tag, T> | null {
     try {
-      return this.decode(unpack(bytes, MOST_VALUES), level);
+      return this.decode(unpack(bytes, MAX_VALUES), level);
     } catch {
       return null;
     }
   }
 }
 
-/** A stable code; one that a newer version added is `unsupported_version`. */
+/** An error code. A code that a newer version added is decoded as `unsupported_version`. */
 export const errorCode: Codec<ErrorCode> = {
   encode: (code) => code,
   decode: (packed) => isErrorCode(packed) ? packed : "unsupported_version",
 };
 
-/** Any number: the machine judges it and refuses it by name. */
-export const figure: Codec<number> = {
+/**
+ * A codec that accepts any number. The state machine validates the number itself, so that an
+ * invalid one is refused with a specific error code.
+ */
+export const anyNumber: Codec<number> = {
   encode: (value) => value,
   decode(packed) {
     if (typeof packed !== "number") throw new TypeError("not a number");
@@ -100,13 +119,13 @@ export const figure: Codec<number> = {
   },
 };
 
-/** Two values as an array. */
+/** Returns a codec for two values as an array. */
 export function pair<A, B>(first: Codec<A>, second: Codec<B>): Codec<readonly [A, B]> {
   return {
     encode: ([a, b]) => [first.encode(a), second.encode(b)],
-    decode(packed, thing) {
+    decode(packed, valueName) {
       const [a, b] = packed as readonly Packable[];
-      return [first.decode(a, thing), second.decode(b, thing)];
+      return [first.decode(a, valueName), second.decode(b, valueName)];
     },
   };
 }

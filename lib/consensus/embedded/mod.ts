@@ -1,5 +1,6 @@
 /**
- * Raft as a module: what a replicated service is built on. README.md beside this file teaches it.
+ * This module exports Raft as a library on which to build a replicated service. README.md in this
+ * folder explains how to use it.
  */
 
 export type { Clock, Timer } from "../../base/clock.ts";

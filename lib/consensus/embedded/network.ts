@@ -1,7 +1,7 @@
 /**
- * Servers in one process that call each other, on a network as bad as a test wants it: it delays,
- * loses and reorders, and single ends can be cut. Works on any {@link Clock}, so a test decides
- * whether a second takes a second.
+ * This module simulates a network between servers in one process. A test can make it delay, lose
+ * and reorder messages, and can disable individual links. It works with any {@link Clock}, so a
+ * test can use real or simulated time.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -11,7 +11,7 @@ import { systemClock } from "../../base/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import type { Peer } from "./types.ts";
 
-/** Answers one request. A server that is `shutting_down` counts as one that is not there. */
+/** Handles one request. If it throws `shutting_down`, the server is treated as unreachable. */
 export type Handler = (request: Uint8Array) => Uint8Array | Promise<Uint8Array>;
 
 export interface NetworkOptions {
@@ -19,13 +19,13 @@ export interface NetworkOptions {
   readonly random?: Random;
 }
 
-/** Unreliable: a request waits for 0 to 26 milliseconds. */
+/** On an unreliable network, a request is delayed by 0 to 26 milliseconds. */
 const UNRELIABLE_DELAY_MS = 27;
-/** Unreliable: this share of the requests vanishes, and of the answers. */
+/** On an unreliable network, this fraction of requests and of responses is lost. */
 const LOSS_RATIO = 0.1;
-/** Long reordering: this share of the answers waits, and for how long. */
-const REORDERED = { ratio: 2 / 3, leastMs: 200, spreadMs: 2_000 } as const;
-/** A call over a cut end, or to a server that is not there, fails within this time. */
+/** With long reordering, the fraction of responses that are delayed and the range of the delay. */
+const REORDERED = { ratio: 2 / 3, minMs: 200, spreadMs: 2_000 } as const;
+/** A call over a disabled link, or to a missing server, fails within this time. */
 const FAILURE_MS = 100;
 const LONG_FAILURE_MS = 7000;
 
@@ -35,51 +35,53 @@ interface Service {
 }
 
 export class Network {
-  /** False: requests are delayed, and requests and answers get lost. */
+  /** If false, requests are delayed, and requests and responses may be lost. */
   reliable = true;
-  /** Calls that cannot succeed fail after 0 to 6,999 milliseconds instead of 0 to 99. */
+  /** If true, calls that cannot succeed fail after 0 to 6,999 milliseconds instead of 0 to 99. */
   longDelays = false;
-  /** Two of three answers wait for 200 to 2,200 milliseconds, and overtake each other. */
+  /**
+   * If true, two in three responses are delayed by 200 to 2,200 milliseconds, which reorders them.
+   */
   longReordering = false;
-  /** Requests and answers that were sent, in bytes. */
+  /** The total size of the requests and responses sent, in bytes. */
   bytes = 0;
-  /** Requests that were sent. */
+  /** The number of requests sent. */
   calls = 0;
 
   private readonly clock: Clock;
   private readonly random: Random;
   private readonly services = new Map<string, Service>();
-  private readonly cuts = new Set<string>();
+  private readonly disabledLinks = new Set<string>();
 
   constructor({ clock = systemClock, random = systemRandom }: NetworkOptions = {}) {
     this.clock = clock;
     this.random = random;
   }
 
-  /** Makes `handler` the server of that name; one that was there before is gone. */
+  /** Registers `handler` as the server with this name, replacing any previous one. */
   serve(name: string, handler: Handler): void {
     this.services.set(name, { handler, calls: 0 });
   }
 
-  /** Takes a server away: calls to it fail, and answers of its own that are under way get lost. */
+  /** Removes a server. Calls to it fail, and its responses in flight are lost. */
   remove(name: string): void {
     this.services.delete(name);
   }
 
-  /** Requests that the present server of that name was given. */
+  /** Returns the number of requests that the current server with this name has received. */
   callsTo(name: string): number {
     return this.services.get(name)?.calls ?? 0;
   }
 
-  /** The end at `from` of a connection to `to`; neither needs to exist yet. */
+  /** Returns the endpoint through which `from` calls `to`. Neither server needs to exist yet. */
   end(from: string, to: string): Peer {
     return { call: (request) => this.call(from, to, request) };
   }
 
-  /** Cuts the ends at `from` towards `to`, one way, or mends them. */
+  /** Enables or disables the link from `from` to `to`, in that direction only. */
   enable(from: string, to: string, enabled: boolean): void {
-    if (enabled) this.cuts.delete(linkOf(from, to));
-    else this.cuts.add(linkOf(from, to));
+    if (enabled) this.disabledLinks.delete(linkOf(from, to));
+    else this.disabledLinks.add(linkOf(from, to));
   }
 
   private async call(from: string, to: string, request: Uint8Array): Promise<Uint8Array | null> {
@@ -87,25 +89,25 @@ export class Network {
     this.bytes += request.length;
     const link = linkOf(from, to);
     const service = this.services.get(to);
-    if (service === undefined || this.cuts.has(link)) return this.fail();
+    if (service === undefined || this.disabledLinks.has(link)) return this.fail();
     await this.wait(this.reliable ? 0 : this.random.below(UNRELIABLE_DELAY_MS));
-    if (this.loses()) return null;
+    if (this.shouldDrop()) return null;
     // A server that was replaced meanwhile never gets the request.
     if (this.services.get(to) !== service) return this.fail();
     service.calls += 1;
-    const answer = await answerOf(service.handler, request);
-    if (answer === null) return this.fail();
-    if (this.services.get(to) !== service || this.cuts.has(link)) return this.fail();
-    if (this.loses()) return null;
+    const response = await responseOf(service.handler, request);
+    if (response === null) return this.fail();
+    if (this.services.get(to) !== service || this.disabledLinks.has(link)) return this.fail();
+    if (this.shouldDrop()) return null;
     if (this.longReordering && this.random.next() < REORDERED.ratio) {
       const spreadMs = 1 + this.random.below(REORDERED.spreadMs);
-      await this.wait(REORDERED.leastMs + this.random.below(spreadMs));
+      await this.wait(REORDERED.minMs + this.random.below(spreadMs));
     }
-    this.bytes += answer.length;
-    return answer;
+    this.bytes += response.length;
+    return response;
   }
 
-  private loses(): boolean {
+  private shouldDrop(): boolean {
     return !this.reliable && this.random.next() < LOSS_RATIO;
   }
 
@@ -122,7 +124,7 @@ export class Network {
   }
 }
 
-async function answerOf(handler: Handler, request: Uint8Array): Promise<Uint8Array | null> {
+async function responseOf(handler: Handler, request: Uint8Array): Promise<Uint8Array | null> {
   try {
     return await handler(request);
   } catch (thrown) {

@@ -1,22 +1,22 @@
 /**
- * The log since the snapshot, with its commands numbered: entries that are not commands (every
- * new leader's no-op) have positions in the log, but no numbers.
+ * This module holds the log since the last snapshot and numbers its commands. Other entries, such
+ * as the no-op of each new leader, have a log index but no command number.
  *
- *     position   1      2   3   4      5
+ *     log index  1      2   3   4      5
  *     entry      no-op  a   b   no-op  c
- *     number     0      1   2   2      3      (commands up to and including the position)
+ *     number     0      1   2   2      3      (commands up to and including the index)
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import { assert } from "../../base/assert.ts";
 import { type Entry, EntryKind, type Index, type LogId } from "../raft/types.ts";
 
-/** Where the log starts: the last entry that the snapshot contains. */
+/** The last entry that the snapshot contains. The log starts after it. */
 export interface Base {
   readonly last: LogId;
-  /** Stamp of that entry. */
+  /** The timestamp of that entry. */
   readonly timeMs: number;
-  /** Commands up to and including that entry. */
+  /** The number of commands up to and including that entry. */
   readonly commands: number;
 }
 
@@ -25,21 +25,26 @@ const START: Base = { last: { index: 0, term: 0 }, timeMs: 0, commands: 0 };
 export class NumberedLog {
   base: Base = START;
   entries: Entry[] = [];
-  /** Commands up to and including each of `entries`. */
+  /** The number of commands up to and including each of `entries`. */
   private counts: number[] = [];
 
   get last(): LogId {
     return this.entries[this.entries.length - 1] ?? this.base.last;
   }
 
-  /** Commands in the whole log, those of the snapshot included. */
+  /** The number of commands in the whole log, including those in the snapshot. */
   get commands(): number {
     return this.counts[this.counts.length - 1] ?? this.base.commands;
   }
 
-  /** Commands up to and including a position that is not before the base. */
+  /**
+   * Returns the number of commands up to and including `index`, which must not be before the base.
+   */
   commandsAt(index: Index): number {
-    assert(index >= this.base.last.index && index <= this.last.index, "a position in the log");
+    assert(
+      index >= this.base.last.index && index <= this.last.index,
+      "the index must be within the log",
+    );
     const at = index - this.base.last.index - 1;
     return at < 0 ? this.base.commands : this.counts[at];
   }
@@ -48,13 +53,13 @@ export class NumberedLog {
     return this.entries[index - this.base.last.index - 1];
   }
 
-  /** The entry of the command with this number; undefined where it is not in the log. */
+  /** Returns the entry of the command with this number, or undefined if it is not in the log. */
   commandEntry(number: number): Entry | undefined {
     if (number <= this.base.commands) return undefined;
-    return this.entries[firstPlace(0, this.counts.length, (at) => this.counts[at] >= number)];
+    return this.entries[binarySearch(0, this.counts.length, (at) => this.counts[at] >= number)];
   }
 
-  /** Adds entries; the first may replace a tail. */
+  /** Appends entries. If the first one overlaps the log, the log is truncated there. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const at = entries[0].index - this.base.last.index - 1;
@@ -69,7 +74,9 @@ export class NumberedLog {
     }
   }
 
-  /** Moves the start of the log; what follows is kept if the base's entry is in the log. */
+  /**
+   * Moves the start of the log. Later entries are kept only if the log contains the new base entry.
+   */
   rebase(base: Base): void {
     const { index, term } = base.last;
     const count = this.entryAt(index)?.term === term ? index - this.base.last.index : Infinity;

@@ -1,28 +1,34 @@
 /**
- * What a server must find again after a crash: its Raft state and the newest snapshot of its
- * service. The state is a text that is written on: `append` adds to it, `replace` starts it again.
+ * This module defines the storage for what a server must recover after a crash: its Raft state and
+ * the latest snapshot of its service. The state is a byte sequence that `append` extends and
+ * `replace` overwrites.
+ *
+ * The service is the application that uses Raft to replicate its state.
  */
 
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 
 /**
- * Storage of one server. Every call returns when its effect is durable; a crash in the middle of
- * an `append` may leave a beginning of it, one in the middle of a `replace` leaves the old or the
- * new.
+ * The storage of one server. Every call returns only when its effect is durable. A crash during
+ * `append` may leave a prefix of the appended bytes. A crash during `replace` leaves either the old
+ * or the new content.
  */
 export interface Persister {
-  /** The last `replace` and all that was appended since; empty: this server never ran. */
+  /**
+   * Returns the bytes of the last `replace` and everything appended since. The result is empty if
+   * the server never ran.
+   */
   readState(): Uint8Array;
-  /** The newest snapshot, empty where there is none. */
+  /** Returns the latest snapshot, or an empty array if there is none. */
   readSnapshot(): Uint8Array;
   append(state: Uint8Array): void;
-  /** Replaces the state and, where one is given, the snapshot: both or neither. */
+  /** Atomically replaces the state and, if one is given, the snapshot. */
   replace(state: Uint8Array, snapshot?: Uint8Array): void;
   readonly stateBytes: number;
   readonly snapshotBytes: number;
 }
 
-/** Keeps everything in memory: for tests, and for learning. */
+/** An in-memory persister for tests and exercises. */
 export class MemoryPersister implements Persister {
   private parts: Uint8Array[] = [];
   private size = 0;
@@ -55,7 +61,9 @@ export class MemoryPersister implements Persister {
     return this.snapshot.length;
   }
 
-  /** What a restart finds, out of reach of the server that crashed. */
+  /**
+   * Returns the state that a restart would find, as a copy that the crashed server cannot modify.
+   */
   copy(): MemoryPersister {
     const copy = new MemoryPersister();
     copy.parts = [...this.parts];

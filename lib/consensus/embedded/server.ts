@@ -1,7 +1,11 @@
 /**
- * One server of a replicated service: the Raft core with a disk, a network and a
- * service around it. Everything happens within one synchronous step: an input goes into the core,
- * what it decided is made durable, sent and applied, and only then is the next input taken.
+ * This module implements one server of a replicated service by connecting the Raft core to storage,
+ * a network and the service. Each input is handled in one synchronous step. The core processes it,
+ * its output is persisted, sent and applied, and only then is the next input accepted.
+ *
+ * The service is the application that uses Raft to replicate its state. The core is the Raft
+ * algorithm without any I/O (`Raft` in lib/consensus/raft/raft.ts). A Ready is one batch of work
+ * that the core returns, such as entries to store and messages to send.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -31,27 +35,32 @@ import type { Base, NumberedLog } from "./numbered_log.ts";
 import type { Persister } from "./persister.ts";
 import type { ApplyMessage, Peer, ServerOptions, ServerState, StartResult } from "./types.ts";
 import {
-  decodeAnswer,
   decodeCall,
+  decodeResponse,
   decodeState,
-  encodeAnswer,
   encodeCall,
   encodeRecord,
+  encodeResponse,
 } from "./wire.ts";
 
-/** Interval between the ticks of the core. */
+/** The interval between ticks of the core. */
 const TICK_MS = 10;
-/** Superseded bytes of the state that are tolerated before it is rewritten. */
+/** The number of obsolete bytes that the stored state may contain before it is rewritten. */
 const SLACK_BYTES = 1024;
-const ANSWERS: readonly string[] = ["vote_response", "append_response", "heartbeat_response"];
+const RESPONSE_KINDS: readonly string[] = [
+  "vote_response",
+  "append_response",
+  "heartbeat_response",
+];
 
 /**
- * Makes server `me` of `peers.length`, and starts it. `persister` holds what this server wrote in
- * its earlier lives. `apply` gets the committed commands (and snapshots) in order; it is called
- * from within the server's step, so it must not throw, and may call `start` and `snapshot`.
+ * Creates and starts server number `me` of `peers.length` servers. `persister` holds what this
+ * server wrote before it was restarted. `apply` receives the committed commands and snapshots in
+ * order. It is called from within the server's step and must not throw, but it may call `start` and
+ * `snapshot`.
  *
- * A server that starts with a snapshot applies it first. Throws `malformed` where the persister
- * holds something else than a server's state. README.md beside this file has a whole program.
+ * A server that starts with a snapshot applies it first. Throws `malformed` if the persister does
+ * not contain a server's state. README.md in this folder has a complete program.
  */
 export function make(
   peers: readonly Peer[],
@@ -71,30 +80,36 @@ export class RaftServer {
   private readonly membership: Membership;
   private readonly raft: Raft;
   private readonly log: NumberedLog;
-  private hard: HardState;
-  /** Number of the last command that the service was given. */
+  private hardState: HardState;
+  /** The number of the last command that was delivered to the service. */
   private applied: number;
-  /** The service got the snapshot that this server started with, or there is none. */
+  /**
+   * Whether the service has received the snapshot that this server started with, or there is none.
+   */
   private restored: boolean;
   private ticker: Timer;
-  /** Commands that are started within one turn travel together. */
-  private readonly settleSoon: () => void;
+  /**
+   * Schedules processing for the next event-loop turn, so that the commands of one turn are sent
+   * together.
+   */
+  private readonly scheduleProcessing: () => void;
   private applying = false;
   private killed = false;
   /**
-   * Size of the state when it was last rewritten, and of what was appended since. The first write
-   * is a rewrite: a crash may have left the beginning of a record, and no record can follow that.
+   * The size of the state at its last rewrite, and the size appended since. The first write is
+   * always a rewrite, because a crash may have left a partial record at the end, and records that
+   * were appended after it would be unreadable.
    */
   private replacedBytes = 0;
   private appendedBytes = Infinity;
-  /** Answers to the call that is being handled. */
-  private answers: Message[] = [];
-  /** Snapshot of another server that is offered to the core. */
-  private offered: { readonly base: Base; readonly bytes: Uint8Array } | null = null;
-  /** For how long the next snapshot to a server is waited for, where others are on their way. */
-  private readonly snapshotPatienceMs = new Map<ReplicaId, number>();
-  /** Snapshot that the service took while it was applying. */
-  private taken: { readonly index: number; readonly bytes: Uint8Array } | null = null;
+  /** The responses produced while handling the current call. */
+  private responses: Message[] = [];
+  /** The snapshot from another server that is being offered to the core. */
+  private offeredSnapshot: { readonly base: Base; readonly bytes: Uint8Array } | null = null;
+  /** For each server with snapshots in flight, the timeout of the next snapshot sent to it. */
+  private readonly snapshotTimeoutsMs = new Map<ReplicaId, number>();
+  /** A snapshot that the service submitted from within `apply`. */
+  private pendingSnapshot: { readonly index: number; readonly bytes: Uint8Array } | null = null;
 
   constructor(
     private readonly peers: readonly Peer[],
@@ -105,13 +120,13 @@ export class RaftServer {
   ) {
     const { electionTimeoutMs = 500, heartbeatMs = 65, leaseMs = 0, clockErrorRatio = 0.01 } =
       options;
-    this.level = knownLevel(options.level ?? FIRST_LEVEL);
+    this.level = checkLevel(options.level ?? FIRST_LEVEL);
     this.clock = options.clock ?? systemClock;
-    this.settleSoon = oncePerTurn(this.clock, () => this.settle());
+    this.scheduleProcessing = oncePerTurn(this.clock, () => this.processReady());
     this.electionTimeoutMs = electionTimeoutMs;
     this.id = String(me);
     this.membership = membershipOf(peers.length);
-    ({ hard: this.hard, log: this.log } = decodeState(persister.readState()));
+    ({ hard: this.hardState, log: this.log } = decodeState(persister.readState()));
     this.applied = this.log.base.commands;
     this.restored = this.log.base.last.index === 0;
     this.raft = new Raft(
@@ -135,10 +150,10 @@ export class RaftServer {
   }
 
   /**
-   * Asks for `command` to be committed, and returns at once: with the number that it will have,
-   * or with `isLeader` false where this server is not the one to ask. It may still be lost when
-   * the leadership is; then another command is applied under that number. Throws `overloaded`
-   * while too much is waiting to be committed, and `shutting_down` after `kill`.
+   * Proposes `command` and returns at once. The result holds the number that the command will have,
+   * or has `isLeader` false if this server is not the leader. The command may still be lost if
+   * leadership changes, and another command is then applied with that number. Throws `overloaded`
+   * if too much data is uncommitted, and `shutting_down` after `kill`.
    */
   start(command: Uint8Array): StartResult {
     if (this.killed) throw new TrilogError("shutting_down", "Cannot start command: server killed");
@@ -148,10 +163,14 @@ export class RaftServer {
     const timeMs = this.clock.wallMs();
     this.step({ kind: "propose", requestId: 0, data: new Uint8Array(command), timeMs });
     if (this.raft.lastIndex === before) {
-      throw new TrilogError("overloaded", "Cannot start command: too much is not yet committed");
+      throw new TrilogError(
+        "overloaded",
+        "Cannot start command: too much data is waiting to be committed",
+      );
     }
-    this.settleSoon();
-    // Whatever is not yet taken out of the core was started here since: commands, all of them.
+    this.scheduleProcessing();
+    // The entries that the core has not yet passed to `log` were all proposed by this method, so
+    // they are all commands.
     const index = this.log.commands + this.raft.lastIndex - this.log.last.index;
     return { index, term, isLeader };
   }
@@ -161,9 +180,9 @@ export class RaftServer {
   }
 
   /**
-   * Whether the service here may answer a read from its state at this very moment, without asking
-   * any other server: this server leads, its lease is valid, and it has applied all that is
-   * committed. False without {@link ServerOptions.leaseMs}.
+   * Whether the service may answer a read from its local state right now, without contacting
+   * another server. This requires that the server is the leader, has a valid lease and has applied
+   * all committed commands. It is always false without {@link ServerOptions.leaseMs}.
    */
   mayRead(): boolean {
     if (this.killed || this.log.commandsAt(this.raft.commitIndex) > this.applied) return false;
@@ -171,46 +190,46 @@ export class RaftServer {
   }
 
   /**
-   * The service's state after command `index`, which it has applied: the log up to there is
-   * dropped. Older than the present snapshot, it is ignored. Throws `invalid_argument` for a
-   * command that was not applied, and `storage_full` for a state of more than
-   * `limits.wholeSnapshotBytes`, since it is sent to other servers as one message.
+   * Stores the service's state after the applied command `index` and discards the log up to that
+   * command. A snapshot that is older than the current one is ignored. Throws `invalid_argument` if
+   * the command has not been applied. Throws `storage_full` if the state exceeds
+   * `limits.wholeSnapshotBytes`, because it is sent to other servers as one message.
    */
   snapshot(index: number, bytes: Uint8Array): void {
     if (index > this.applied) {
-      const state = `command ${index} is not applied`;
-      throw new TrilogError("invalid_argument", `Cannot take snapshot: ${state}`);
+      const reason = `command ${index} is not applied`;
+      throw new TrilogError("invalid_argument", `Cannot take snapshot: ${reason}`);
     }
     if (bytes.length > limits.wholeSnapshotBytes) {
-      const state = `${bytes.length} bytes are more than ${limits.wholeSnapshotBytes}`;
-      throw new TrilogError("storage_full", `Cannot take snapshot: ${state}`);
+      const reason = `its ${bytes.length} bytes exceed the limit of ${limits.wholeSnapshotBytes}`;
+      throw new TrilogError("storage_full", `Cannot take snapshot: ${reason}`);
     }
     if (this.killed) return;
-    this.taken = { index, bytes: new Uint8Array(bytes) };
-    if (!this.applying) this.settle();
+    this.pendingSnapshot = { index, bytes: new Uint8Array(bytes) };
+    if (!this.applying) this.processReady();
   }
 
   /**
-   * Answers a request that another server's {@link Peer.call} brought here. Throws `malformed`
-   * on bytes that no server sends, and `shutting_down` after `kill`.
+   * Handles a request that another server sent through {@link Peer.call}. Throws `malformed` if the
+   * bytes are not a valid request, and `shutting_down` after `kill`.
    */
   handle(request: Uint8Array): Uint8Array {
     if (this.killed) throw new TrilogError("shutting_down", "Cannot answer call: server killed");
     const call = decodeCall(this.id, request);
-    this.answers = [];
+    this.responses = [];
     const { from } = call.kind === "message" ? call.message : call;
     if (call.kind === "message") this.step(call);
     else {
-      this.offered = call;
+      this.offeredSnapshot = call;
       const installed = { from, to: this.id, term: call.term, meta: this.metaOf(call.base) };
       this.step({ kind: "message", message: { kind: "snapshot_installed", ...installed } });
     }
-    this.settle();
-    this.offered = null;
-    return encodeAnswer(this.answers.find((answer) => answer.to === from));
+    this.processReady();
+    this.offeredSnapshot = null;
+    return encodeResponse(this.responses.find((response) => response.to === from));
   }
 
-  /** Stops the server for good: nothing is applied, sent or written any more. */
+  /** Stops the server permanently. It no longer applies, sends or writes anything. */
   kill(): void {
     this.killed = true;
     this.ticker.cancel();
@@ -219,7 +238,7 @@ export class RaftServer {
   private tick(): void {
     this.ticker = this.clock.after(TICK_MS, () => this.tick());
     this.step({ kind: "tick" });
-    this.settle();
+    this.processReady();
   }
 
   private step(input: Input): void {
@@ -227,18 +246,18 @@ export class RaftServer {
   }
 
   /**
-   * Does all that the core has decided, and all that follows from that. Where the persister or the
-   * service throws, the server ends: it must not go on from what was not stored or not applied.
+   * Processes the core's output until there is none left. If the persister or the service throws,
+   * the server is killed, because it must not continue from state that was not stored or applied.
    */
-  private settle(): void {
+  private processReady(): void {
     if (this.killed) return;
     try {
       if (!this.restored) this.applySnapshot();
-      this.cut();
+      this.compact();
       while (!this.killed) {
         const ready = this.raft.takeReady();
         if (ready === null) return;
-        this.perform(ready);
+        this.handleReady(ready);
       }
     } catch (thrown) {
       this.kill();
@@ -246,26 +265,27 @@ export class RaftServer {
     }
   }
 
-  private perform(ready: Ready): void {
+  private handleReady(ready: Ready): void {
     this.persist(ready);
     for (const message of ready.messages) this.send(message);
     for (const message of ready.messagesAfterSync) this.send(message);
     for (const to of ready.snapshotsToSend) this.sendSnapshot(to);
-    // Applied before the core gets the sync: nothing but commands may enter the log while
-    // the service can call `start`.
+    // Entries are applied before the sync is reported to the core. Reporting it could make the core
+    // append a no-op. The service may call `start` from `apply`, and `start` assumes that all new
+    // entries in the core are commands.
     if (ready.snapshot !== null) this.applySnapshot();
     this.applyEntries(ready.committed);
     if (ready.mustSync) this.step({ kind: "synced", sequence: ready.sequence });
     for (const fetch of ready.fetches) this.fetch(fetch);
-    this.cut();
+    this.compact();
   }
 
-  /** Makes durable what the Ready changes. */
+  /** Persists the changes in a Ready. */
   private persist(ready: Ready): void {
     const { hardState, snapshot, entries } = ready;
-    if (hardState !== null) this.hard = hardState;
+    if (hardState !== null) this.hardState = hardState;
     if (snapshot !== null) {
-      const { base, bytes } = this.offered!;
+      const { base, bytes } = this.offeredSnapshot!;
       assert(base.last.index === snapshot.last.index, "the snapshot adopted is the one offered");
       this.log.rebase(base);
       this.log.append(entries);
@@ -281,33 +301,34 @@ export class RaftServer {
     this.appendedBytes += bytes.length;
   }
 
-  /** Writes the whole state again, without what was superseded. */
+  /** Rewrites the whole state without its obsolete records. */
   private rewrite(snapshot?: Uint8Array): void {
-    const bytes = encodeRecord(this.log.base, this.hard, this.log.entries, this.level);
+    const bytes = encodeRecord(this.log.base, this.hardState, this.log.entries, this.level);
     this.persister.replace(bytes, snapshot);
     this.replacedBytes = bytes.length;
     this.appendedBytes = 0;
   }
 
   private send(message: Message): void {
-    if (ANSWERS.includes(message.kind)) this.answers.push(message);
+    if (RESPONSE_KINDS.includes(message.kind)) this.responses.push(message);
     else this.call(message.to, encodeCall({ kind: "message", message }, this.level));
   }
 
-  /** Calls a peer and takes its answer in; a call without an answer leaves no trace. */
+  /** Calls a peer and passes its response to the core. A call without a response has no effect. */
   private async call(to: ReplicaId, request: Uint8Array): Promise<boolean> {
     const bytes = await this.peers[Number(to)].call(request);
     if (bytes === null || this.killed) return false;
-    const message = decodeAnswer(to, this.id, bytes);
+    const message = decodeResponse(to, this.id, bytes);
     if (message === null) return false;
     this.step({ kind: "message", message });
-    this.settle();
+    this.processReady();
     return true;
   }
 
   /**
-   * Sends the newest snapshot whole. A call may hang for long: the core does not wait for it. But
-   * copies on their way slow each other down, so each further one is waited for twice as long.
+   * Sends the latest snapshot as one message. A call may hang for a long time, so the transfer is
+   * reported to the core as failed after a timeout. Concurrent transfers to one server slow each
+   * other down, so the timeout doubles with each further transfer.
    */
   private sendSnapshot(to: ReplicaId): void {
     const request = encodeCall({
@@ -317,19 +338,19 @@ export class RaftServer {
       base: this.log.base,
       bytes: this.persister.readSnapshot(),
     }, this.level);
-    const patienceMs = this.snapshotPatienceMs.get(to) ?? this.electionTimeoutMs;
-    this.snapshotPatienceMs.set(to, 2 * patienceMs);
+    const timeoutMs = this.snapshotTimeoutsMs.get(to) ?? this.electionTimeoutMs;
+    this.snapshotTimeoutsMs.set(to, 2 * timeoutMs);
     let open = true;
     const close = (ok: boolean) => {
       if (!open || this.killed) return;
       open = false;
       timer.cancel();
       this.step({ kind: "snapshot_sent", to, ok });
-      this.settle();
+      this.processReady();
     };
-    const timer = this.clock.after(patienceMs, () => close(false));
+    const timer = this.clock.after(timeoutMs, () => close(false));
     this.call(to, request).then((ok) => {
-      this.snapshotPatienceMs.delete(to);
+      this.snapshotTimeoutsMs.delete(to);
       close(ok);
     });
   }
@@ -363,7 +384,7 @@ export class RaftServer {
     }
   }
 
-  /** Entries that left the core's memory. */
+  /** Reads entries that the core has evicted from its cache. */
   private fetch({ to, from, maxBytes }: Fetch): void {
     const entries: Entry[] = [];
     let bytes = 0;
@@ -376,11 +397,11 @@ export class RaftServer {
     this.step({ kind: "fetched", to, entries });
   }
 
-  /** Drops the log that a snapshot of the service made superfluous. */
-  private cut(): void {
-    if (this.taken === null || this.killed) return;
-    const { index, bytes } = this.taken;
-    this.taken = null;
+  /** Discards the part of the log that the service's snapshot covers. */
+  private compact(): void {
+    if (this.pendingSnapshot === null || this.killed) return;
+    const { index, bytes } = this.pendingSnapshot;
+    this.pendingSnapshot = null;
     const entry = this.log.commandEntry(index);
     if (entry === undefined) return;
     const { index: position, term, timeMs } = entry;
@@ -401,7 +422,7 @@ export class RaftServer {
       if (termRuns[termRuns.length - 1]?.[0] !== term) termRuns.push([term, index]);
     }
     return {
-      hardState: this.hard,
+      hardState: this.hardState,
       snapshot: base.last.index > 0 ? this.metaOf(base) : null,
       applied: base.last.index,
       last: { index: last.index, term: last.term },
@@ -413,16 +434,18 @@ export class RaftServer {
   }
 }
 
-/** All servers vote; their ids are their positions. */
+/** Returns a membership in which all servers vote and each id is the server's index. */
 function membershipOf(count: number): Membership {
   const voters = Array.from({ length: count }, (_, position) => String(position));
   const nodes = Object.fromEntries(voters.map((id) => [id, { name: id, address: id }]));
   return { voters: voters.sort(), outgoing: [], learners: [], learnersNext: [], nodes };
 }
 
-/** Throws `unsupported_version` for a level that this release does not know. */
-function knownLevel(level: number): number {
+/** Throws `unsupported_version` for a feature level that this release does not support. */
+function checkLevel(level: number): number {
   if (Number.isInteger(level) && level >= FIRST_LEVEL && level <= HIGHEST_LEVEL) return level;
-  const state = `this release knows levels ${FIRST_LEVEL} to ${HIGHEST_LEVEL}, not ${level}`;
-  throw new TrilogError("unsupported_version", `Cannot start server: ${state}`);
+  const reason =
+    `this release supports feature levels ${FIRST_LEVEL} to ${HIGHEST_LEVEL}, but level ` +
+    `${level} was requested`;
+  throw new TrilogError("unsupported_version", `Cannot start server: ${reason}`);
 }

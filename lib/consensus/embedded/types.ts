@@ -1,41 +1,55 @@
-/** Types of the module: what a service gives to it and what it gets back. */
+/**
+ * This module defines the types that a service passes to the embedded Raft server and receives from
+ * it.
+ *
+ * The service is the application that uses Raft to replicate its state.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Random } from "../../base/prng.ts";
 
-/** The way to one other server. */
+/** The connection to one other server. */
 export interface Peer {
   /**
-   * Sends a request to the server's {@link RaftServer.handle} and resolves with its answer, or
-   * with null where none came, for whatever reason and however late. It never rejects, and it may
-   * deliver requests out of order or more than once.
+   * Sends a request to the server's {@link RaftServer.handle} and resolves with its response. If no
+   * response arrives, it resolves with null, possibly after a long time. It never rejects, and it
+   * may deliver requests out of order or more than once.
    */
   call(request: Uint8Array): Promise<Uint8Array | null>;
 }
 
-/** What a server delivers to its service, in order and each exactly once per start of the server. */
+/**
+ * A message from the server to its service. Messages are delivered in order, exactly once per
+ * server start.
+ */
 export type ApplyMessage =
   | {
     readonly kind: "command";
-    /** Number of the command: the first is 1, and each follows the one before. */
+    /** The number of the command. Commands are numbered consecutively from 1. */
     readonly index: number;
-    /** Term of the leader that appended it. */
+    /** The term of the leader that appended the command. */
     readonly term: number;
     readonly command: Uint8Array;
   }
   | {
     readonly kind: "snapshot";
-    /** The service's state after the command of this number: it replaces whatever there was. */
+    /**
+     * The number of the last command in the snapshot. The snapshot replaces the service's whole
+     * state.
+     */
     readonly index: number;
     readonly term: number;
     readonly snapshot: Uint8Array;
   };
 
 export interface StartResult {
-  /** Number that the command has if it is ever committed; 0 where this server does not lead. */
+  /**
+   * The number that the command will have if it is committed, or 0 if this server is not the
+   * leader.
+   */
   readonly index: number;
   readonly term: number;
-  /** False: the command was not taken. True is a belief: a newer leader may exist already. */
+  /** If false, the command was not accepted. Even if true, a newer leader may already exist. */
   readonly isLeader: boolean;
 }
 
@@ -45,27 +59,35 @@ export interface ServerState {
 }
 
 export interface ServerOptions {
-  /** Default: the machine's clock. */
+  /** The default is the system clock. */
   readonly clock?: Clock;
-  /** Spreads the election timeouts. Default: the machine's randomness. */
+  /** Randomizes the election timeouts. The default is the system's random source. */
   readonly random?: Random;
-  /** A follower campaigns after t to 2t of silence (paper 5.2). Default 500 milliseconds. */
+  /**
+   * A follower campaigns after one to two times this long without a leader's message (paper 5.2).
+   * The default is 500 milliseconds.
+   */
   readonly electionTimeoutMs?: number;
-  /** Default 65 milliseconds; a few must fit into an election timeout, for some may get lost. */
+  /**
+   * The default is 65 milliseconds. Several heartbeats must fit into an election timeout, because
+   * some may be lost.
+   */
   readonly heartbeatMs?: number;
   /**
-   * How long a leader may answer reads alone after a majority answered it (thesis 6.4.1); at most
-   * the election timeout. Default 0: never.
+   * How long a leader may answer reads locally after a majority has responded to it (thesis 6.4.1).
+   * It must not exceed the election timeout. The default of 0 disables leases.
    */
   readonly leaseMs?: number;
   /**
-   * Largest difference between the rates of two servers' clocks: leases are so much shorter. Default
-   * 0.01. No value covers a clock that stops, as that of a machine that sleeps.
+   * The largest difference between the clock rates of two servers. Leases are shortened by this
+   * fraction. The default is 0.01. No value protects against a clock that stops, such as that of a
+   * suspended machine.
    */
   readonly clockErrorRatio?: number;
   /**
-   * Which releases of this module the other servers may be of: calls and stored state have the forms of
-   * this level. Default 1, which every release reads.
+   * The feature level whose formats are used for calls and stored state. It determines which
+   * releases of this module the other servers may run. The default is 1, which every release can
+   * read.
    */
   readonly level?: number;
 }

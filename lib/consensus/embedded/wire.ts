@@ -1,25 +1,27 @@
 /**
- * Bytes of the module: calls between servers, and the persistent state. A call and its answer are
- * one msgpack value each:
+ * This module encodes the calls between embedded servers and their persistent state. A call and its
+ * response are one MessagePack value each:
  *
- *     message   [0, from, body]                                       answered by a body
- *     snapshot  [1, from, term, [index, term, timeMs, commands], bytes]    by a body or null
+ *     message   [0, from, body]                                          response: body
+ *     snapshot  [1, from, term, [index, term, timeMs, commands], bytes]  response: body or null
  *
- * where `body` is a message as lib/consensus/raft/message.ts writes it. The persistent state is a row of
- * records, each a length of four bytes and a msgpack value:
+ * `body` is a message as encoded by lib/consensus/raft/message.ts. The persistent state is a
+ * sequence of records, each with a four-byte length and a MessagePack value:
  *
  *     [base | null, hard | null, entries]      base:  [index, term, timeMs, commands]
  *                                              hard:  [term, vote | null, commit]
  *
- * Entries are a flat list of five fields each: index, term, kind, timeMs, data. They follow what
- * the records before hold, or replace its tail. A record that ends too early was never finished,
- * so no server relies on it: it is left out.
+ * Entries are a flat list with five fields per entry (index, term, kind, timeMs, data). They extend
+ * the log of the earlier records or replace its tail. A truncated record is ignored, because its
+ * write never completed and no server relies on it.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
 import { viewOf } from "../../base/bytes.ts";
 import { binary, type Codec, list, nullable, record, token, whole } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { messageFromWire, messageToWire } from "../raft/message.ts";
 import type { Entry, EntryKind, HardState, Message, ReplicaId, Term } from "../raft/types.ts";
 import { type Base, NumberedLog } from "./numbered_log.ts";
@@ -30,13 +32,13 @@ const LENGTH_BYTES = 4;
 
 const baseCodec: Codec<Base> = {
   encode: ({ last, timeMs, commands }) => [last.index, last.term, timeMs, commands],
-  decode(packed, thing) {
-    const [index, term, timeMs, commands] = list(whole).decode(packed, thing);
+  decode(packed, valueName) {
+    const [index, term, timeMs, commands] = list(whole).decode(packed, valueName);
     return { last: { index, term }, timeMs, commands };
   },
 };
 
-const hardCodec = record<HardState>({ term: whole, vote: nullable(token), commit: whole });
+const hardStateCodec = record<HardState>({ term: whole, vote: nullable(token), commit: whole });
 
 export type Call =
   | { readonly kind: "message"; readonly message: Message }
@@ -48,17 +50,17 @@ export type Call =
     readonly bytes: Uint8Array;
   };
 
-/** In the form of `level`. */
+/** Encodes a call in the format of the feature level `level`. */
 export function encodeCall(call: Call, level?: number): Uint8Array {
   if (call.kind === "message") {
     const { message } = call;
-    return pack([MESSAGE_CALL, message.from, messageToWire(message)]);
+    return packFast([MESSAGE_CALL, message.from, messageToWire(message)]);
   }
   const { from, term, base, bytes } = call;
-  return pack([SNAPSHOT_CALL, from, term, baseCodec.encode(base, level), bytes]);
+  return packFast([SNAPSHOT_CALL, from, term, baseCodec.encode(base, level), bytes]);
 }
 
-/** Throws `malformed` on anything that no server sends. */
+/** Decodes a call. Throws `malformed` if it is invalid. */
 export function decodeCall(to: ReplicaId, bytes: Uint8Array): Call {
   const fields = unpack(bytes);
   if (!Array.isArray(fields) || fields.length < 3) throw malformed("call", "not a list");
@@ -76,16 +78,18 @@ export function decodeCall(to: ReplicaId, bytes: Uint8Array): Call {
   };
 }
 
-export function encodeAnswer(message: Message | undefined): Uint8Array {
-  return pack(message === undefined ? null : messageToWire(message));
+export function encodeResponse(message: Message | undefined): Uint8Array {
+  return packFast(message === undefined ? null : messageToWire(message));
 }
 
-export function decodeAnswer(from: ReplicaId, to: ReplicaId, bytes: Uint8Array): Message | null {
+export function decodeResponse(from: ReplicaId, to: ReplicaId, bytes: Uint8Array): Message | null {
   const body = unpack(bytes);
   return body === null ? null : messageFromWire(from, to, body);
 }
 
-/** One record in the form of `level`; what did not change is null or empty. */
+/**
+ * Encodes one record in the format of the feature level `level`. Unchanged parts are null or empty.
+ */
 export function encodeRecord(
   base: Base | null,
   hard: HardState | null,
@@ -96,9 +100,9 @@ export function encodeRecord(
   for (const { index, term, kind, timeMs, data } of entries) {
     flat.push(index, term, kind, timeMs, data);
   }
-  const body = pack([
+  const body = packFast([
     nullable(baseCodec).encode(base, level),
-    nullable(hardCodec).encode(hard, level),
+    nullable(hardStateCodec).encode(hard, level),
     flat,
   ]);
   const bytes = new Uint8Array(LENGTH_BYTES + body.length);
@@ -107,7 +111,7 @@ export function encodeRecord(
   return bytes;
 }
 
-/** The state that all finished records give; throws `malformed` where one cannot be read. */
+/** Rebuilds the state from all complete records. Throws `malformed` if one of them is invalid. */
 export function decodeState(bytes: Uint8Array): { hard: HardState; log: NumberedLog } {
   const log = new NumberedLog();
   let hard: HardState = { term: 0, vote: null, commit: 0 };
@@ -119,7 +123,7 @@ export function decodeState(bytes: Uint8Array): { hard: HardState; log: Numbered
     if (!Array.isArray(fields) || fields.length !== 3) throw malformed("state", "not a record");
     const base = nullable(baseCodec).decode(fields[0], "base");
     if (base !== null) log.rebase(base);
-    hard = nullable(hardCodec).decode(fields[1], "hard state") ?? hard;
+    hard = nullable(hardStateCodec).decode(fields[1], "hard state") ?? hard;
     log.append(decodeEntries(fields[2]));
     at = end;
   }
@@ -141,6 +145,6 @@ function decodeEntries(flat: Packable): Entry[] {
   return entries;
 }
 
-function malformed(thing: string, state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode ${thing}: ${state}`);
+function malformed(valueName: string, reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode ${valueName}: ${reason}`);
 }

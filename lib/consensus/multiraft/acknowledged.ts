@@ -1,36 +1,42 @@
 /**
- * What replicas remember of each other's promises, so that a data directory that was put back
- * to an earlier state is recognised although its start counter looks right: a copy that was taken
- * while the process ran, and put back before the next start.
+ * This module detects a data directory that was rolled back although its start counter looks
+ * correct. That happens when a copy is taken while the process runs and is restored before the next
+ * start.
  *
- * A promise is an acknowledgement of entries, a vote, or a leader's word in its heartbeats for what
- * it has stored itself: its copy counts towards commits as well. It leaves after its sync, so a
- * replica that promised something in a term returns in that term or a later one; and in the term
- * itself its log never ends before what it promised. Each replica remembers the newest promise that
- * it received from each peer in each of the last terms, in memory: a peer whose files were put back
- * may have promised something in a later term before it asks. A peer that opens its log asks for
- * that, and judges itself: a claim stays true, so it may come late, twice, or out of order.
+ * A "promise" is a message that guarantees durable state: an acknowledgement of entries, a vote, or
+ * a leader's heartbeat, which reports the leader's own synced index because the leader's log also
+ * counts towards commits. A promise is sent only after the sync. A replica that made a promise in a
+ * term therefore restarts in that term or a later one, and within that term its log never ends
+ * before the promised index.
  *
- * Verdicts on a claim (term T, index m) against a log opened in term t with the last index l:
- * - t < T: rolled back, since promises leave after the sync
- * - t = T, l < m: rolled back, since within a term a log only grows
- * - t = T, l >= m: nothing is missing
- * - t > T: open, since a later leader may have replaced m
- * - not above what this start itself promised in T: no accusation, the claim came late
- * - not above the rejoin fence: a promise of an earlier life (rejoin_fence.ts)
+ * Each replica keeps in memory the highest promise that it received from each peer in each recent
+ * term. It keeps several terms because a rolled-back peer may make a promise in a later term before
+ * it checks its log. A "claim" is a remembered promise that is reported back to the replica that
+ * made it. A replica that opens its log requests the claims and checks its log against them. A
+ * claim stays true, so it may arrive late, twice, or out of order.
+ *
+ * Verdicts on a claim (term T, index m) for a log that was opened in term t with last index l:
+ * - t < T: The log was rolled back, because promises are sent only after the sync.
+ * - t = T, l < m: The log was rolled back, because a log only grows within a term.
+ * - t = T, l >= m: Nothing is missing.
+ * - t > T: The claim proves nothing, because a later leader may have replaced entry m.
+ * - The claim is not above what this process has promised in T since it started: The claim only
+ *   arrived late.
+ * - The claim is not above the rejoin fence: An earlier incarnation of the replica made the promise
+ *   (see rejoin_fence.ts).
  */
 
 import type { Index, LogId, Message, ReplicaId, Term } from "../raft/types.ts";
 
-/** Term and highest index of a promise; index 0: a vote alone. */
+/** The term and the highest index of a promise. The index is 0 if the promise is only a vote. */
 export type Claim = LogId;
 
 export const NO_CLAIM: Claim = { index: 0, term: 0 };
 
-/** Terms in which promises are remembered. */
-const MOST_TERMS = 8;
+/** The number of recent terms for which promises are remembered. */
+const MAX_TERMS = 8;
 
-/** What a message promises durably, or null. */
+/** Returns the promise that a message makes, or null if it makes none. */
 export function promiseIn(message: Message): Claim | null {
   if (message.kind === "append_response") {
     return message.match === null ? null : { index: message.match, term: message.term };
@@ -46,28 +52,28 @@ function isHigher(left: Claim, right: Claim): boolean {
   return left.term > right.term || (left.term === right.term && left.index > right.index);
 }
 
-/** The highest promises of one replica, by term, for the last terms in which there were some. */
+/** The highest promise of one replica in each of the last terms in which it made any. */
 class Promises {
   private readonly byTerm = new Map<Term, Index>();
-  /** Promises up to this term may be forgotten. */
+  /** The highest term whose promises may have been forgotten. */
   private forgottenTerm: Term = 0;
 
-  note({ index, term }: Claim): void {
+  record({ index, term }: Claim): void {
     if (term <= this.forgottenTerm) return;
     this.byTerm.set(term, Math.max(index, this.byTerm.get(term) ?? 0));
-    if (this.byTerm.size <= MOST_TERMS) return;
+    if (this.byTerm.size <= MAX_TERMS) return;
     this.forgottenTerm = Math.min(...this.byTerm.keys());
     this.byTerm.delete(this.forgottenTerm);
   }
 
-  /** The highest index in a term; null where there is none, or where it was forgotten. */
-  in(term: Term): Index | null {
+  /** Returns the highest index promised in a term, or null if none is remembered. */
+  indexIn(term: Term): Index | null {
     return this.byTerm.get(term) ?? null;
   }
 
   /** Whether `claim` is known to be above all promises in its term. */
   isExceededBy({ index, term }: Claim): boolean {
-    return term > this.forgottenTerm && index > (this.in(term) ?? -1);
+    return term > this.forgottenTerm && index > (this.indexIn(term) ?? -1);
   }
 
   all(): Claim[] {
@@ -75,52 +81,60 @@ class Promises {
   }
 }
 
-export class Acknowledged {
-  /** Promises of each peer to this replica. */
+export class PromiseTracker {
+  /** The promises that each peer made to this replica. */
   private readonly received = new Map<ReplicaId, Promises>();
-  /** Promises of this replica since it was opened. */
-  private readonly given = new Promises();
+  /** The promises that this replica has made since it was opened. */
+  private readonly sentPromises = new Promises();
 
   constructor(
-    /** Term, and index of the last entry, with which this replica was opened. */
-    private readonly opened: Claim,
-    /** What was promised up to here, an earlier replica of this identity promised (rejoin_fence.ts). */
+    /** The term and the last log index with which this replica was opened. */
+    private readonly logAtOpen: Claim,
+    /**
+     * Promises up to this log position were made by an earlier incarnation of this replica (see
+     * rejoin_fence.ts).
+     */
     private readonly rejoinFence: LogId = NO_CLAIM,
   ) {}
 
-  /** A message leaves this replica. */
-  sent(message: Message): void {
+  /** Records the promise, if any, in an outgoing message. */
+  recordSent(message: Message): void {
     const promise = promiseIn(message);
-    if (promise !== null) this.given.note(promise);
+    if (promise !== null) this.sentPromises.record(promise);
   }
 
-  /** A message of a peer arrived. Returns whether it contradicts an earlier promise of that peer. */
-  heard(message: Message): boolean {
+  /**
+   * Records a message from a peer. Returns whether it contradicts an earlier promise of that peer.
+   */
+  recordReceived(message: Message): boolean {
     const promise = promiseIn(message);
     if (promise !== null) {
-      this.promisesOf(message.from).note(promise);
+      this.promisesOf(message.from).record(promise);
       return false;
     }
-    const known = this.received.get(message.from)?.in(message.term) ?? null;
-    if (known === null) return false;
-    if (message.kind === "heartbeat_response") return message.lastSynced < known;
-    return message.kind === "append_response" && message.prevIndex <= known;
+    const previous = this.received.get(message.from)?.indexIn(message.term) ?? null;
+    if (previous === null) return false;
+    if (message.kind === "heartbeat_response") return message.lastSynced < previous;
+    return message.kind === "append_response" && message.prevIndex <= previous;
   }
 
   private promisesOf(peer: ReplicaId): Promises {
-    const known = this.received.get(peer) ?? new Promises();
-    this.received.set(peer, known);
-    return known;
+    const previous = this.received.get(peer) ?? new Promises();
+    this.received.set(peer, previous);
+    return previous;
   }
 
-  /** The newest promise of a peer in each of the last terms in which it made one here. */
-  of(peer: ReplicaId): Claim[] {
+  /** Returns the highest promise that a peer made to this replica in each recent term. */
+  claimsOf(peer: ReplicaId): Claim[] {
     return this.received.get(peer)?.all() ?? [];
   }
 
-  /** Whether this replica promised `claim` and has forgotten it: its files were put back. */
+  /**
+   * Whether this replica promised `claim` and has forgotten it, which means that its files were
+   * rolled back.
+   */
   isForgotten(claim: Claim): boolean {
-    return isHigher(claim, this.rejoinFence) && this.given.isExceededBy(claim) &&
-      isHigher(claim, this.opened);
+    return isHigher(claim, this.rejoinFence) && this.sentPromises.isExceededBy(claim) &&
+      isHigher(claim, this.logAtOpen);
   }
 }

@@ -1,39 +1,49 @@
-/** The state machine of a replica, and up to which entry, membership and level it has come. */
+/**
+ * This module pairs a replica's state machine with its last applied entry, membership and feature
+ * level.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Index, type SnapshotMeta, type Term } from "../raft/types.ts";
-import { isFirstTerm } from "../storage/first_terms.ts";
+import { isFirstReleaseTerm } from "../storage/first_terms.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class AppliedState {
-  /** `meta`: as in a snapshot of the present state; its index is 0 where the machine is blank. */
+  /**
+   * `meta` describes the current state as a snapshot would. Its index is 0 if the state machine is
+   * empty.
+   */
   constructor(private readonly machine: StateMachine, public meta: SnapshotMeta) {}
 
-  /** Highest index that the machine contains. */
+  /** The index of the last applied entry. */
   get index(): Index {
     return this.meta.last.index;
   }
 
-  /** What the replicas agree on after the last entry that was applied. */
+  /** The feature level of the group as of the last applied entry. */
   get level(): number {
     return levelOf(this.meta.membership);
   }
 
-  /** The machine's answer to a command; null for other entries. `present`: the replica's term. */
-  take(entry: Entry, present: Term): Packable {
+  /**
+   * Applies an entry. Returns the state machine's response to a command, or null for other kinds of
+   * entries. `currentTerm` is the replica's current term. An `emptied` entry is a superseded
+   * command whose data an earlier release removed.
+   */
+  apply(entry: Entry, currentTerm: Term): Packable {
     const { index, term, timeMs, kind, data } = entry;
     assert(index === this.index + 1, "entries are applied in order, each once");
     let { membership } = this.meta;
-    let answer: Packable = null;
-    const isOfFirstRelease = isFirstTerm(term, present);
+    let response: Packable = null;
+    const isOfFirstRelease = isFirstReleaseTerm(term, currentTerm);
     const context = { index, term, timeMs, level: levelOf(membership), isOfFirstRelease };
-    if (kind === EntryKind.command) answer = this.machine.apply(data, context);
+    if (kind === EntryKind.command) response = this.machine.apply(data, context);
     else if (kind === EntryKind.membership) membership = decodeMembership(data);
-    else if (kind === EntryKind.emptied) this.machine.passOver?.(context);
+    else if (kind === EntryKind.emptied) this.machine.applyEmptied?.(context);
     this.meta = { last: { index, term }, timeMs, membership };
-    return answer;
+    return response;
   }
 }

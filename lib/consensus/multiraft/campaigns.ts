@@ -1,291 +1,350 @@
 /**
- * Lets a bounded number of a process's replicas look for a leader at a time. After a restart of all
- * processes thousands of groups have none; were all to campaign at once, votes would come later than
- * timeouts, and no election would ever end.
+ * This module limits how many replicas of a process campaign at the same time. After all processes
+ * restart, thousands of Raft groups have no leader. If they all campaigned at once, votes would
+ * arrive after the timeouts and no election would ever finish.
  *
- * The timer of a replica that waits stands still. It votes all the same, and follows a leader as
- * soon as it hears one. After a start, the replica that led a group before campaigns first, and in a
- * new group the one that is to lead it; the others leave it to that one for as long as its process
- * goes on to campaign. Where a leader is lost, the groups are divided among those that are left.
- * All this changes only when a replica campaigns, never which one may win.
+ * A replica needs one of a limited number of "slots" to campaign. While it waits for a slot, its
+ * election timer is stopped, but it still votes and follows any leader that contacts it. The "first
+ * leader" of a group is the replica that should campaign first. The other replicas defer to it for
+ * as long as its process keeps starting campaigns. These rules change only when a replica
+ * campaigns, never which replica may win.
  *
- * Who campaigns first in a group that
- * - had a leader before the start: who voted for itself, if another member is open; a replica that
- *   heard of that leader before it could vote leaves the campaign to any other
- * - is new: its preferred leader; the others wait for three seconds at least
- * - has lost its leader: one of those left, by the group's name; the others after their own groups
+ * The first leader is chosen as follows:
+ * - If the group had a leader before the restart, it is the replica that voted for itself, once
+ *   another member is open. A replica that followed the previous leader without having voted defers
+ *   to any other member.
+ * - If the group is new, it is the preferred leader. The others wait for at least three seconds.
+ * - If the group has lost its leader, it is one of the remaining voters, chosen by a hash of the
+ *   group's name. The others campaign only after the groups in which they are the first leader.
  */
 
 import type { Raft } from "../raft/raft.ts";
 import type { HardState, Input, ReplicaId, VoteRequest } from "../raft/types.ts";
-import { crowdPatienceMs } from "./lateness.ts";
+import { extensionForGroupCountMs } from "./starvation.ts";
 
-/** In the place of a first leader: another member, but it is not known which. */
-const ANOTHER: ReplicaId = "";
+/** A placeholder which means that the first leader is another member whose id is unknown. */
+const UNKNOWN_MEMBER: ReplicaId = "";
 
-/** Who is to lead first after a start. */
+/** Returns the replica that should campaign first after a start, or null if any replica may. */
 export function firstLeaderOf({ term, vote }: HardState): ReplicaId | null {
-  return vote ?? (term > 0 ? ANOTHER : null);
+  return vote ?? (term > 0 ? UNKNOWN_MEMBER : null);
 }
 
 /** The part of a replica that decides when it campaigns. */
 export interface Campaigner {
   readonly group: string;
   readonly raft: Raft;
-  /** Who is to lead first after the start; null: any may, as always after there was a leader. */
+  /**
+   * The replica that should campaign first after the start. It is null if any replica may, which is
+   * always so once the group has had a leader.
+   */
   firstLeader: ReplicaId | null;
-  /** When it was opened, or last woke. */
+  /** The time at which the replica was opened or last woke up. */
   readonly awakeSinceMs: number;
-  /** Whether it waits for its turn, and has no ticks until then. */
-  waitsForTurn: boolean;
-  /** When a client last wanted something of it. */
+  /** Whether the replica is waiting for a campaign slot. It receives no ticks meanwhile. */
+  isWaitingForSlot: boolean;
+  /** The time of the last client request to the replica. */
   readonly lastActiveMs: number;
   step(input: Input): void;
 }
 
-export interface CampaignContext<Hosted> {
+export interface CampaignContext<HostedReplica> {
   readonly self: ReplicaId;
   readonly electionTimeoutMs: number;
-  /** How many groups have a replica here, and most likely at the other members. */
+  /**
+   * Returns the number of groups in this process. Other members most likely have a similar number.
+   */
   countGroups(): number;
-  /** Whether a process has ended, as far as is known. */
-  isGone(id: ReplicaId): boolean;
-  /** The replica ticks again, at once. */
-  activate(replica: Hosted): void;
-  /** The replica ticks no more. */
-  deactivate(replica: Hosted): void;
+  /** Whether a peer's process is known to have exited. */
+  isDown(id: ReplicaId): boolean;
+  /** Resumes the replica's ticks immediately. */
+  activate(replica: HostedReplica): void;
+  /** Stops the replica's ticks. */
+  deactivate(replica: HostedReplica): void;
 }
 
-/** Campaigns at a time, and while the process is short of running time. */
-const MOST = 64;
-const MOST_WHEN_LATE = 32;
-/** A campaign makes room for others after so many election timeouts. */
-const LONGEST_TIMEOUTS = 2;
-/** So does a new leader that its followers do not answer. */
+/** The number of campaign slots. The lower limit applies while the process is short of CPU time. */
+const MAX_CAMPAIGNS = 64;
+const MAX_CAMPAIGNS_WHEN_STARVED = 32;
+/** A campaign releases its slot after this many election timeouts. */
+const MAX_CAMPAIGN_TIMEOUTS = 2;
+/**
+ * A new leader whose followers do not respond releases its slot after this many election timeouts.
+ */
 const LEADER_TIMEOUTS = 10;
-/** A process that campaigned within so many election timeouts goes on to do so. */
+/**
+ * A process that requested a vote within this many election timeouts counts as still campaigning.
+ */
 const BUSY_TIMEOUTS = 3;
-/** Its second attempt comes after the first of all its groups: so much longer it is waited for. */
-const BUSY_PATIENCE = 10;
-/** In a new group the others wait so many election timeouts for the one that is to lead it. */
-const FOUNDING_TIMEOUTS = 10;
-/** After a start they wait for as long, or less: a process with few groups starts soon. */
+/**
+ * The factor by which the wait for a busy first leader is extended. The first leader's process
+ * retries a group only after it has tried all its groups once.
+ */
+const BUSY_WAIT_FACTOR = 10;
+/**
+ * The number of election timeouts for which the members of a new group wait for its preferred
+ * leader.
+ */
+const BOOTSTRAP_TIMEOUTS = 10;
+/**
+ * After a restart, a replica waits for its first leader. This is the waiting time per group of the
+ * process, because a process with more groups takes longer to start. The total is capped at
+ * `BOOTSTRAP_TIMEOUTS` election timeouts.
+ */
 const GROUP_START_MS = 5;
-/** Processes that start together end the opening of their groups so far apart, for each group. */
+/**
+ * The expected skew, per group, between the times at which processes that start together finish
+ * opening their groups.
+ */
 const GROUP_SPREAD_MS = 1;
 
-export class Campaigns<Hosted extends Campaigner> {
-  /** Since when each campaign is under way. */
-  private readonly underWay = new Map<Hosted, number>();
-  /** Those that wait, in the order in which they have their turn: first those that come first here. */
-  private readonly own = new Set<Hosted>();
-  private readonly others = new Set<Hosted>();
-  private readonly left = new Map<ReplicaId, Set<Hosted>>();
-  /** Those that had their turn, and no leader came of it. */
-  private readonly again = new Set<Hosted>();
-  /** Those that wait for the outcome of their first leader's campaign. */
-  private readonly voting = new Set<Hosted>();
-  /** When the first leader of each replica began to campaign, as long as no leader came of it. */
-  private readonly tried = new Map<Hosted, number>();
-  /** When each process last asked for a vote here. */
-  private readonly askedMs = new Map<ReplicaId, number>();
-  /** When a replica was last opened here. */
+export class CampaignLimiter<HostedReplica extends Campaigner> {
+  /** The start time of each campaign that holds a slot. */
+  private readonly inFlight = new Map<HostedReplica, number>();
+  /**
+   * The queues of waiting replicas, in order of priority: first leaders, replicas with no first
+   * leader to defer to, and replicas that defer to another process.
+   */
+  private readonly preferred = new Set<HostedReplica>();
+  private readonly others = new Set<HostedReplica>();
+  private readonly deferred = new Map<ReplicaId, Set<HostedReplica>>();
+  /** Replicas whose campaign produced no leader and that wait to retry. */
+  private readonly retrying = new Set<HostedReplica>();
+  /** Replicas that wait for the outcome of their first leader's campaign. */
+  private readonly awaitingOutcome = new Set<HostedReplica>();
+  /**
+   * The time at which each replica's first leader began to campaign. The entry is removed once the
+   * group has a leader.
+   */
+  private readonly firstLeaderCampaignMs = new Map<HostedReplica, number>();
+  /** The time of the last vote request from each process. */
+  private readonly lastVoteRequestMs = new Map<ReplicaId, number>();
+  /** The time at which this process last opened a replica. */
   private openedMs = -Infinity;
-  /** Where each of those that wait does so. */
-  private readonly places = new Map<Hosted, Set<Hosted>>();
-  /** The first tick: the replicas of a start are open by then. */
+  /** The queue that each waiting replica is in. */
+  private readonly queueByReplica = new Map<HostedReplica, Set<HostedReplica>>();
+  /** The time of the first tick. All replicas that are opened at startup are open by then. */
   private startedMs: number | null = null;
 
-  constructor(private readonly context: CampaignContext<Hosted>) {}
+  constructor(private readonly context: CampaignContext<HostedReplica>) {}
 
-  /** Whether no replica waits for its turn. */
+  /** Whether no replica is waiting for a slot. */
   get isIdle(): boolean {
-    return this.places.size === 0;
+    return this.queueByReplica.size === 0;
   }
 
-  /** Whether a replica whose timer has run out may campaign now; else it waits for its turn. */
-  mayBegin(replica: Hosted, nowMs: number): boolean {
-    if (this.underWay.has(replica)) return true;
-    if (this.isVoting(replica, nowMs)) {
-      this.wait(replica, this.voting);
+  /**
+   * Returns whether a replica whose election timer has expired may campaign now. If not, the
+   * replica is queued.
+   */
+  mayCampaign(replica: HostedReplica, nowMs: number): boolean {
+    if (this.inFlight.has(replica)) return true;
+    if (this.isAwaitingOutcome(replica, nowMs)) {
+      this.enqueue(replica, this.awaitingOutcome);
       return false;
     }
-    const place = this.placeOf(replica);
-    const isFirst = place === this.own || this.tried.has(replica) ||
-      (place !== this.others && !this.isLeft(replica, nowMs));
-    if (this.underWay.size < MOST && isFirst) {
-      this.underWay.set(replica, nowMs);
+    const queue = this.queueFor(replica);
+    const hasPriority = queue === this.preferred || this.firstLeaderCampaignMs.has(replica) ||
+      (queue !== this.others && !this.isDeferring(replica, nowMs));
+    if (this.inFlight.size < MAX_CAMPAIGNS && hasPriority) {
+      this.inFlight.set(replica, nowMs);
       return true;
     }
-    this.wait(replica, place);
+    this.enqueue(replica, queue);
     return false;
   }
 
-  /** Gives turns to those that wait; call it every tick. `isLate`: the process has enough to do. */
-  tick(nowMs: number, isLate: boolean): void {
+  /**
+   * Assigns free slots to waiting replicas. Call it on every tick. `isStarved` is true if the process
+   * is short of CPU time.
+   */
+  tick(nowMs: number, isStarved: boolean): void {
     this.startedMs ??= nowMs;
     if (this.isIdle) return;
-    for (const [replica, sinceMs] of this.underWay) {
-      const isVain = replica.raft.leader === null;
-      const timeouts = isVain ? LONGEST_TIMEOUTS : LEADER_TIMEOUTS;
+    for (const [replica, sinceMs] of this.inFlight) {
+      const hasFailed = replica.raft.leader === null;
+      const timeouts = hasFailed ? MAX_CAMPAIGN_TIMEOUTS : LEADER_TIMEOUTS;
       if (nowMs - sinceMs < timeouts * this.context.electionTimeoutMs) continue;
-      this.underWay.delete(replica);
-      if (isVain) this.wait(replica, this.again);
+      this.inFlight.delete(replica);
+      if (hasFailed) this.enqueue(replica, this.retrying);
     }
-    const most = isLate ? MOST_WHEN_LATE : MOST;
-    while (this.underWay.size < most) {
+    const maxCampaigns = isStarved ? MAX_CAMPAIGNS_WHEN_STARVED : MAX_CAMPAIGNS;
+    while (this.inFlight.size < maxCampaigns) {
       const replica = this.next(nowMs);
       if (replica === undefined) return;
-      this.leave(replica);
-      this.underWay.set(replica, nowMs);
+      this.dequeue(replica);
+      this.inFlight.set(replica, nowMs);
       this.context.activate(replica);
     }
   }
 
   /**
-   * A replica has a leader, or leads. A leader keeps its turn until its followers are level, or
-   * until it serves clients with its first entry committed: where followers are slow to answer, more
-   * groups would only make them slower.
+   * Records that a replica's group has a leader. A leader keeps its slot until its followers have
+   * caught up, or until it has committed its first entry and serves clients. The reason is that
+   * campaigns in more groups would further delay followers that already respond slowly.
    */
-  found(replica: Hosted): void {
+  onLeaderKnown(replica: HostedReplica): void {
     replica.firstLeader = null;
-    if (this.underWay.size + this.places.size + this.tried.size === 0) return;
-    if (this.leave(replica)) this.context.activate(replica);
-    this.tried.delete(replica);
+    if (this.inFlight.size + this.queueByReplica.size + this.firstLeaderCampaignMs.size === 0) {
+      return;
+    }
+    if (this.dequeue(replica)) this.context.activate(replica);
+    this.firstLeaderCampaignMs.delete(replica);
     const { role, isEstablished } = replica.raft;
-    const isUsed = replica.lastActiveMs > (this.underWay.get(replica) ?? 0);
-    if (role !== "leader" || isEstablished && isUsed) this.underWay.delete(replica);
+    const servesClients = replica.lastActiveMs > (this.inFlight.get(replica) ?? 0);
+    if (role !== "leader" || isEstablished && servesClients) this.inFlight.delete(replica);
   }
 
-  /** A replica has closed, or is a leader whose followers are level. */
-  forget(replica: Hosted): void {
-    this.leave(replica);
-    this.tried.delete(replica);
-    this.underWay.delete(replica);
+  /**
+   * Removes a replica from the queues and frees its slot. Call it when the replica has closed, or
+   * when it leads and its followers have caught up.
+   */
+  forget(replica: HostedReplica): void {
+    this.dequeue(replica);
+    this.firstLeaderCampaignMs.delete(replica);
+    this.inFlight.delete(replica);
   }
 
-  /** Another process asked for a vote. */
-  asked({ from, last }: VoteRequest, replica: Hosted, nowMs: number): void {
-    this.askedMs.set(from, nowMs).set(ANOTHER, nowMs);
-    if (replica.firstLeader === ANOTHER) replica.firstLeader = from;
+  /** Records a vote request from another process. */
+  onVoteRequest({ from, last }: VoteRequest, replica: HostedReplica, nowMs: number): void {
+    this.lastVoteRequestMs.set(from, nowMs).set(UNKNOWN_MEMBER, nowMs);
+    if (replica.firstLeader === UNKNOWN_MEMBER) replica.firstLeader = from;
     if (replica.firstLeader !== from) return;
-    const own = replica.raft.last;
-    // With a shorter log it does not get this vote: there is nothing to wait for.
-    const isBehind = last.term < own.term || last.term === own.term && last.index < own.index;
-    this.tried.set(replica, isBehind ? -Infinity : this.tried.get(replica) ?? nowMs);
-    if (!replica.waitsForTurn) return;
-    if (!this.isVoting(replica, nowMs)) this.wait(replica, this.again);
-    else if (!this.voting.has(replica)) this.wait(replica, this.voting);
+    const localLast = replica.raft.last;
+    // A candidate with a shorter log will not get this replica's vote, so there is no reason to
+    // wait for that candidate.
+    const isBehind = last.term < localLast.term ||
+      last.term === localLast.term && last.index < localLast.index;
+    this.firstLeaderCampaignMs.set(
+      replica,
+      isBehind ? -Infinity : this.firstLeaderCampaignMs.get(replica) ?? nowMs,
+    );
+    if (!replica.isWaitingForSlot) return;
+    if (!this.isAwaitingOutcome(replica, nowMs)) this.enqueue(replica, this.retrying);
+    else if (!this.awaitingOutcome.has(replica)) this.enqueue(replica, this.awaitingOutcome);
   }
 
-  /** A replica was opened here. */
-  opened(nowMs: number): void {
+  /** Records that this process opened a replica. */
+  onReplicaOpened(nowMs: number): void {
     this.openedMs = nowMs;
   }
 
   /**
-   * Another process speaks in a group that is not here. While groups are being made here, it is ahead
-   * with them, and has not forgotten the others that it is to lead.
+   * Records a message for a group that does not exist in this process. While this process is
+   * creating groups, such a message shows that the sender is further ahead and will still campaign
+   * in its other groups.
    */
-  heardAhead(from: ReplicaId, nowMs: number): void {
-    const isMaking = nowMs - this.openedMs < FOUNDING_TIMEOUTS * this.context.electionTimeoutMs;
-    if (isMaking) this.askedMs.set(from, nowMs);
+  onUnknownGroupMessage(from: ReplicaId, nowMs: number): void {
+    const isCreatingGroups =
+      nowMs - this.openedMs < BOOTSTRAP_TIMEOUTS * this.context.electionTimeoutMs;
+    if (isCreatingGroups) this.lastVoteRequestMs.set(from, nowMs);
   }
 
   /**
-   * A member has opened its replica: the one that is to lead first may win now, and need not wait.
-   * Where it asks for votes already, another campaign would only make them void.
+   * Starts a campaign when another member has opened its replica, because the first leader may now
+   * win. A replica that is already a candidate is left alone, because a new campaign would
+   * invalidate its votes.
    */
-  memberOpened(replica: Hosted): void {
+  onMemberOpened(replica: HostedReplica): void {
     const { leader, role } = replica.raft;
-    const isFirst = replica.firstLeader === this.context.self;
-    if (!isFirst || leader !== null || role === "candidate") return;
-    if (this.again.has(replica)) this.wait(replica, this.own);
+    const hasPriority = replica.firstLeader === this.context.self;
+    if (!hasPriority || leader !== null || role === "candidate") return;
+    if (this.retrying.has(replica)) this.enqueue(replica, this.preferred);
     replica.step({ kind: "campaign" });
   }
 
-  /** A process is gone: nothing is left to it. */
-  lost(id: ReplicaId): void {
-    this.askedMs.delete(id);
-    const voting = [...this.voting].filter(({ firstLeader }) => firstLeader === id);
-    for (const replica of [...this.left.get(id) ?? [], ...voting]) {
-      this.wait(replica, this.placeOf(replica));
+  /** Stops deferring to a process that has exited. */
+  onPeerDown(id: ReplicaId): void {
+    this.lastVoteRequestMs.delete(id);
+    const awaitingOutcome = [...this.awaitingOutcome].filter(({ firstLeader }) =>
+      firstLeader === id
+    );
+    for (const replica of [...this.deferred.get(id) ?? [], ...awaitingOutcome]) {
+      this.enqueue(replica, this.queueFor(replica));
     }
   }
 
-  /** The next one whose turn it is. */
-  private next(nowMs: number): Hosted | undefined {
-    for (const [replica] of [this.own, this.others]) if (replica !== undefined) return replica;
-    for (const [replica] of this.left.values()) {
-      if (replica !== undefined && !this.isLeft(replica, nowMs)) return replica;
+  /** Returns the waiting replica that gets the next slot. */
+  private next(nowMs: number): HostedReplica | undefined {
+    for (const [replica] of [this.preferred, this.others]) {
+      if (replica !== undefined) return replica;
     }
-    const [voted] = this.voting;
-    if (voted !== undefined && !this.isVoting(voted, nowMs)) return voted;
-    const [replica] = this.again;
+    for (const [replica] of this.deferred.values()) {
+      if (replica !== undefined && !this.isDeferring(replica, nowMs)) return replica;
+    }
+    const [awaitingReplica] = this.awaitingOutcome;
+    if (awaitingReplica !== undefined && !this.isAwaitingOutcome(awaitingReplica, nowMs)) {
+      return awaitingReplica;
+    }
+    const [replica] = this.retrying;
     return replica;
   }
 
-  /** A second campaign would split the votes of an election, which takes long among many groups. */
-  private isVoting(replica: Hosted, nowMs: number): boolean {
-    const waitedMs = nowMs - (this.tried.get(replica) ?? -Infinity);
-    return waitedMs < LONGEST_TIMEOUTS * this.context.electionTimeoutMs +
-        this.patienceMs * (this.isBusy(replica.firstLeader, nowMs) ? BUSY_PATIENCE : 1);
+  /**
+   * Whether the replica should still wait for its first leader's campaign. A second campaign would
+   * split the votes, and elections are slow when there are many groups.
+   */
+  private isAwaitingOutcome(replica: HostedReplica, nowMs: number): boolean {
+    const waitedMs = nowMs - (this.firstLeaderCampaignMs.get(replica) ?? -Infinity);
+    return waitedMs < MAX_CAMPAIGN_TIMEOUTS * this.context.electionTimeoutMs +
+        this.timeoutExtensionMs * (this.isBusy(replica.firstLeader, nowMs) ? BUSY_WAIT_FACTOR : 1);
   }
 
-  /** Whether a process goes on to campaign for its groups. */
+  /** Whether a process is still starting campaigns for its groups. */
   private isBusy(id: ReplicaId | null, nowMs: number): boolean {
     if (id === null) return false;
-    const quietMs = nowMs - (this.askedMs.get(id) ?? -Infinity);
-    return quietMs < BUSY_TIMEOUTS * this.context.electionTimeoutMs + 2 * this.patienceMs;
+    const quietMs = nowMs - (this.lastVoteRequestMs.get(id) ?? -Infinity);
+    return quietMs < BUSY_TIMEOUTS * this.context.electionTimeoutMs + 2 * this.timeoutExtensionMs;
   }
 
-  private get patienceMs(): number {
-    return crowdPatienceMs(this.context.countGroups(), this.context.electionTimeoutMs);
+  private get timeoutExtensionMs(): number {
+    return extensionForGroupCountMs(this.context.countGroups(), this.context.electionTimeoutMs);
   }
 
-  /** Whether a replica leaves the campaign to its first leader, which may still have to start. */
-  private isLeft({ raft, firstLeader, awakeSinceMs }: Hosted, nowMs: number): boolean {
+  /** Whether a replica still defers to its first leader, whose process may not have started yet. */
+  private isDeferring({ raft, firstLeader, awakeSinceMs }: HostedReplica, nowMs: number): boolean {
     const timeoutMs = this.context.electionTimeoutMs;
-    const longestMs = FOUNDING_TIMEOUTS * timeoutMs;
+    const maxWaitMs = BOOTSTRAP_TIMEOUTS * timeoutMs;
     const groups = this.context.countGroups();
-    const startMs = raft.term === 0 ? longestMs : groups * GROUP_START_MS;
+    const startMs = raft.term === 0 ? maxWaitMs : groups * GROUP_START_MS;
     return this.isBusy(firstLeader, nowMs) ||
-      nowMs - awakeSinceMs < Math.min(startMs, longestMs) + this.patienceMs ||
+      nowMs - awakeSinceMs < Math.min(startMs, maxWaitMs) + this.timeoutExtensionMs ||
       nowMs - (this.startedMs ?? nowMs) < groups * GROUP_SPREAD_MS;
   }
 
-  private placeOf({ group, raft, firstLeader }: Hosted): Set<Hosted> {
-    const { self, isGone } = this.context;
-    if (firstLeader === self) return this.own;
-    if (firstLeader !== null && !isGone(firstLeader)) {
-      const left = this.left.get(firstLeader) ?? new Set();
-      this.left.set(firstLeader, left);
-      return left;
+  private queueFor({ group, raft, firstLeader }: HostedReplica): Set<HostedReplica> {
+    const { self, isDown } = this.context;
+    if (firstLeader === self) return this.preferred;
+    if (firstLeader !== null && !isDown(firstLeader)) {
+      const deferred = this.deferred.get(firstLeader) ?? new Set();
+      this.deferred.set(firstLeader, deferred);
+      return deferred;
     }
-    // The last leader, which had this vote, is lost.
-    const voters = raft.membership.voters.filter((id) => id !== raft.vote && !isGone(id));
-    return voters[numberOf(group) % voters.length] === self ? this.own : this.others;
+    // The previous leader, for which this replica voted, is down. A hash of the group's name
+    // selects one of the remaining voters to campaign first.
+    const voters = raft.membership.voters.filter((id) => id !== raft.vote && !isDown(id));
+    return voters[hashOf(group) % voters.length] === self ? this.preferred : this.others;
   }
 
-  private wait(replica: Hosted, place: Set<Hosted>): void {
-    this.leave(replica);
-    place.add(replica);
-    this.places.set(replica, place);
-    replica.waitsForTurn = true;
+  private enqueue(replica: HostedReplica, queue: Set<HostedReplica>): void {
+    this.dequeue(replica);
+    queue.add(replica);
+    this.queueByReplica.set(replica, queue);
+    replica.isWaitingForSlot = true;
     this.context.deactivate(replica);
   }
 
-  /** Whether it was waiting. */
-  private leave(replica: Hosted): boolean {
-    this.places.get(replica)?.delete(replica);
-    replica.waitsForTurn = false;
-    return this.places.delete(replica);
+  /** Removes a replica from its queue. Returns whether it was waiting. */
+  private dequeue(replica: HostedReplica): boolean {
+    this.queueByReplica.get(replica)?.delete(replica);
+    replica.isWaitingForSlot = false;
+    return this.queueByReplica.delete(replica);
   }
 }
 
-/** The same in every process. */
-function numberOf(group: string): number {
-  let sum = 0;
-  for (let at = 0; at < group.length; at += 1) sum = (sum * 31 + group.charCodeAt(at)) >>> 0;
-  return sum;
+/** Returns a hash of a group's name that is the same in every process. */
+function hashOf(group: string): number {
+  let hash = 0;
+  for (let at = 0; at < group.length; at += 1) hash = (hash * 31 + group.charCodeAt(at)) >>> 0;
+  return hash;
 }

@@ -1,29 +1,35 @@
 /**
- * Checkpoints: the state machine's state as of the entry before a segment's first. They serve a
- * restart (apply only what follows), a follower that lags behind the log (sent as the group's
- * snapshot), and the trimming of whole segments.
+ * This module writes, restores and trims checkpoints. A checkpoint is the state of the state
+ * machine just before the first entry of a log segment. Checkpoints shorten a restart, serve as the
+ * snapshot for a follower that has fallen behind the start of the log, and allow whole segments to
+ * be deleted ("trimming"). The "base" is the checkpoint after which the log starts.
  *
- * One is due at a segment's start when the log since the last one is long against the state, so that
- * the work and the space of checkpoints stay a fraction of the log's own. It is taken from a frozen
- * state in slices, while commands go on. Only when it is durable and was read back, older ones and
- * the log before them may go.
+ * A checkpoint is due at the start of a segment when the log since the previous checkpoint is large
+ * relative to the state. This keeps the work and space for checkpoints proportional to the log. A
+ * checkpoint is written in slices from a frozen state while commands continue to be applied. Older
+ * checkpoints and log segments are deleted only after the new one is durable and has been read
+ * back.
  *
- * A crash or a full disk:
- * - crash while a checkpoint is written: the temporary file is removed; the older states count
- * - crash while a snapshot is received: the temporary file is removed; the transfer begins again
- * - crash between storing and adopting it: the old log counts; the stored file is removed
- * - crash after it was adopted: it is the log's base; older states are removed
- * - no room to begin, write or store it: what there is of it is dropped; offers are refused for 3 s
- * - no room to adopt it: the adoption waits, and what follows it (write_queue.ts)
- * - a file does not read back as written: it is dropped; nothing older goes
- * - crash during a trim: the old base counts, or the new one; remains are removed
- * - a noted base rots before the next sync: the replica is rebuilt, since either base may count
- *   after a crash
- * - no room for a checkpoint, or for a trim: it is skipped; the next one tries again
+ * A crash or a full disk is handled as follows:
+ * - Crash while a checkpoint is written: The temporary file is removed, and the older checkpoints
+ *   remain valid.
+ * - Crash while a snapshot is received: The temporary file is removed, and the transfer restarts.
+ * - Crash after a snapshot is stored but before the log adopts it: The old log remains valid, and
+ *   the snapshot is removed.
+ * - Crash after the log adopts a snapshot: The snapshot is the base, and older checkpoints are
+ *   removed.
+ * - No space to begin, write or store a snapshot: The partial file is deleted, and offers are
+ *   refused for 3 s.
+ * - No space to adopt a snapshot: The adoption and all later writes wait (see write_queue.ts).
+ * - A file does not read back as written: The file is deleted, and all older files are kept.
+ * - Crash during a trim: Either the old or the new base is valid, and leftover files are removed.
+ * - A newly recorded base is corrupted before the next sync: The replica is rebuilt, because either
+ *   base may be the valid one after a crash.
+ * - No space for a checkpoint or a trim: It is skipped, and the next one tries again.
  */
 
 import { assert } from "../../base/assert.ts";
-import { type Clock, giveWay } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -37,9 +43,9 @@ import type { StateMachine } from "./state_machine.ts";
 import { frozenState, restoreState } from "./state_stream.ts";
 
 /**
- * `previous`: when a checkpoint is stored, the log before the checkpoint before it is dropped, so a
- * follower that lags by less than a segment never needs a snapshot. `manual`: only `trimTo` drops
- * anything (the queue's retention).
+ * The policy for trimming the log. With `previous`, storing a checkpoint deletes the log before the
+ * previous checkpoint, so a follower that lags by less than a segment never needs a snapshot. With
+ * `manual`, only `trimTo` deletes anything. The queue uses `manual` for retention.
  */
 export type Compaction = "previous" | "manual";
 
@@ -48,52 +54,60 @@ export interface CheckpointOptions {
   readonly compaction: Compaction;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Bytes of state that are written at a time. */
+  /** The number of bytes of state that are written at a time. */
   readonly sliceBytes: number;
   /**
-   * The last entry up to which the states stored here are certainly right. Where that is before
-   * `wanted`, {@link Checkpoints.confirmed} is to be called when it is not any more.
+   * Returns the last index up to which this replica's checkpoints are known to be correct
+   * ("confirmed", see divergence.ts). If the result is below `requiredIndex`, the owner must call
+   * {@link Checkpoints.onConfirmed} once the confirmed index has reached `requiredIndex`.
    */
-  readonly confirmedUpTo: (wanted: Index) => Index;
-  /** The log starts after this state from now on. */
+  readonly confirmedUpTo: (requiredIndex: Index) => Index;
+  /** Called when the log has a new base. */
   readonly onTrimmed: (base: SnapshotMeta) => void;
-  /** The disk has failed. */
+  /** Called when the disk has failed. */
   readonly onFailed: (error: unknown) => void;
 }
 
 /**
- * Least log since the last checkpoint, in sizes of that one. With `previous` it bounds the work:
- * two bytes of state are written for each byte of log at most. With `manual` all checkpoints stay
- * as long as their log does, and take at most an eighth of its space.
+ * A new checkpoint is due once the log since the last checkpoint has reached this multiple of that
+ * checkpoint's size. With `previous`, this limits checkpoint writes to two bytes per byte of log.
+ * With `manual`, checkpoints are kept as long as their log and take at most an eighth of its space.
  */
-const LOG_PER_STATE: Readonly<Record<Compaction, number>> = { previous: 0.5, manual: 8 };
+const MIN_LOG_TO_STATE_RATIO: Readonly<Record<Compaction, number>> = { previous: 0.5, manual: 8 };
 
 export class Checkpoints {
   /**
-   * A checkpoint is also due at a segment's start when the last one is this old, so that a log that
-   * grows slowly can be trimmed by age. With 0 only the size of the log counts.
+   * A checkpoint is also due at the start of a segment if the last checkpoint is this old, so that
+   * a slowly growing log can be trimmed by age. The value 0 disables this rule.
    */
   maxIntervalMs = 0;
   private readonly store: LogStore;
   private readonly logger: Logger;
-  /** Start of the newest segment seen, so that a roll is noticed in constant time. */
+  /**
+   * The first index of the newest known segment, used to detect a segment roll in constant time.
+   */
   private newestStart: Index;
-  /** Segment starts that wait for everything before them to be applied. */
-  private due: Index[] = [];
-  /** The log's base snapshot, durably. */
+  /** The first indexes of segments whose preceding entries are not all applied yet. */
+  private dueSegmentStarts: Index[] = [];
+  /** The base that is durably recorded in the log. */
   private durableBase: LogId | null;
-  /** The base that the log notes: the same, or that of a trim whose note is not yet durable. */
-  private notedBase: LogId | null;
-  /** The newest stored state and its size. */
+  /**
+   * The base last written to the log. It differs from `durableBase` until a trim has been synced.
+   */
+  private recordedBase: LogId | null;
+  /** The index and size of the newest checkpoint. */
   private last = { index: 0, bytes: 0 };
   /** The checkpoint that is being written. */
   private task: SnapshotTask | null = null;
-  /** The log's start is being dropped. */
+  /** Whether a trim is in progress. */
   private trimming = false;
-  /** Where the log is to begin when that state is confirmed and no other trim is under way. */
-  private unconfirmed: SnapshotMeta | null = null;
-  /** Followers that are being sent a state. */
-  private sending = 0;
+  /**
+   * The target of a trim that waits for its checkpoint to be confirmed or for another trim to
+   * finish.
+   */
+  private pendingTrimTarget: SnapshotMeta | null = null;
+  /** The number of followers to which a snapshot is being sent. */
+  private outgoingTransferCount = 0;
   private closed = false;
 
   constructor(private readonly options: CheckpointOptions) {
@@ -101,61 +115,69 @@ export class Checkpoints {
     this.logger = options.logger;
     this.newestStart = this.store.segmentStarts().at(-1)?.first ?? 0;
     this.durableBase = this.store.recovered.snapshot?.last ?? null;
-    this.notedBase = this.durableBase;
+    this.recordedBase = this.durableBase;
   }
 
   /**
-   * Stored states of this log, ascending. A snapshot that was received and never adopted is none of
-   * them: its last entry is not in the log, or another one is there in its place.
+   * Returns the checkpoints of this log in ascending order. A snapshot that was received but never
+   * adopted is excluded, because the log lacks its last entry or has a different entry at that
+   * index.
    */
   list(): SnapshotMeta[] {
     return this.store.snapshots().filter(({ last }) => this.store.termAt(last.index) === last.term);
   }
 
   /**
-   * Restores the newest state of this log that can be read; null: the machine starts empty. What
-   * is of no use is removed. Throws `corrupt` where the log does not reach down to a good state.
+   * Restores the newest readable checkpoint and removes unusable ones. Returns null if the state
+   * machine starts empty. Throws `corrupt` if the log does not reach back to an intact checkpoint.
    */
   restoreNewest(machine: StateMachine): SnapshotMeta | null {
     this.removeForeign(Infinity);
     for (const meta of this.list().reverse()) {
-      if (this.unlessRotted(meta, () => this.restoreAt(meta, machine)) !== null) return meta;
+      if (this.unlessCorrupt(meta, () => this.restoreAt(meta, machine)) !== null) return meta;
     }
     return null;
   }
 
   /**
-   * What `read` brings from a stored state; null where that has rotted and is not needed, as only
-   * the log's base is: then it is removed. Else the replica has to be rebuilt,
-   * and the `corrupt` error goes on.
+   * Returns the result of `read`. If the checkpoint is corrupt and is not the base, it is removed
+   * and the result is null. If the base is corrupt, the `corrupt` error is rethrown because the
+   * replica must be rebuilt.
    */
-  unlessRotted<T>(meta: SnapshotMeta, read: () => T): T | null {
+  unlessCorrupt<T>(meta: SnapshotMeta, read: () => T): T | null {
     try {
       return read();
     } catch (error) {
       if (!isCorrupt(error) || this.isBase(meta)) throw error;
-      this.logger.warn("a checkpoint has rotted and is removed", { index: meta.last.index });
+      this.logger.warn("removing a corrupt checkpoint", { index: meta.last.index });
       this.remove(meta);
       return null;
     }
   }
 
-  /** Whether the log may begin with this state after a crash. */
+  /** Whether this checkpoint could be the base after a crash. */
   private isBase({ last }: SnapshotMeta): boolean {
-    return [this.durableBase, this.notedBase].some((base) => base !== null && sameId(base, last));
+    return [this.durableBase, this.recordedBase].some((base) =>
+      base !== null && sameId(base, last)
+    );
   }
 
-  /** Removes states up to `last` that are not of this log, and those before it begins. */
+  /**
+   * Removes the snapshots up to index `last` that belong to another log or precede the start of
+   * this one.
+   */
   private removeForeign(last: Index): void {
-    const own = new Set(this.list());
+    const ofThisLog = new Set(this.list());
     for (const meta of this.store.snapshots()) {
-      if (own.has(meta) || this.isBase(meta) || meta.last.index > last) continue;
-      this.logger.warn("a snapshot is not of this log and is removed", { index: meta.last.index });
+      if (ofThisLog.has(meta) || this.isBase(meta) || meta.last.index > last) continue;
+      this.logger.warn("removing a snapshot that does not belong to this log", {
+        index: meta.last.index,
+      });
       this.remove(meta);
     }
   }
 
-  /** Removes a state that nothing needs. Where the disk refuses, a later start does it. */
+  /** Removes an unneeded checkpoint. If the disk is full, a later start removes it. */
   private remove({ last: { index } }: SnapshotMeta): void {
     unlessFull(() => this.store.removeSnapshot(index), ({ message: reason }) => {
       this.logger.warn("a snapshot could not be removed yet", { index, reason });
@@ -170,46 +192,51 @@ export class Checkpoints {
     try {
       restoreState(machine, reader.parts());
     } catch (thrown) {
-      // It was stored whole by a machine whose state was wrong: the log gives the right one.
+      // The file is intact, but it holds an invalid state. It is reported as corrupt so that an
+      // older checkpoint is used, from which replaying the log gives the correct state.
       if (!(thrown instanceof TrilogError) || thrown.code !== "malformed") throw thrown;
       throw new TrilogError("corrupt", thrown.message, { cause: thrown });
     }
     this.last = { index: meta.last.index, bytes: reader.size };
-    this.due = this.due.filter((start) => start > meta.last.index + 1);
+    this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > meta.last.index + 1);
   }
 
-  /** Whether a checkpoint of the state after `applied` is to be begun. `nowMs`: the log's time. */
+  /**
+   * Returns whether a checkpoint should begin now that entry `applied` is applied. `nowMs` is the
+   * log time.
+   */
   dueAfter(applied: Index, nowMs: number): boolean {
-    this.noticeSegments();
-    if (this.due.length === 0 || this.due[0] > applied + 1) return false;
-    const atStart = this.due.includes(applied + 1);
-    this.due = this.due.filter((start) => start > applied + 1);
+    this.detectNewSegments();
+    if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
+    const atStart = this.dueSegmentStarts.includes(applied + 1);
+    this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
     if (!atStart || this.task !== null) return false;
-    const log = this.store.segmentStarts()
+    const logBytes = this.store.segmentStarts()
       .filter(({ first }) => first > this.last.index && first <= applied)
       .reduce((sum, { bytes }) => sum + bytes, 0);
-    if (log === 0) return false;
-    if (log >= LOG_PER_STATE[this.options.compaction] * this.last.bytes) return true;
+    if (logBytes === 0) return false;
+    if (logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes) return true;
     return this.maxIntervalMs > 0 &&
       nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs;
   }
 
-  private noticeSegments(): void {
+  private detectNewSegments(): void {
     const newest = this.store.segmentStarts().at(-1)?.first ?? 0;
     if (newest === this.newestStart) return;
-    // A log whose tail was replaced may end in an earlier segment than before.
-    if (newest < this.newestStart) this.due = this.due.filter((start) => start <= newest);
-    else {
+    // If the tail of the log was replaced, the log may end in an earlier segment than before.
+    if (newest < this.newestStart) {
+      this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start <= newest);
+    } else {
       for (const { first } of this.store.segmentStarts()) {
-        if (first > this.newestStart) this.due.push(first);
+        if (first > this.newestStart) this.dueSegmentStarts.push(first);
       }
     }
     this.newestStart = newest;
   }
 
   /**
-   * Begins to store the machine's present state, as of `meta`. A full disk skips it, and so does a
-   * file that does not read back as it was written: the next one tries again.
+   * Starts writing a checkpoint of the current state, which `meta` describes. The checkpoint is
+   * skipped if the disk is full or the file does not read back as written.
    */
   begin(machine: StateMachine, meta: SnapshotMeta): void {
     const { clock, onFailed } = this.options;
@@ -219,10 +246,10 @@ export class Checkpoints {
       this.write(task, frozenState(machine, levelOf(meta.membership))).catch((error) => {
         task.cancel();
         if (this.task === task) this.task = null;
-        if (!this.isSkipped(error, meta)) onFailed(error);
+        if (!this.skipIfHarmless(error, meta)) onFailed(error);
       });
     } catch (error) {
-      if (!this.isSkipped(error, meta)) throw error;
+      if (!this.skipIfHarmless(error, meta)) throw error;
     }
   }
 
@@ -235,16 +262,20 @@ export class Checkpoints {
     this.trimToPrevious();
   }
 
-  private isSkipped(error: unknown, { last: { index } }: SnapshotMeta): boolean {
-    if (isDiskFull(error)) this.logger.warn("no room for a checkpoint: skipped", { index });
-    else if (isCorrupt(error)) {
+  private skipIfHarmless(error: unknown, { last: { index } }: SnapshotMeta): boolean {
+    if (isDiskFull(error)) {
+      this.logger.warn("skipped a checkpoint because the disk is full", { index });
+    } else if (isCorrupt(error)) {
       const { message: reason } = error;
-      this.logger.error("a checkpoint does not read back as written: dropped", { index, reason });
+      this.logger.error("discarded a checkpoint that does not read back as written", {
+        index,
+        reason,
+      });
     } else return false;
     return true;
   }
 
-  /** Ends what is under way; the store is about to be closed. */
+  /** Cancels work in progress before the store is closed. */
   close(): void {
     this.closed = true;
     this.cancel();
@@ -255,126 +286,146 @@ export class Checkpoints {
     this.task = null;
   }
 
-  /** With `previous` compaction: drops the log before the last checkpoint but one. */
+  /**
+   * Deletes the log before the second newest checkpoint, if the compaction policy is `previous`.
+   */
   private trimToPrevious(): void {
     if (this.options.compaction === "manual") return;
-    // A snapshot that was received and never adopted may be of this log by now, and ahead of it.
+    // A snapshot that was received but never adopted may match this log by now, and may be newer
+    // than the last checkpoint.
     const previous = this.list().findLast(({ last }) => last.index < this.last.index);
     if (previous !== undefined) this.trimTo(previous);
   }
 
-  /** The first entry that anything may still need: with `previous` compaction none before the base. */
+  /**
+   * The index of the first entry that may still be needed. With `previous` compaction, entries up
+   * to the base are not needed.
+   */
   get neededFrom(): Index {
-    const behindBase = this.options.compaction === "previous"
+    const afterBase = this.options.compaction === "previous"
       ? (this.durableBase?.index ?? 0) + 1
       : 0;
-    return Math.max(this.store.firstIndex(), behindBase);
+    return Math.max(this.store.firstIndex(), afterBase);
   }
 
   /**
-   * Whether the log may go on without its entries up to `index`: with `previous` compaction, where the
-   * newest state contains them. Then it is about to begin behind that state.
+   * Returns whether the entries up to `index` are dispensable, and if so, starts trimming them.
+   * They are dispensable if the compaction policy is `previous` and the newest checkpoint covers
+   * them.
    */
-  canDoWithout(index: Index): boolean {
+  trimIfCovered(index: Index): boolean {
     const newest = this.list().findLast(({ last }) => last.index <= this.last.index);
-    const contains = this.options.compaction === "previous" && (newest?.last.index ?? 0) >= index;
-    if (contains) this.trimTo(newest!);
-    return contains;
+    const isCovered = this.options.compaction === "previous" && (newest?.last.index ?? 0) >= index;
+    if (isCovered) this.trimTo(newest!);
+    return isCovered;
   }
 
   /**
-   * Begins to drop the log and the checkpoints before `base`, which must be in {@link list}, when the
-   * trim that is under way has ended. Nothing happens while a follower is sent a state (it needs the
-   * log behind that), or where the full disk has no room to note it: a later call may succeed.
+   * Starts deleting the log and the checkpoints before `base`, which must be in {@link list}. A
+   * trim in progress finishes first. The call does nothing while a snapshot is being sent, because
+   * the follower needs the log after it, or if the disk is too full to record the trim. A later
+   * call may succeed.
    *
-   * A log never begins with a state that may be wrong: nothing could correct it then, and followers
-   * would be sent it. Until `base` is confirmed, the log goes up to the last state that is.
+   * The base must never be a state that may be wrong, because nothing could correct it and
+   * followers would receive it. Until a quorum confirms `base`, the log is trimmed only to the last
+   * confirmed checkpoint.
    */
   trimTo(base: SnapshotMeta): void {
     const { index, term } = base.last;
-    assert(this.store.termAt(index) === term, "a log is trimmed to a state of its own");
+    assert(
+      this.store.termAt(index) === term,
+      "a log is trimmed only to one of its own checkpoints",
+    );
     if (this.trimming) {
-      if (index > (this.unconfirmed?.last.index ?? 0)) this.unconfirmed = base;
+      if (index > (this.pendingTrimTarget?.last.index ?? 0)) this.pendingTrimTarget = base;
       return;
     }
-    if (this.sending > 0) return;
-    const right = this.options.confirmedUpTo(index);
-    this.unconfirmed = right < index ? base : null;
-    const confirmed = right < index
-      ? this.list().findLast(({ last }) => last.index <= right)
+    if (this.outgoingTransferCount > 0) return;
+    const confirmedIndex = this.options.confirmedUpTo(index);
+    this.pendingTrimTarget = confirmedIndex < index ? base : null;
+    const confirmedBase = confirmedIndex < index
+      ? this.list().findLast(({ last }) => last.index <= confirmedIndex)
       : base;
-    if (confirmed !== undefined) this.beginTrim(confirmed);
+    if (confirmedBase !== undefined) this.beginTrim(confirmedBase);
   }
 
-  /** More of the states are confirmed: a trim that waited for that goes on. */
-  confirmed(): void {
-    const waiting = this.unconfirmed;
+  /** Resumes a trim that was waiting for its checkpoint to be confirmed. */
+  onConfirmed(): void {
+    const waiting = this.pendingTrimTarget;
     if (waiting === null || this.trimming || this.closed) return;
-    this.unconfirmed = null;
+    this.pendingTrimTarget = null;
     if (this.list().includes(waiting)) this.trimTo(waiting);
   }
 
   private beginTrim(base: SnapshotMeta): void {
-    const isNoted = unlessFull(() => this.store.noteBase(base), () => {
-      this.logger.warn("no room to note a trim: nothing is dropped", { index: base.last.index });
+    const isRecorded = unlessFull(() => this.store.recordBase(base), () => {
+      this.logger.warn("skipped a log trim because the disk is too full to record it", {
+        index: base.last.index,
+      });
     });
-    if (!isNoted) return;
-    this.notedBase = base.last;
+    if (!isRecorded) return;
+    this.recordedBase = base.last;
     this.trimming = true;
     this.dropBefore(base).finally(() => {
       this.trimming = false;
-    }).then(() => this.confirmed()).catch((error) => {
-      // What could not be removed now goes with the next trim, or at the next start.
+    }).then(() => this.onConfirmed()).catch((error) => {
+      // Files that could not be removed now are removed by the next trim or at the next start.
       if (!this.closed && !isDiskFull(error)) this.options.onFailed(error);
     });
   }
 
-  /** Drops files one by one, in turns: to remove a large one takes its time. */
+  /**
+   * Deletes files one at a time and yields to the event loop in between, because removing a large
+   * file is slow.
+   */
   private async dropBefore(base: SnapshotMeta): Promise<void> {
     await this.store.sync();
-    // Meanwhile the log may have adopted a newer snapshot.
+    // The log may have adopted a newer snapshot during the sync.
     if (this.closed || base.last.index <= (this.durableBase?.index ?? 0)) return;
     this.durableBase = base.last;
     this.options.onTrimmed(base);
-    const olders = this.store.snapshots().filter(({ last }) => last.index < base.last.index);
+    const olderSnapshots = this.store.snapshots().filter(({ last }) =>
+      last.index < base.last.index
+    );
     const steps = [
       () => this.store.dropSegment(),
-      ...olders.map(({ last }) => this.store.retireSnapshot(last.index)),
+      ...olderSnapshots.map(({ last }) => this.store.retireSnapshot(last.index)),
     ];
     for (const step of steps) {
       while (step()) {
-        await giveWay(this.options.clock);
+        await yieldToEventLoop(this.options.clock);
         if (this.closed) return;
       }
     }
   }
 
-  /** A follower is sent a state: until the returned function is called, nothing is trimmed. */
-  hold(): () => void {
-    this.sending += 1;
-    let held = true;
+  /** Blocks trimming while a snapshot is sent. Returns a function that lifts the block. */
+  blockTrimming(): () => void {
+    this.outgoingTransferCount += 1;
+    let isBlocking = true;
     return () => {
-      if (held) this.sending -= 1;
-      held = false;
+      if (isBlocking) this.outgoingTransferCount -= 1;
+      isBlocking = false;
     };
   }
 
-  /** Restores the machine from a snapshot that the log has just adopted. */
-  adopted(meta: SnapshotMeta, machine: StateMachine): void {
+  /** Restores the state machine from a snapshot that the log has just adopted as its base. */
+  onSnapshotAdopted(meta: SnapshotMeta, machine: StateMachine): void {
     this.cancel();
     this.durableBase = meta.last;
-    this.notedBase = meta.last;
+    this.recordedBase = meta.last;
     this.restoreAt(meta, machine);
-    // A newer one may be stored by now, which is adopted next.
+    // A newer snapshot may already be stored. It is kept because it will be adopted next.
     this.removeForeign(meta.last.index);
   }
 
   /**
-   * What a follower behind the log is sent: the oldest state from which the log goes on, also when
-   * the trim that is under way has ended.
+   * Returns the snapshot to send to a follower that is behind the start of the log. This is the
+   * oldest checkpoint whose following entries will all still be in the log after any trim in
+   * progress.
    */
   base(): SnapshotMeta | null {
-    const needed = Math.max(this.store.firstIndex() - 1, this.notedBase?.index ?? 0);
-    return this.list().find((meta) => meta.last.index >= needed) ?? null;
+    const minIndex = Math.max(this.store.firstIndex() - 1, this.recordedBase?.index ?? 0);
+    return this.list().find((meta) => meta.last.index >= minIndex) ?? null;
   }
 }

@@ -1,41 +1,51 @@
 /**
- * Replicas that applied the same entries must have the same state. They compare checksums of it
- * while they run, so that a replica whose state has diverged (a defect of the machine or of its
- * processor's memory, versions that apply a command differently) stops and says so.
+ * This module detects replicas whose state has diverged. Replicas that applied the same entries
+ * must have the same state, so they compare checksums of it at run time. A replica that has
+ * diverged stops with an error. Possible causes are a bug in the state machine, faulty memory, or
+ * versions that apply a command differently.
  *
- * The leader sends the checksum of its state after one of the last entries to all members. A member
- * with another checksum asks all of them, and each judges itself: a quorum that agrees on another
- * checksum than its own has the right state ({@link verdictOn}). DESIGN.md has the limits.
+ * The leader sends the checksum of its state at a recent entry to all members. A member with a
+ * different checksum opens a "dispute": it requests the checksums of all members. Each replica then
+ * decides for itself, and a checksum on which a quorum agrees is the correct one
+ * ({@link verdictOn}). A state is "confirmed" once a quorum has the same checksum. DESIGN.md
+ * describes the limits.
  *
- * A new leader answers no request before a quorum has confirmed its state: what had diverged while
- * it followed is found before a client can see it.
+ * A new leader answers no request until its state is confirmed, so divergence that arose while it
+ * was a follower is detected before a client can see it.
  *
- * No log begins behind a state that a quorum has not confirmed (`checkpoints.ts`). So every replica
- * can be given a right state and the entries after it, by any other, and then judge for itself.
+ * The log is never trimmed to an unconfirmed checkpoint (see `checkpoints.ts`). Any replica can
+ * therefore send any other a correct state and the entries after it.
  *
- * The protocol:
- * - every replica keeps the checksum after each 256th entry, more often among large ones, and after
- *   each leader's first one, 32 in all
- * - a leader sends a new one to all members every 100 ms; that of the log's end once a second, and
- *   before the group quiesces
- * - a new leader asks all members after its first entry; its answers wait until a quorum agrees
- * - a leader whose log is to begin behind an unconfirmed state asks all members every 100 ms, and
- *   the trim waits until a quorum agrees; a follower asks those that a quorum lacks, and all each
- *   second
- * - a replica that hears another checksum asks all members every 100 ms; a leader's answers wait
- * - where a quorum of the voters agrees on another checksum, the replica ends with `diverged`
- * - where silent voters have not decided within 5 s, most of the voters that answered decide
- * - where two states have as many voters, a leader's answers wait for the silent ones; where all
- *   have answered without a majority, it ends with `diverged`
+ * The protocol is as follows:
+ * - Every replica computes a checksum after every 256th entry (more often for large entries) and
+ *   after each leader's first entry. It keeps the last 32.
+ * - A leader sends its newest checksum to all members every 100 ms. It sends the checksum at the
+ *   end of the log once per second and before the group quiesces.
+ * - A new leader queries all members after its first entry, and holds client responses until a
+ *   quorum agrees.
+ * - A leader that wants to trim to an unconfirmed checkpoint queries all members every 100 ms, and
+ *   the trim waits until a quorum agrees. A follower queries the members that it still needs for a
+ *   quorum, and all members once per second.
+ * - A replica that receives a different checksum queries all members every 100 ms. If it is the
+ *   leader, it holds client responses.
+ * - If a quorum of the voters agrees on a different checksum, the replica fails with `diverged`.
+ * - If unresponsive voters prevent a decision for 5 s, the majority of the voters that responded
+ *   decides.
+ * - If two states have equally many voters, the leader holds client responses until the remaining
+ *   voters respond. If all have responded and there is no majority, the leader fails with
+ *   `diverged`.
  *
- * Between a checkpoint and the trim to it:
- * - the state here, or that of a member, became wrong before: both logs keep what a third replica
- *   needs to decide, and the trim waits for it
- * - the third lacks more than the logs hold: it gets the last confirmed state, and decides
- * - members do not answer, or their answers are lost: the log goes up to the last confirmed state
- * - more than one other member is needed for a quorum: each follower asks about the entry that the
- *   leader named last
- * - a crash: nothing is confirmed after a start, so the next trim asks
+ * Between a checkpoint and the trim to it, these cases can occur:
+ * - The local state or another member's state has already diverged: Both logs keep the entries that
+ *   a third replica needs to decide, and the trim waits for that replica.
+ * - The third replica is behind the start of both logs: It receives the last confirmed checkpoint
+ *   and then decides.
+ * - Members do not respond, or their responses are lost: The log is trimmed only to the last
+ *   confirmed checkpoint.
+ * - A quorum needs more than one other member: Each follower queries the entry for which the leader
+ *   last sent a checksum.
+ * - The process crashes: Nothing is confirmed after a restart, so the next trim queries the members
+ *   again.
  */
 
 import { type Decoded, flag, record, whole } from "../../base/codec.ts";
@@ -53,322 +63,387 @@ import { FrameKind } from "./frames.ts";
 import type { PendingRequests } from "./pending.ts";
 import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 
-/** The state after every so many entries is summed up, and after each leader's first entry. */
-const EVERY_ENTRIES = 256;
-/** Among large entries after about so many bytes: a small disk may be full before the 256th. */
-const EVERY_BYTES = 512 * 1024;
-/** Checksums that are remembered: a follower may be late by so many. */
-const REMEMBERED = 32;
-/** Least time between two checksums that a leader sends: of a busy group, and of a slow one. */
-const BUSY_MS = 100;
-const SLOW_MS = 1_000;
+/**
+ * The number of entries between two checksums. A checksum is also computed after each leader's
+ * first entry.
+ */
+const CHECKSUM_INTERVAL_ENTRIES = 256;
+/**
+ * The approximate number of bytes between two checksums if entries are large. Otherwise a small
+ * disk could fill up before the 256th entry.
+ */
+const CHECKSUM_INTERVAL_BYTES = 512 * 1024;
+/**
+ * The number of checksums that are kept, which is how far a follower may lag and still be compared.
+ */
+const MAX_CHECKSUMS = 32;
+/**
+ * The minimum interval between checksums that a leader sends in a busy group. `SLOW_INTERVAL_MS`
+ * applies to a group with few writes.
+ */
+const BUSY_INTERVAL_MS = 100;
+const SLOW_INTERVAL_MS = 1_000;
 
-export const stateSumCodec = record({
-  /** The entry after which the state was summed up. */
+export const stateChecksumCodec = record({
+  /** The index of the entry after which the checksum was computed. */
   index: whole,
-  sum: whole,
-  /** Whether the sender wants the receiver's checksum. */
-  asks: flag,
+  checksum: whole,
+  /** Whether the sender requests the receiver's checksum. */
+  wantsChecksums: flag,
 });
-type StateSum = Decoded<typeof stateSumCodec>;
+type StateChecksum = Decoded<typeof stateChecksumCodec>;
 
-interface Compared extends GroupMember {
+interface ComparedReplica extends GroupMember {
   readonly appliedIndex: Index;
   readonly level: number;
-  /** Its log begins further on where that waited for {@link Divergence.confirmedUpTo}. */
-  readonly checkpoints: { confirmed(): void };
+  /** Notified when a trim that waited for {@link DivergenceDetector.confirmedUpTo} may continue. */
+  readonly checkpoints: { onConfirmed(): void };
 }
 
-/** A new leader that hears no contradiction answers after this time without a confirmation. */
-const CONFIRM_MS = 1_000;
-/** Silent members are waited for so long when others differ; time without a tick does not count. */
-const DECIDE_MS = 5_000;
+/**
+ * A new leader that receives no conflicting checksum answers clients after this time, even without
+ * confirmation.
+ */
+const CONFIRM_TIMEOUT_MS = 1_000;
+/**
+ * The time for which a dispute waits for unresponsive members. Time in which this process did not
+ * run does not count.
+ */
+const DISPUTE_TIMEOUT_MS = 5_000;
 
-export class Divergence<Hosted extends Compared> {
-  /** Checksums of the state here, by index, oldest first. */
-  private readonly own = new Map<Index, number>();
-  /** Index of the newest one. */
-  private newest: Index = 0;
-  /** Index of the newest one that other members have, too. */
-  private shared: Index = 0;
-  /** What other members said, by index, in the order of arrival. */
-  private readonly others = new Map<Index, Map<ReplicaId, StateSum>>();
-  /** A member has named this index, which is not applied here yet. */
-  private awaited: Index = 0;
-  /** The newest entry whose checksum was sent to all, and when one was. */
-  private sent: Index = 0;
+export class DivergenceDetector<HostedReplica extends ComparedReplica> {
+  /** The checksums of the local state by index, oldest first. */
+  private readonly local = new Map<Index, number>();
+  /** The index of the newest local checksum. */
+  private newestIndex: Index = 0;
+  /** The index of the newest local checksum that other members also compute. */
+  private sharedIndex: Index = 0;
+  /** The checksums that other members sent, by index, in order of arrival. */
+  private readonly remote = new Map<Index, Map<ReplicaId, StateChecksum>>();
+  /** An index for which a member sent a checksum and that is not applied locally yet. */
+  private awaitedIndex: Index = 0;
+  /**
+   * The index of the last checksum that was sent to all members. `sentMs` is the time of sending.
+   */
+  private sentIndex: Index = 0;
   private sentMs = -Infinity;
-  /** A leader answers no client before a quorum has confirmed its state at or after this entry. */
-  private unconfirmed: Index | null = null;
+  /** A leader answers no client until a quorum has confirmed its state at or after this index. */
+  private unconfirmedIndex: Index | null = null;
   private unconfirmedSinceMs = 0;
-  /** A member has another state after this entry, and no quorum has decided yet; 0: none has. */
-  private disputed: Index = 0;
-  /** For how long, as far as this process was running. */
-  private disputedMs = 0;
-  private tickedMs = 0;
-  /** There is no dispute about the state here up to this entry. */
-  private settled: Index = 0;
-  /** The last entry after which a quorum had the state here. */
-  private agreed: Index = 0;
-  /** The log is to begin behind this entry, when a quorum has had the state here there or later. */
-  private wanted: Index = 0;
+  /** The index of the open dispute, or 0 if there is none. */
+  private disputedIndex: Index = 0;
+  /** The age of the dispute, counting only time in which this process was running. */
+  private disputeAgeMs = 0;
+  private lastTickMs = 0;
+  /** The index up to which the local state is undisputed. */
+  private undisputedIndex: Index = 0;
+  /** The last index at which a quorum had the same state as this replica. */
+  private quorumAgreed: Index = 0;
+  /** The index to which the log will be trimmed once the state is confirmed at or after it. */
+  private trimTarget: Index = 0;
 
   constructor(
-    private readonly context: ReplicaContext<Hosted>,
-    private readonly replica: Hosted,
-    /** Holds back the answers to clients. */
-    private readonly gate: PendingRequests,
+    private readonly context: ReplicaContext<HostedReplica>,
+    private readonly replica: HostedReplica,
+    /** The pending requests, whose responses are held while the state is unconfirmed. */
+    private readonly pendingRequests: PendingRequests,
     private readonly logger: Logger,
   ) {}
 
-  /** Whether answers wait for a quorum to confirm the state here. */
-  get inDoubt(): boolean {
-    return this.unconfirmed !== null;
+  /** Whether responses are held until a quorum confirms the local state. */
+  get isUnconfirmed(): boolean {
+    return this.unconfirmedIndex !== null;
   }
 
   /**
-   * Whether this leader may show what its machine contains without a read barrier. What had diverged
-   * while it followed is found only after the no-op of its term.
+   * Whether this leader may expose its state without a read barrier. Divergence that arose while it
+   * was a follower is detected only after the no-op entry of its term.
    */
-  get mayShow(): boolean {
-    return this.replica.appliedIndex >= this.replica.raft.noopIndex && !this.inDoubt;
-  }
-
-  /** Whether a leader asks the members about its state: until a quorum answers it must tick. */
-  get asks(): boolean {
-    return this.inDoubt || this.trimWaits;
+  get mayExposeState(): boolean {
+    return this.replica.appliedIndex >= this.replica.raft.noopIndex && !this.isUnconfirmed;
   }
 
   /**
-   * Whether a member has another state and no quorum has decided yet. Questions and answers may be
-   * lost: until then the replica must tick, a follower as well.
+   * Whether this replica is waiting for checksums from other members. It needs ticks until a quorum
+   * responds.
+   */
+  get wantsChecksums(): boolean {
+    return this.isUnconfirmed || this.isTrimWaiting;
+  }
+
+  /**
+   * Whether a dispute is open. Queries and responses can be lost, so the replica needs ticks until
+   * the dispute is decided, even as a follower.
    */
   get isDisputed(): boolean {
-    return this.disputed > 0;
+    return this.disputedIndex > 0;
   }
 
   /**
-   * The last entry after which a quorum is known to have had the state here. Up to there every state
-   * that was stored here is right: the log after it leads to one that a quorum has. Where that ends
-   * before `wanted`, the members are asked, and `checkpoints.confirmed` is called when they agree.
+   * Returns the last index at which a quorum is known to have had the local state. Every local
+   * checkpoint up to that index is correct, because replaying the log from it leads to the quorum's
+   * state. If the result is below `trimTarget`, the members are queried, and `checkpoints.onConfirmed` is
+   * called when they agree.
    */
-  confirmedUpTo(wanted: Index): Index {
+  confirmedUpTo(trimTarget: Index): Index {
     const { machine, raft: { membership } } = this.replica;
     const isAlone = quorumVote(membership, (id) => id === this.context.self || undefined) === "won";
     if (machine.checksum === undefined || isAlone) return Infinity;
-    this.wanted = Math.max(this.wanted, wanted);
-    return this.agreed;
+    this.trimTarget = Math.max(this.trimTarget, trimTarget);
+    return this.quorumAgreed;
   }
 
-  /** The machine has taken `entry`. Throws `diverged` where the state here is known to be wrong. */
-  applied({ index, kind, term, data }: Entry): void {
-    const isFirst = kind === EntryKind.noop;
-    if (index % strideOf(data) !== 0 && !isFirst && index !== this.awaited) return;
+  /**
+   * Handles an entry that was just applied. Throws `diverged` if the local state is known to be
+   * wrong.
+   */
+  onApplied({ index, kind, term, data }: Entry): void {
+    const isFirstOfTerm = kind === EntryKind.noop;
+    if (index % checksumIntervalOf(data) !== 0 && !isFirstOfTerm && index !== this.awaitedIndex) {
+      return;
+    }
     const { machine, raft } = this.replica;
     if (machine.checksum === undefined) return;
-    this.noteShared(index);
-    if (isFirst && raft.role === "leader" && raft.term === term) {
-      this.doubt(index);
+    this.recordSharedChecksum(index);
+    if (isFirstOfTerm && raft.role === "leader" && raft.term === term) {
+      this.markUnconfirmed(index);
       this.sendToAll(index, true);
     }
     this.compare(index);
   }
 
-  /** The state was replaced by that of a snapshot: what was known of the former one is void. */
-  restored(): void {
-    this.own.clear();
-    this.newest = this.shared = 0;
+  /** Discards the local checksums after a snapshot has replaced the state. */
+  onRestored(): void {
+    this.local.clear();
+    this.newestIndex = this.sharedIndex = 0;
   }
 
-  /** A member names its checksum, or asks for the one here. Throws like {@link applied}. */
-  take(from: ReplicaId, stated: StateSum): void {
+  /**
+   * Handles a member's checksum, which may also request the local one. Throws like {@link onApplied}.
+   */
+  onChecksum(from: ReplicaId, reported: StateChecksum): void {
     if (this.replica.machine.checksum === undefined) return;
-    const { index } = stated;
-    const known = this.others.get(index) ?? new Map<ReplicaId, StateSum>();
-    known.set(from, stated);
-    this.others.set(index, known);
-    this.forgetOldest(this.others);
+    const { index } = reported;
+    const byMember = this.remote.get(index) ?? new Map<ReplicaId, StateChecksum>();
+    byMember.set(from, reported);
+    this.remote.set(index, byMember);
+    this.forgetOldest(this.remote);
     const { appliedIndex } = this.replica;
-    if (index > appliedIndex) this.awaited = index;
-    else if (index === appliedIndex) this.noteShared(index);
+    if (index > appliedIndex) this.awaitedIndex = index;
+    else if (index === appliedIndex) this.recordSharedChecksum(index);
     this.compare(index);
   }
 
-  /** When {@link tick} may have something to do. */
+  /** The earliest time at which {@link tick} may have work to do. */
   get nextTickMs(): number {
     const { role } = this.replica.raft;
-    return role === "leader" || this.asks || this.isDisputed ? this.tickedMs + BUSY_MS : Infinity;
+    return role === "leader" || this.wantsChecksums || this.isDisputed
+      ? this.lastTickMs + BUSY_INTERVAL_MS
+      : Infinity;
   }
 
-  /** Sends what is due; call it with every tick. */
+  /** Sends the checksums that are due. Call it on every tick. */
   tick(nowMs: number): void {
-    if (this.disputed > 0) {
-      this.disputedMs += Math.min(nowMs - this.tickedMs, BUSY_MS);
-      if (this.disputedMs > DECIDE_MS) this.decide();
+    if (this.disputedIndex > 0) {
+      this.disputeAgeMs += Math.min(nowMs - this.lastTickMs, BUSY_INTERVAL_MS);
+      if (this.disputeAgeMs > DISPUTE_TIMEOUT_MS) this.decide();
     }
-    this.tickedMs = nowMs;
-    if (nowMs - this.sentMs < BUSY_MS || this.replica.machine.checksum === undefined) return;
+    this.lastTickMs = nowMs;
+    if (nowMs - this.sentMs < BUSY_INTERVAL_MS || this.replica.machine.checksum === undefined) {
+      return;
+    }
     const isLeader = this.replica.raft.role === "leader";
-    const alone = this.disputed === 0 && nowMs - this.unconfirmedSinceMs > CONFIRM_MS;
-    // The replica may not have noticed yet that it leads no more.
-    if (!isLeader && this.inDoubt) this.gate.leadershipLost(this.replica.group, undefined);
-    if (!isLeader || alone) this.confirmed();
-    if (this.disputed > 0 || (isLeader && this.asks)) this.sendToAll(this.latest(), true);
-    else if (isLeader && this.newest > this.sent) this.sendToAll(this.newest, false);
-    else if (nowMs - this.sentMs < SLOW_MS) return;
-    else if (isLeader && this.replica.appliedIndex > this.sent) this.sendEnd();
-    else if (this.trimWaits) this.askForTrim();
+    const confirmTimedOut = this.disputedIndex === 0 &&
+      nowMs - this.unconfirmedSinceMs > CONFIRM_TIMEOUT_MS;
+    // The replica may not have noticed yet that it lost leadership.
+    if (!isLeader && this.isUnconfirmed) {
+      this.pendingRequests.leadershipLost(this.replica.group, undefined);
+    }
+    if (!isLeader || confirmTimedOut) this.onConfirmed();
+    if (this.disputedIndex > 0 || (isLeader && this.wantsChecksums)) {
+      this.sendToAll(this.checksumLastApplied(), true);
+    } else if (isLeader && this.newestIndex > this.sentIndex) {
+      this.sendToAll(this.newestIndex, false);
+    } else if (nowMs - this.sentMs < SLOW_INTERVAL_MS) return;
+    else if (isLeader && this.replica.appliedIndex > this.sentIndex) this.sendLogEndChecksum();
+    else if (this.isTrimWaiting) this.requestTrimConfirmation();
   }
 
   /**
-   * A follower whose disk is full gets no further. Members that went on remember an earlier checksum;
-   * where nothing commits without it, they stand at the same entry.
+   * Requests confirmation for a trim on a follower, which may be stalled by a full disk. It asks
+   * about two entries. Members that have applied further entries still have the last checksum that
+   * all members compute. If the group cannot commit without this follower, the members are instead
+   * at this follower's last applied entry.
    */
-  private askForTrim(): void {
-    for (const index of new Set([this.shared, this.latest()])) {
-      if (index >= this.wanted && this.own.has(index)) this.sendToAll(index, true);
+  private requestTrimConfirmation(): void {
+    for (const index of new Set([this.sharedIndex, this.checksumLastApplied()])) {
+      if (index >= this.trimTarget && this.local.has(index)) this.sendToAll(index, true);
     }
   }
 
-  private get trimWaits(): boolean {
-    return this.agreed < this.wanted;
+  private get isTrimWaiting(): boolean {
+    return this.quorumAgreed < this.trimTarget;
   }
 
-  /** Members that could decide have been silent for long: those that answered have to. */
+  /**
+   * Decides a dispute among the members that responded, after the wait for the others has timed
+   * out.
+   */
   private decide(): void {
-    this.disputedMs = 0;
+    this.disputeAgeMs = 0;
     try {
-      this.judge(this.disputed, true);
+      this.checkAgainstQuorum(this.disputedIndex, true);
     } catch (thrown) {
       return this.context.failed(this.replica, thrown);
     }
-    if (this.disputed === 0) return;
-    const index = this.disputed;
-    const stated = this.others.get(index);
-    const silent = this.replica.raft.membership.voters
-      .filter((id) => id !== this.context.self && !stated?.has(id));
-    this.logger.warn("replicas have different states, and too few have answered to decide", {
-      index,
-      waitsFor: this.namesOf(silent),
-    });
+    if (this.disputedIndex === 0) return;
+    const index = this.disputedIndex;
+    const reported = this.remote.get(index);
+    const unresponsive = this.replica.raft.membership.voters
+      .filter((id) => id !== this.context.self && !reported?.has(id));
+    this.logger.warn(
+      "replicas have different states, and too few have responded to decide which is correct",
+      {
+        index,
+        waitsFor: this.namesOf(unresponsive),
+      },
+    );
   }
 
   /**
-   * Sends the checksum after the end of the log, which all members have. Before a group rests it is
-   * sent again: a member may have come to that entry since.
+   * Sends the checksum of the state after the last log entry. The checksum is sent again before the
+   * group quiesces, because a member may have reached that entry since.
    */
-  sendEnd(): void {
+  sendLogEndChecksum(): void {
     const { machine, appliedIndex, raft } = this.replica;
     if (machine.checksum === undefined || appliedIndex < raft.lastIndex) return;
-    this.sendToAll(this.latest(), false);
+    this.sendToAll(this.checksumLastApplied(), false);
   }
 
   /**
-   * The last entry applied here. The others have come to it as well, or come to it soon and sum up
-   * their state then.
+   * Computes the checksum at the last applied entry and returns its index. The other members have
+   * reached that entry too, or will compute their checksum when they do.
    */
-  private latest(): Index {
+  private checksumLastApplied(): Index {
     const { appliedIndex } = this.replica;
-    this.noteOwn(appliedIndex);
+    this.recordLocalChecksum(appliedIndex);
     return appliedIndex;
   }
 
-  private noteShared(index: Index): void {
-    this.noteOwn(index);
-    this.shared = index;
+  private recordSharedChecksum(index: Index): void {
+    this.recordLocalChecksum(index);
+    this.sharedIndex = index;
   }
 
-  private noteOwn(index: Index): void {
-    if (this.own.has(index)) return;
-    this.own.set(index, this.replica.machine.checksum!(this.replica.level));
-    this.newest = Math.max(this.newest, index);
-    this.forgetOldest(this.own);
+  private recordLocalChecksum(index: Index): void {
+    if (this.local.has(index)) return;
+    this.local.set(index, this.replica.machine.checksum!(this.replica.level));
+    this.newestIndex = Math.max(this.newestIndex, index);
+    this.forgetOldest(this.local);
   }
 
-  /** What is disputed stays until it is decided. */
+  /** Evicts the oldest checksum, except that of an open dispute. */
   private forgetOldest(byIndex: Map<Index, unknown>): void {
-    if (byIndex.size <= REMEMBERED) return;
-    byIndex.delete(byIndex.keys().find((index) => index !== this.disputed)!);
+    if (byIndex.size <= MAX_CHECKSUMS) return;
+    byIndex.delete(byIndex.keys().find((index) => index !== this.disputedIndex)!);
   }
 
-  private sendToAll(index: Index, asks: boolean): void {
-    this.sent = index;
+  private sendToAll(index: Index, wantsChecksums: boolean): void {
+    this.sentIndex = index;
     this.sentMs = this.context.clock.monotonicMs();
     for (const id of Object.keys(this.replica.raft.membership.nodes)) {
-      if (id !== this.context.self) this.send(id, index, asks);
+      if (id !== this.context.self) this.send(id, index, wantsChecksums);
     }
   }
 
-  private send(to: ReplicaId, index: Index, asks: boolean): void {
-    const stated = stateSumCodec.encode({ index, sum: this.own.get(index)!, asks });
-    this.context.sendFrame(to, this.replica.group, [FrameKind.stateSum, stated]);
+  private send(to: ReplicaId, index: Index, wantsChecksums: boolean): void {
+    const reported = stateChecksumCodec.encode({
+      index,
+      checksum: this.local.get(index)!,
+      wantsChecksums,
+    });
+    this.context.sendFrame(to, this.replica.group, [FrameKind.stateSum, reported]);
   }
 
-  /** Answers the members that asked, and judges the state here by theirs. */
+  /**
+   * Responds to the members that requested the checksum at `index`, and checks the local state
+   * against theirs.
+   */
   private compare(index: Index): void {
-    const sum = this.own.get(index);
-    if (sum === undefined) return;
-    const others = this.others.get(index) ?? new Map<ReplicaId, StateSum>();
+    const checksum = this.local.get(index);
+    if (checksum === undefined) return;
+    const remote = this.remote.get(index) ?? new Map<ReplicaId, StateChecksum>();
     let differs = false;
-    for (const [id, stated] of others) {
-      if (stated.asks) this.send(id, index, false);
-      others.set(id, { ...stated, asks: false });
-      differs ||= stated.sum !== sum;
+    for (const [id, reported] of remote) {
+      if (reported.wantsChecksums) this.send(id, index, false);
+      remote.set(id, { ...reported, wantsChecksums: false });
+      differs ||= reported.checksum !== checksum;
     }
-    if (differs && index > Math.max(this.disputed, this.settled)) this.dispute(index);
-    this.judge(index, false);
-    // What the leader has sent, all members have or come to: with more of them it is a quorum.
-    const mayDecide = this.trimWaits && index >= this.wanted && index > this.sent;
-    if (mayDecide && others.size > 0 && !differs) this.sendToAll(index, true);
+    if (differs && index > Math.max(this.disputedIndex, this.undisputedIndex)) this.dispute(index);
+    this.checkAgainstQuorum(index, false);
+    // Every member has or will have a checksum at an index that the leader sent, so querying them
+    // all can complete a quorum.
+    const mayDecide = this.isTrimWaiting && index >= this.trimTarget && index > this.sentIndex;
+    if (mayDecide && remote.size > 0 && !differs) this.sendToAll(index, true);
   }
 
   private dispute(index: Index): void {
-    if (this.disputed === 0) this.disputedMs = 0;
-    this.disputed = index;
-    if (this.replica.raft.role === "leader") this.doubt(index);
-    // A quiescent group does not tick, and lost questions are to be repeated.
+    if (this.disputedIndex === 0) this.disputeAgeMs = 0;
+    this.disputedIndex = index;
+    if (this.replica.raft.role === "leader") this.markUnconfirmed(index);
+    // A quiescent group receives no ticks, and ticks are needed to resend lost queries.
     this.context.wake(this.replica);
     this.sendToAll(index, true);
   }
 
-  private judge(index: Index, isLate: boolean): void {
+  private checkAgainstQuorum(index: Index, hasTimedOut: boolean): void {
     const { raft, group } = this.replica;
-    const own = this.own.get(index);
-    if (own === undefined) return;
-    const others = [...this.others.get(index) ?? []].map(([id, { sum }]) => [id, sum] as const);
-    const present = isLate
-      ? others.filter(([id]) => this.context.silentMs(id) < DECIDE_MS)
-      : others;
-    const sums = new Map([...present, [this.context.self, own]]);
-    const verdict = verdictOn(own, sums, raft.membership, isLate);
-    const differing = others.filter(([, sum]) => sum !== own).map(([id]) => id);
-    const start = `Cannot go on with ${group}: the state here after entry ${index} is not that of`;
+    const local = this.local.get(index);
+    if (local === undefined) return;
+    const remote = [...this.remote.get(index) ?? []].map(([id, { checksum }]) =>
+      [id, checksum] as const
+    );
+    const reachable = hasTimedOut
+      ? remote.filter(([id]) => this.context.msSinceLastContact(id) < DISPUTE_TIMEOUT_MS)
+      : remote;
+    const checksums = new Map([...reachable, [this.context.self, local]]);
+    const verdict = verdictOn(local, checksums, raft.membership, hasTimedOut);
+    const differing = remote.filter(([, checksum]) => checksum !== local).map(([id]) => id);
+    const messagePrefix =
+      `Cannot continue serving ${group}: the local state after entry ${index} differs from ` +
+      "that of";
     if (verdict.kind === "wrong") {
-      throw new TrilogError("diverged", `${start} ${this.namesOf(verdict.agreeing)}, which agree`);
+      throw new TrilogError(
+        "diverged",
+        `${messagePrefix} ${this.namesOf(verdict.agreeing)}, which agree`,
+      );
     }
     if (verdict.kind === "split" && raft.role === "leader") {
-      const state = `${start} ${this.namesOf(differing)}, and no majority agrees on one`;
+      const state = `${messagePrefix} ${this.namesOf(differing)}, and no majority agrees on one`;
       throw new TrilogError("diverged", state);
     }
     if (verdict.kind !== "right") return;
-    this.settle(index, differing);
-    if (!isLate) this.agree(index);
+    this.resolveDispute(index, differing);
+    if (!hasTimedOut) this.recordQuorumAgreement(index);
   }
 
-  /** A quorum has the state here after entry `index`. */
-  private agree(index: Index): void {
-    const { trimWaits } = this;
-    this.agreed = Math.max(this.agreed, index);
-    if (trimWaits && !this.trimWaits) this.replica.checkpoints.confirmed();
+  /** Records that a quorum has the local state after entry `index`. */
+  private recordQuorumAgreement(index: Index): void {
+    const { isTrimWaiting } = this;
+    this.quorumAgreed = Math.max(this.quorumAgreed, index);
+    if (isTrimWaiting && !this.isTrimWaiting) this.replica.checkpoints.onConfirmed();
   }
 
-  private settle(index: Index, differing: readonly ReplicaId[]): void {
-    this.settled = Math.max(this.settled, index);
-    if (index >= (this.unconfirmed ?? Infinity)) this.confirmed();
-    if (this.disputed === 0 || index < this.disputed) return;
-    this.disputed = 0;
+  private resolveDispute(index: Index, differing: readonly ReplicaId[]): void {
+    this.undisputedIndex = Math.max(this.undisputedIndex, index);
+    if (index >= (this.unconfirmedIndex ?? Infinity)) this.onConfirmed();
+    if (this.disputedIndex === 0 || index < this.disputedIndex) return;
+    this.disputedIndex = 0;
     const diverged = this.namesOf(differing);
-    this.logger.error("the state of other replicas has diverged: they stop", { index, diverged });
+    this.logger.error("the state of other replicas has diverged, so they will stop", {
+      index,
+      diverged,
+    });
   }
 
   private namesOf(ids: readonly ReplicaId[]): string {
@@ -376,52 +451,71 @@ export class Divergence<Hosted extends Compared> {
     return ids.map((id) => nodes[id]?.name ?? id).sort().join(", ");
   }
 
-  private doubt(index: Index): void {
-    if (this.unconfirmed === null) this.unconfirmedSinceMs = this.context.clock.monotonicMs();
-    this.unconfirmed = Math.max(this.unconfirmed ?? 0, index);
-    this.gate.hold();
+  private markUnconfirmed(index: Index): void {
+    if (this.unconfirmedIndex === null) this.unconfirmedSinceMs = this.context.clock.monotonicMs();
+    this.unconfirmedIndex = Math.max(this.unconfirmedIndex ?? 0, index);
+    this.pendingRequests.hold();
   }
 
-  private confirmed(): void {
-    if (this.unconfirmed === null) return;
-    this.unconfirmed = null;
-    this.gate.release();
+  private onConfirmed(): void {
+    if (this.unconfirmedIndex === null) return;
+    this.unconfirmedIndex = null;
+    this.pendingRequests.release();
   }
-}
-
-/** An entry with these bytes is summed up where its index is a multiple of this power of two. */
-function strideOf({ length }: Uint8Array): number {
-  if (length * EVERY_ENTRIES <= EVERY_BYTES) return EVERY_ENTRIES;
-  return 2 ** Math.max(0, Math.floor(Math.log2(EVERY_BYTES / length)));
 }
 
 /**
- * `right`: a quorum of the voters has the judge's state. `wrong`: a quorum agrees on another one.
- * `split`: no majority can come about. `open`: more answers may decide; when it `isLate`, most of the
- * voters that have answered do, unless as many have one state as another.
+ * Returns the checksum interval, a power of two, for an entry of this size. A checksum is computed
+ * if the entry's index is a multiple of it.
+ */
+function checksumIntervalOf({ length }: Uint8Array): number {
+  if (length * CHECKSUM_INTERVAL_ENTRIES <= CHECKSUM_INTERVAL_BYTES) {
+    return CHECKSUM_INTERVAL_ENTRIES;
+  }
+  return 2 ** Math.max(0, Math.floor(Math.log2(CHECKSUM_INTERVAL_BYTES / length)));
+}
+
+/**
+ * The result of comparing checksums:
+ * - `right`: A quorum of the voters has the local state.
+ * - `wrong`: A quorum agrees on a different state.
+ * - `split`: No state can reach a majority.
+ * - `open`: Further responses may decide. After the timeout (`hasTimedOut`), the majority of the voters
+ *   that responded decides, unless there is a tie.
  */
 type Verdict =
   | { readonly kind: "right" | "split" | "open" }
   | { readonly kind: "wrong"; readonly agreeing: readonly ReplicaId[] };
 
-/** `sums`: by member, that of the judge, `own`, among them. `isLate`: the silent ones stay silent. */
+/**
+ * Compares the local checksum `local` with `checksums`, the checksums of all members that responded,
+ * including this one. `hasTimedOut` is true if no more responses are expected.
+ */
 export function verdictOn(
-  own: number,
-  sums: ReadonlyMap<ReplicaId, number>,
+  local: number,
+  checksums: ReadonlyMap<ReplicaId, number>,
   membership: Membership,
-  isLate: boolean,
+  hasTimedOut: boolean,
 ): Verdict {
-  const having = (sum: number) => [...sums].filter((one) => one[1] === sum).map(([id]) => id);
-  const voteFor = (sum: number) =>
-    quorumVote(membership, (id) => sums.has(id) ? sums.get(id) === sum : undefined);
-  if (voteFor(own) === "won") return { kind: "right" };
-  const all = [...new Set(sums.values())];
-  const agreed = all.find((sum) => voteFor(sum) === "won");
-  if (agreed !== undefined) return { kind: "wrong", agreeing: having(agreed) };
-  if (!isLate) return { kind: all.some((sum) => voteFor(sum) === "pending") ? "open" : "split" };
-  const weight = (sum: number) => having(sum).filter((id) => membership.voters.includes(id)).length;
-  const [heaviest] = all.filter((sum) => sum !== own).sort((a, b) => weight(b) - weight(a));
-  if (heaviest === undefined || weight(heaviest) < weight(own)) return { kind: "right" };
-  if (weight(heaviest) === weight(own)) return { kind: "open" };
-  return { kind: "wrong", agreeing: having(heaviest) };
+  const membersWith = (checksum: number) =>
+    [...checksums].filter((pair) => pair[1] === checksum).map(([id]) => id);
+  const voteFor = (checksum: number) =>
+    quorumVote(membership, (id) => checksums.has(id) ? checksums.get(id) === checksum : undefined);
+  if (voteFor(local) === "won") return { kind: "right" };
+  const all = [...new Set(checksums.values())];
+  const quorumAgreed = all.find((checksum) => voteFor(checksum) === "won");
+  if (quorumAgreed !== undefined) return { kind: "wrong", agreeing: membersWith(quorumAgreed) };
+  if (!hasTimedOut) {
+    return { kind: all.some((checksum) => voteFor(checksum) === "pending") ? "open" : "split" };
+  }
+  const voterCount = (checksum: number) =>
+    membersWith(checksum).filter((id) => membership.voters.includes(id)).length;
+  const [strongestRival] = all.filter((checksum) => checksum !== local).sort((a, b) =>
+    voterCount(b) - voterCount(a)
+  );
+  if (strongestRival === undefined || voterCount(strongestRival) < voterCount(local)) {
+    return { kind: "right" };
+  }
+  if (voterCount(strongestRival) === voterCount(local)) return { kind: "open" };
+  return { kind: "wrong", agreeing: membersWith(strongestRival) };
 }

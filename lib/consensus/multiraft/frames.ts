@@ -1,6 +1,6 @@
 /**
- * The frames between the hosts of two processes: messages of a group's Raft core, as raft/message.ts
- * writes them, and `[kind, content]`.
+ * This module defines the frames that the hosts of two processes exchange. A frame is either a Raft
+ * message, encoded by raft/message.ts, or a pair `[kind, content]`.
  */
 
 import { binary, type Codec, type Decoded, list, record, whole } from "../../base/codec.ts";
@@ -11,41 +11,51 @@ import { decodeMembership, encodeMembership } from "../raft/membership.ts";
 import { messageToWire } from "../raft/message.ts";
 import { type AppendRequest, EntryKind, type Message, type SnapshotMeta } from "../raft/types.ts";
 
-/** Never reuse a number. */
+/** The kinds of frames. Never reuse a number. */
 export const FrameKind = {
-  /** Any message of a Raft core: the kinds of those are below 16, and are on the wire themselves. */
+  /** Any Raft message. On the wire it carries its own kind, which is below 16. */
   raft: 0,
-  /** A leader has a snapshot to send. */
+  /** A leader offers a snapshot. */
   snapshotOffer: 16,
-  /** The follower names the byte it wants next. */
+  /** The follower requests the snapshot chunk at a byte offset. */
   snapshotWanted: 17,
   snapshotChunk: 18,
-  /** The follower has a newer leader than the one that offers. */
+  /** The follower refuses a snapshot, for example because it has a newer leader. */
   snapshotRefused: 19,
-  /** A group becomes quiescent: the beats of its leader's process take the place of its heartbeats. */
+  /**
+   * The leader asks a follower to quiesce, which means to stop its timers while the group is idle.
+   * Coalesced heartbeats then replace the group's heartbeats.
+   */
   quiesce: 20,
-  /** The receiver must wake a group that it holds quiescent. */
+  /** The receiver must wake its quiescent replica. */
   wake: 21,
   beat: 22,
   beatReply: 23,
-  /** The sender holds no replica of this group, or has just closed it. */
+  /** The sender has no replica of this group, or has just closed it. */
   gone: 24,
-  /** The sender has opened its replica and asks what it acknowledged before; see acknowledged.ts. */
+  /**
+   * The sender has opened its replica and asks which entries and votes it acknowledged to the
+   * receiver before it restarted. See acknowledged.ts.
+   */
   opened: 25,
-  /** What the receiver acknowledged to the sender. */
+  /**
+   * The response to `opened`. It reports an entry or vote that the receiver of this frame
+   * acknowledged earlier.
+   */
   acknowledged: 26,
-  /** Entries of the sender's log have rotted: it asks for them. */
+  /** The sender requests entries that are corrupt in its own log. */
   entriesWanted: 27,
   entries: 28,
-  /** A checksum of the sender's state; see divergence.ts. */
+  /** The sender reports a checksum of its state. See divergence.ts. */
   stateSum: 29,
-  /** Where the sender's process listens: the receiver may have an old address of it. */
+  /** The sender reports its address, because the receiver may have an outdated one. */
   address: 30,
 } as const;
 
 /**
- * Bodies of the messages that a process sends. Followers that are level get equal AppendEntries one
- * after the other, and these share a body, which the transport then encodes once.
+ * Builds the bodies of outgoing Raft messages. Followers that are caught up receive identical
+ * AppendEntries requests in succession. Those requests share one body, so the transport encodes it
+ * only once.
  */
 export class MessageBodies {
   private latest:
@@ -62,7 +72,9 @@ export class MessageBodies {
   }
 }
 
-/** Runs of the same log are equal where both ends and the length are. */
+/**
+ * Compares two requests. Two ranges of the same log are equal if their ends and lengths are equal.
+ */
 function areEqual(left: AppendRequest, right: AppendRequest): boolean {
   return left.term === right.term && left.prev.index === right.prev.index &&
     left.prev.term === right.prev.term &&
@@ -71,11 +83,14 @@ function areEqual(left: AppendRequest, right: AppendRequest): boolean {
     left.round === right.round && left.leaseMs === right.leaseMs;
 }
 
-/** Kind and content of a frame, which of a core's message is the frame itself; throws `malformed`. */
-export function partsOf(body: Packable): [kind: Packable, content: Packable] {
+/**
+ * Splits a frame into kind and content. The content of a Raft message is the whole frame. Throws
+ * `malformed`.
+ */
+export function splitFrame(body: Packable): [kind: Packable, content: Packable] {
   if (Array.isArray(body) && body[0] < FrameKind.snapshotOffer) return [FrameKind.raft, body];
   if (!Array.isArray(body) || body.length !== 2) {
-    throw new TrilogError("malformed", "Cannot route frame: not a kind and a content");
+    throw new TrilogError("malformed", "Cannot route frame: it is not a pair of kind and content");
   }
   return [body[0], body[1]];
 }
@@ -84,24 +99,26 @@ export function unknownKind(kind: Packable): TrilogError {
   return new TrilogError("malformed", `Cannot route frame: unknown kind ${kind}`);
 }
 
-/** Group of frames that concern two processes rather than one group. */
+/** The group name of frames that concern two processes rather than one Raft group. */
 export const PROCESS_GROUP = "";
 
-export const beatCodec = record({
+export const coalescedHeartbeatCodec = record({
   sequence: whole,
-  /** Digest of the quiescent groups that sender and receiver share; see heartbeat_coalescing.ts. */
+  /**
+   * The digest of the quiescent groups that sender and receiver share. See heartbeat_coalescing.ts.
+   */
   digest: whole,
 });
-export type Beat = Decoded<typeof beatCodec>;
+export type CoalescedHeartbeat = Decoded<typeof coalescedHeartbeatCodec>;
 
 export const rangeCodec = record({ first: whole, last: whole });
 
 const entryKind: Codec<EntryKind> = {
   encode: (kind) => kind,
-  decode(packed, thing) {
-    const kind = whole.decode(packed, thing) as EntryKind;
+  decode(packed, description) {
+    const kind = whole.decode(packed, description) as EntryKind;
     if (Object.values(EntryKind).includes(kind)) return kind;
-    throw new TrilogError("malformed", `Cannot decode ${thing}: no kind`);
+    throw new TrilogError("malformed", `Cannot decode ${description}: the entry kind is unknown`);
   },
 };
 const entryCodec = record({
@@ -112,7 +129,7 @@ const entryCodec = record({
   data: binary,
 });
 
-/** Entries from `first` on; none where the sender has them not. */
+/** The entries that start at index `first`. The list is empty if the sender does not have them. */
 export const entriesCodec = record({ first: whole, entries: list(entryCodec) });
 
 export const claimCodec = record({ index: whole, term: whole });
@@ -120,15 +137,15 @@ export const claimCodec = record({ index: whole, term: whole });
 export const quiesceCodec = record({ term: whole, lastIndex: whole });
 export type Quiesce = Decoded<typeof quiesceCodec>;
 
-/** A snapshot as it is announced. */
-export interface Offer {
+/** A leader's offer of a snapshot. */
+export interface SnapshotOffer {
   readonly term: number;
   readonly meta: SnapshotMeta;
-  /** Bytes of the machine's state. */
+  /** The size of the snapshot in bytes. */
   readonly size: number;
 }
 
-const flatOffer = record({
+const offerWireCodec = record({
   term: whole,
   index: whole,
   lastTerm: whole,
@@ -137,20 +154,23 @@ const flatOffer = record({
   size: whole,
 });
 
-export const offerCodec: Codec<Offer> = {
+export const offerCodec: Codec<SnapshotOffer> = {
   encode({ term, meta: { last, timeMs, membership }, size }) {
     const meta = { index: last.index, lastTerm: last.term, timeMs };
-    return flatOffer.encode({ term, ...meta, membership: encodeMembership(membership), size });
+    return offerWireCodec.encode({ term, ...meta, membership: encodeMembership(membership), size });
   },
-  decode(packed, thing) {
-    const { term, index, lastTerm, timeMs, membership, size } = flatOffer.decode(packed, thing);
+  decode(packed, description) {
+    const { term, index, lastTerm, timeMs, membership, size } = offerWireCodec.decode(
+      packed,
+      description,
+    );
     const last = { index, term: lastTerm };
     return { term, meta: { last, timeMs, membership: decodeMembership(membership) }, size };
   },
 };
 
-export const wantedCodec = record({ index: whole, offset: whole });
-export type Wanted = Decoded<typeof wantedCodec>;
+export const chunkRequestCodec = record({ index: whole, offset: whole });
+export type ChunkRequest = Decoded<typeof chunkRequestCodec>;
 
 export const refusedCodec = record({ index: whole });
 
@@ -159,17 +179,21 @@ export const chunkCodec = record({
   index: whole,
   offset: whole,
   bytes: binary,
-  /** Bytes of the whole snapshot. */
+  /** The size of the whole snapshot in bytes. */
   size: whole,
 });
 export type Chunk = Decoded<typeof chunkCodec>;
 
 /**
- * Refuses a message whose term no row of elections can have led to from the receiver's: taking it
- * over would end elections for all time.
+ * Returns the message, or throws `malformed` if its term is implausibly far ahead of the
+ * receiver's. Adopting such a term could exhaust the range of terms and prevent all future
+ * elections.
  */
-export function plausible<T extends { readonly term: number }>(message: T, term: number): T {
+export function requirePlausibleTerm<T extends { readonly term: number }>(
+  message: T,
+  term: number,
+): T {
   if (message.term <= term + limits.termsAhead) return message;
-  const state = `its term is ${message.term}, the one here is ${term}`;
-  throw new TrilogError("malformed", `Cannot accept message: ${state}`);
+  const reason = `its term is ${message.term}, but the local term is ${term}`;
+  throw new TrilogError("malformed", `Cannot accept message: ${reason}`);
 }

@@ -1,66 +1,72 @@
 /**
- * Quiescent groups cost nothing. A group whose members all hold the same committed log and in which
- * nothing happens becomes quiescent: its leader and followers stop ticking and heartbeating, and one
- * beat between the two processes replaces the heartbeats of all such groups.
+ * This module makes idle Raft groups free of cost. A group becomes "quiescent" when it is idle and
+ * all members hold the same committed log. Its replicas then stop ticking and sending heartbeats.
+ * One "coalesced heartbeat" between two processes replaces the heartbeats of all quiescent groups
+ * that they share.
  *
- * A leader's process sends `quiesce(term, last index)` to every member and forgets the group's timers;
- * a follower that agrees does the same. Every beat carries a digest of the groups that the sender
- * holds quiescent as leader together with the receiver; the receiver's reply carries its digest of
- * those it holds quiescent under that leader. Digests that go on to differ show that a frame was
- * lost or a group moved on: then the oldest of what both share wakes, a part at a time, and Raft's
- * own heartbeats sort it out.
+ * The leader sends `quiesce(term, last index)` to every member and stops the group's timers. A
+ * follower that agrees does the same. Every coalesced heartbeat carries a digest of the quiescent
+ * groups that the sender leads and the receiver follows, and the reply carries the receiver's
+ * digest of the same set. If the digests keep differing, a frame was lost or a group has changed.
+ * The shared groups then wake in batches, oldest first, and normal Raft heartbeats resolve the
+ * difference.
  *
- * A member that is gone keeps a few groups awake, which so notice how long it is silent, but not
- * thousands: where the others are a quorum these rest without it, and it asks when it returns.
+ * When a member is down, a few groups stay awake to measure how long it has been unreachable. The
+ * other groups quiesce without it if they still have a quorum, and the member contacts them when it
+ * returns.
  *
- * Only a beat vouches for a leader, and only a reply for a follower: other frames show that the
- * process lives, not that its replica of a group does. Beats take the place of an election timer: a
- * process that gets none campaigns for the groups that it followed. One that gets no replies from a
- * quorum wakes its leaders, which then have an election timeout to hear one.
+ * Only a coalesced heartbeat proves that a leader is alive, and only a reply proves that a follower
+ * is. Other frames show that the process runs, but not that it still has a given replica. Coalesced
+ * heartbeats replace the election timer: a process that stops receiving them campaigns in the
+ * groups that it followed. A process that gets no replies from a quorum wakes its leaders, which
+ * then have one election timeout to reach a quorum.
  *
- * Frames of a group:
- * - `quiesce`, by the leader, with term and last index: the receiver rests if term, leader and log
- *   are the same as here
- * - `wake`, by a follower that does not agree, or that another one woke: the leader wakes
- * - `gone`, where a replica is closed or never was: a follower campaigns within 10 ms, a leader
- *   probes
- * - `opened`, by a new replica that asks for its earlier promises: the leader wakes (returns.ts)
+ * These frames concern one group:
+ * - `quiesce` carries the leader's term and last index. The receiver quiesces if its term, leader
+ *   and log match.
+ * - `wake` wakes the leader. A follower sends it if it does not agree to quiesce, or if another
+ *   member woke it.
+ * - `gone` reports that a replica is closed or never existed. A follower that receives it campaigns
+ *   within 10 ms, and a leader probes the sender.
+ * - `opened` is sent by a newly opened replica to ask what it acknowledged before. It wakes the
+ *   leader (see returning_members.ts).
  *
- * Frames of a process, each with a digest of the groups at rest that both share: `beat`, by the
- * leaders' process, and `reply`. Where a digest differs from the own one for 100 ms, some groups
- * wake.
+ * The coalesced heartbeat and its reply concern a pair of processes. If the digest that they carry
+ * differs from the local digest for 100 ms, some groups wake.
  *
- * Windows, and what ends them:
- * - a leader's replica is closed (quarantine, a broker that gives it up): `gone`
- * - the same, `gone` is lost, other groups of that leader rest here: the next beat's digest
- * - the same, no other group of that leader rests here: an election timeout without a beat
- * - the same, just after it woke and before its heartbeat left: as above, since a leader that woke
- *   is out of the digest
- * - `quiesce` is lost on its way to one follower: digests differ, both sides wake, and the leader
- *   asks again
- * - `quiesce` arrives where there is no replica: `gone` returns
- * - a follower's replica is closed; `gone` arrives or is lost: the leader probes, or the reply's
- *   digest; it stays awake then
- * - a follower's state differs, and the answers that decide are lost: it does not agree to quiesce,
- *   and asks again
- * - a leader steps down or is deposed while quiescent: only by an input, which wakes it
- * - a process restarts sooner than a timeout: its replicas are awake and in no digest; or the
- *   missing beats
- * - frames of the process are delayed beyond an election timeout, or lost: both sides wake, and
- *   Raft's own heartbeats decide
- * - a leader's replica is closed because its group ends (deletion, another epoch): nothing is sent,
- *   since each process learns it from the managers
+ * Failure cases, and how each is resolved:
+ * - The leader's replica is closed (it is quarantined, or its broker drops it): The leader sends
+ *   `gone`.
+ * - That `gone` is lost, and other groups of that leader are quiescent: The next digest differs.
+ * - That `gone` is lost, and no other group of that leader is quiescent: An election timeout passes
+ *   without a coalesced heartbeat.
+ * - The leader's replica is closed after it woke but before it sent a heartbeat: The two previous
+ *   cases apply, because a woken leader is no longer in the digest.
+ * - `quiesce` is lost on its way to one follower: The digests differ, both sides wake, and the
+ *   leader asks again.
+ * - `quiesce` reaches a process that has no replica: That process replies with `gone`.
+ * - A follower's replica is closed: The leader probes it after `gone`, or sees a different digest
+ *   if `gone` is lost. The leader then stays awake.
+ * - A follower's state has diverged and the deciding checksums are lost: The follower refuses to
+ *   quiesce and queries again.
+ * - A quiescent leader steps down or is deposed: This requires an input, and any input wakes it.
+ * - A process restarts within a timeout: Its replicas are awake and missing from the digests, or
+ *   its coalesced heartbeats stop.
+ * - Coalesced heartbeats or replies are lost or delayed beyond an election timeout: Both sides
+ *   wake, and normal Raft heartbeats take over.
+ * - The leader's replica is closed because its group ends (deletion or a new epoch): Nothing is
+ *   sent, because the managers notify every process.
  */
 
-import { crowdPatienceMs } from "./lateness.ts";
+import { extensionForGroupCountMs } from "./starvation.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import type { ReplicaId, Starvation } from "../raft/types.ts";
 import {
-  type Beat,
-  beatCodec,
+  type CoalescedHeartbeat,
+  coalescedHeartbeatCodec,
   FrameKind,
   PROCESS_GROUP,
   type Quiesce,
@@ -68,53 +74,59 @@ import {
 } from "./frames.ts";
 import type { Replica } from "./replica.ts";
 
-export interface BeatContext {
+export interface CoalescerContext {
   readonly logger: Logger;
   readonly random: Random;
-  /** See `Lateness.crowdMs`. */
-  crowdMs(): number;
-  /** Time since a process last sent any frame. */
-  silentMs(id: ReplicaId): number;
-  /** A leader has nothing more to say to the members that are there. */
-  settled(replica: Replica): void;
-  /** How many replicas tick. */
-  countAwake(): number;
-  /** Whether a process has ended, as far as is known. */
-  isGone(id: ReplicaId): boolean;
-  /** Monotonic time. */
+  /** Returns the time by which timeouts are extended because this process hosts many groups. */
+  loadExtensionMs(): number;
+  /** Returns the time since a process last sent any frame. */
+  msSinceLastContact(id: ReplicaId): number;
+  /** Called when all reachable followers of a leader have caught up. */
+  onFollowersCaughtUp(replica: Replica): void;
+  /** Returns the number of replicas that receive ticks. */
+  countActive(): number;
+  /** Whether a peer's process is known to have exited. */
+  isDown(id: ReplicaId): boolean;
+  /** Returns the monotonic time. */
   nowMs(): number;
   send(to: ReplicaId, group: string, body: Packable): void;
   replica(group: string): Replica | undefined;
-  /** The replica ticks again. */
+  /** Resumes the replica's ticks. */
   activate(replica: Replica): void;
-  /** The replica ticks no more. */
+  /** Stops the replica's ticks. */
   deactivate(replica: Replica): void;
 }
 
-export interface BeatTiming {
-  readonly beatMs: number;
-  /** Without a sign of life for this long, its quiescent groups wake. */
+export interface CoalescerTiming {
+  readonly intervalMs: number;
+  /** The time without contact from a peer after which the quiescent groups shared with it wake. */
   readonly timeoutMs: number;
-  /** A group becomes quiescent when nothing happened in it for this long. */
+  /** The idle time after which a group becomes quiescent. */
   readonly quiesceAfterMs: number;
 }
 
-/** What one process shares with another, as known here. */
+/** The state that this process keeps about another process. */
 interface PeerProcess {
-  /** When it last vouched for the groups that it leads: by a beat, or by asking to quiesce. */
-  lastBeatMs: number;
-  /** Without a beat for this long, replicas here campaign for the groups that it led. */
-  electionMs: number;
-  /** When it last answered a beat, or when beats to it began. */
+  /** The time of the peer's last coalesced heartbeat or `quiesce` request. */
+  lastHeartbeatMs: number;
+  /**
+   * The timeout for the peer's coalesced heartbeats. When it expires, local replicas campaign in
+   * the groups that the peer led.
+   */
+  electionTimeoutMs: number;
+  /** The time of the peer's last reply, or of the first coalesced heartbeat sent to it. */
   lastReplyMs: number;
-  /** It has not answered for a timeout: it counts for no quorum. */
-  isSilent: boolean;
+  /** Whether the peer's reply has timed out. The peer then counts towards no quorum. */
+  isUnresponsive: boolean;
   lastSentMs: number;
   sequence: number;
-  /** Quiescent groups that are led here, and those that are led there. */
-  readonly led: RestingGroups;
-  readonly followed: RestingGroups;
-  /** The digest that went out with the latest beat. */
+  /**
+   * The shared quiescent groups that this process leads. `followedGroups` holds those that the peer
+   * leads.
+   */
+  readonly led: QuiescentGroups;
+  readonly followedGroups: QuiescentGroups;
+  /** The digest that was sent with the latest coalesced heartbeat. */
   sentDigest: number;
 }
 
@@ -123,31 +135,31 @@ export class HeartbeatCoalescer {
 
   constructor(
     private readonly self: ReplicaId,
-    private readonly context: BeatContext,
-    private readonly timing: BeatTiming,
+    private readonly context: CoalescerContext,
+    private readonly timing: CoalescerTiming,
   ) {}
 
   /**
-   * Makes a quiet leader's group quiescent where every member's replica has answered since the group
-   * was last awake; returns whether it did. Only for a replica whose core has nothing left to send:
-   * what followed would wake others.
+   * Quiesces an idle leader's group if its members have responded since the group last woke, and
+   * returns whether it did. Call it only if the Raft core has nothing left to send, because later
+   * messages would wake the followers.
    */
   tryQuiesce(replica: Replica, nowMs: number): boolean {
     const { raft, awakeSinceMs } = replica;
-    if (raft.role !== "leader" || replica.divergence.asks) return false;
+    if (raft.role !== "leader" || replica.divergence.wantsChecksums) return false;
     if (nowMs - replica.lastActiveMs < this.timing.quiesceAfterMs) return false;
     const sinceMs = Math.max(nowMs - this.timing.timeoutMs, awakeSinceMs);
-    const isGone = (id: ReplicaId, trackedMs: number) =>
-      this.context.isGone(id) ||
-      nowMs - Math.max(trackedMs, awakeSinceMs) >= this.answerMs(id);
-    const members = raft.levelMembers(sinceMs, isGone);
-    if (members !== null) this.context.settled(replica);
-    const isWhole = members?.length === Object.keys(raft.membership.nodes).length - 1;
-    if (!isWhole && this.context.countAwake() <= MOST_AWAKE) return false;
-    if (members === null || !members.every((id) => this.answers(this.peer(id), nowMs))) {
+    const isDown = (id: ReplicaId, trackedMs: number) =>
+      this.context.isDown(id) ||
+      nowMs - Math.max(trackedMs, awakeSinceMs) >= this.responseTimeoutMs(id);
+    const members = raft.caughtUpMembers(sinceMs, isDown);
+    if (members !== null) this.context.onFollowersCaughtUp(replica);
+    const hasAllMembers = members?.length === Object.keys(raft.membership.nodes).length - 1;
+    if (!hasAllMembers && this.context.countActive() <= MAX_AWAKE_GROUPS) return false;
+    if (members === null || !members.every((id) => this.isResponsive(this.peer(id), nowMs))) {
       return false;
     }
-    replica.divergence.sendEnd();
+    replica.divergence.sendLogEndChecksum();
     for (const other of members) {
       const peer = this.peer(other);
       peer.led.add(replica.group, raft.term);
@@ -158,170 +170,215 @@ export class HeartbeatCoalescer {
     return true;
   }
 
-  /** Time for a member's answer: longer while its process is busy with other groups. */
-  private answerMs(id: ReplicaId): number {
+  /**
+   * Returns the timeout for a member's response. It is longer while the member's process is busy
+   * with other groups.
+   */
+  private responseTimeoutMs(id: ReplicaId): number {
     const { timeoutMs } = this.timing;
-    return timeoutMs + (this.context.silentMs(id) < timeoutMs ? this.context.crowdMs() : 0);
+    return timeoutMs +
+      (this.context.msSinceLastContact(id) < timeoutMs ? this.context.loadExtensionMs() : 0);
   }
 
-  /** Whether a process answers beats; where none is sent, they begin now. */
-  private answers(peer: PeerProcess, nowMs: number): boolean {
-    if (peer.led.size > 0) return !peer.isSilent;
+  /**
+   * Whether a process replies to coalesced heartbeats. If none are being sent to that process yet,
+   * the timeout for its reply starts now.
+   */
+  private isResponsive(peer: PeerProcess, nowMs: number): boolean {
+    if (peer.led.size > 0) return !peer.isUnresponsive;
     peer.lastReplyMs = nowMs;
-    peer.isSilent = false;
+    peer.isUnresponsive = false;
     return true;
   }
 
-  /** Whether a member rests under the leader here: one that was gone does not. */
-  restsWith(replica: Replica, member: ReplicaId): boolean {
+  /**
+   * Whether a member is quiescent under the local leader. A member that was down when the group
+   * quiesced is not.
+   */
+  isQuiescentWith(replica: Replica, member: ReplicaId): boolean {
     return this.peers.get(member)?.led.has(replica.group) === true;
   }
 
-  /** When a process last answered a beat, or began to get some. */
-  repliedMs(id: ReplicaId): number {
+  /**
+   * Returns the time of a process's last reply, or the time at which coalesced heartbeats to it
+   * began.
+   */
+  lastReplyMsOf(id: ReplicaId): number {
     return this.peers.get(id)?.lastReplyMs ?? -Infinity;
   }
 
-  /** A leader asks to quiesce: agreed only where this replica sees exactly the same. */
+  /**
+   * Handles a leader's request to quiesce. The replica agrees only if its term, leader and log
+   * match exactly.
+   */
   onQuiesce(from: ReplicaId, replica: Replica, { term, lastIndex }: Quiesce, nowMs: number): void {
     const raft = replica.raft;
     const agreed = raft.role === "follower" && raft.term === term && raft.leader === from &&
       raft.lastIndex === lastIndex && raft.isIdle && !replica.divergence.isDisputed;
     if (!agreed) return this.context.send(from, replica.group, [FrameKind.wake, null]);
     const peer = this.peer(from);
-    peer.lastBeatMs = nowMs;
-    peer.followed.add(replica.group, term);
+    peer.lastHeartbeatMs = nowMs;
+    peer.followedGroups.add(replica.group, term);
     this.setQuiescent(replica);
   }
 
   /**
-   * Input arrived for a quiescent replica (`from` a member), or it wakes for another reason. Its
-   * leader does not know that unless it is the reason itself, and must speak to it before its
-   * election timer runs out.
+   * Wakes a quiescent replica. `from` is the member whose input caused the wake-up, if any. Unless
+   * that member is the leader, the leader is woken too, because it must send a heartbeat before
+   * this replica's election timer expires.
    */
   wake(replica: Replica, from: ReplicaId | null = null): void {
     if (!replica.quiescent) return;
     replica.quiescent = false;
     replica.awakeSinceMs = this.context.nowMs();
     const { leader } = replica.raft;
-    const heardMs = this.peers.get(leader ?? "")?.lastBeatMs;
+    const lastContactMs = this.peers.get(leader ?? "")?.lastHeartbeatMs;
     if (leader !== null && leader !== this.self && leader !== from) {
       this.context.send(leader, replica.group, [FrameKind.wake, null]);
     }
     this.forgetGroup(replica);
     this.context.activate(replica);
-    replica.step({ kind: "resume", heardMs });
+    // `heardMs` is the time of the last contact with the leader.
+    replica.step({ kind: "resume", heardMs: lastContactMs });
   }
 
-  /** A process is most likely gone: the groups under it wake, and those that it is needed for. */
-  lost(id: ReplicaId): void {
+  /**
+   * Handles a process that has most likely exited. Wakes the groups that it led and the groups that
+   * need it for a quorum.
+   */
+  onPeerDown(id: ReplicaId): void {
     const peer = this.peers.get(id);
     if (peer === undefined) return;
-    for (const group of [...peer.followed.keys()]) this.wakeGroup(group, id);
-    this.silent(peer);
-    // When it returns, it remembers nothing.
+    for (const group of [...peer.followedGroups.keys()]) this.wakeGroup(group, id);
+    this.markUnresponsive(peer);
+    // The process will have forgotten its quiescent groups when it restarts.
     for (const group of peer.led.keys()) peer.led.remove(group);
   }
 
-  /** A process does not answer: groups that are led here wake unless the others are a quorum. */
-  private silent(peer: PeerProcess): void {
-    peer.isSilent = true;
-    const rests = (group: string) => (id: ReplicaId) => {
+  /**
+   * Marks a process as unresponsive, and wakes the locally led groups that have no quorum without
+   * it.
+   */
+  private markUnresponsive(peer: PeerProcess): void {
+    peer.isUnresponsive = true;
+    const isQuiescentIn = (group: string) => (id: ReplicaId) => {
       const other = this.peers.get(id);
-      return id === this.self || (other?.isSilent === false && other.led.has(group)) || undefined;
+      return id === this.self || (other?.isUnresponsive === false && other.led.has(group)) ||
+        undefined;
     };
     for (const group of [...peer.led.keys()]) {
       const replica = this.context.replica(group);
       if (replica === undefined) continue;
-      if (quorumVote(replica.raft.membership, rests(group)) !== "won") this.wake(replica);
+      if (quorumVote(replica.raft.membership, isQuiescentIn(group)) !== "won") this.wake(replica);
     }
   }
 
-  /** A group leaves this process. */
+  /** Removes a group from all digests. */
   forgetGroup(replica: Replica): void {
     for (const peer of this.peers.values()) {
       peer.led.remove(replica.group);
-      peer.followed.remove(replica.group);
+      peer.followedGroups.remove(replica.group);
     }
   }
 
-  /** Sends what is due and notices silent peers; call it every tick. */
+  /**
+   * Sends the coalesced heartbeats that are due and detects unresponsive peers. Call it on every
+   * tick.
+   */
   tick(nowMs: number, starvation?: Starvation): void {
     const { logger } = this.context;
-    const patienceMs = starvation?.patienceMs ?? 0;
+    const timeoutExtensionMs = starvation?.patienceMs ?? 0;
     const { timeoutMs } = this.timing;
-    if (starvation !== undefined) this.discount(starvation.lateMs, nowMs);
+    if (starvation !== undefined) this.excludePause(starvation.pausedMs, nowMs);
     for (const [id, peer] of this.peers) {
-      const followedMs = patienceMs + crowdPatienceMs(peer.followed.size, timeoutMs);
-      if (peer.followed.size > 0 && nowMs - peer.lastBeatMs > peer.electionMs + followedMs) {
-        logger.debug("no beats: campaigning for the groups that it led", { peer: id });
+      const extensionMs = timeoutExtensionMs +
+        extensionForGroupCountMs(peer.followedGroups.size, timeoutMs);
+      if (
+        peer.followedGroups.size > 0 &&
+        nowMs - peer.lastHeartbeatMs > peer.electionTimeoutMs + extensionMs
+      ) {
+        logger.debug(
+          "coalesced heartbeats timed out; campaigning in the groups that the peer led",
+          { peer: id },
+        );
         this.campaignFor(id, peer);
       }
-      const ledMs = timeoutMs + patienceMs + crowdPatienceMs(peer.led.size, timeoutMs);
-      if (!peer.isSilent && peer.led.size > 0 && nowMs - peer.lastReplyMs > ledMs) {
-        logger.debug("no replies to beats: waking groups that need them", { peer: id });
-        this.silent(peer);
+      const replyTimeoutMs = timeoutMs + timeoutExtensionMs +
+        extensionForGroupCountMs(peer.led.size, timeoutMs);
+      if (!peer.isUnresponsive && peer.led.size > 0 && nowMs - peer.lastReplyMs > replyTimeoutMs) {
+        logger.debug("no replies to coalesced heartbeats; waking the groups that need the peer", {
+          peer: id,
+        });
+        this.markUnresponsive(peer);
       }
-      if (peer.led.size > 0 && nowMs - peer.lastSentMs >= this.timing.beatMs * ON_TIME) {
+      if (peer.led.size > 0 && nowMs - peer.lastSentMs >= this.timing.intervalMs * DUE_FRACTION) {
         peer.lastSentMs = nowMs;
         peer.sequence += 1;
         peer.sentDigest = peer.led.digest;
-        const beat = beatCodec.encode({ sequence: peer.sequence, digest: peer.led.digest });
-        this.context.send(id, PROCESS_GROUP, [FrameKind.beat, beat]);
+        const heartbeat = coalescedHeartbeatCodec.encode({
+          sequence: peer.sequence,
+          digest: peer.led.digest,
+        });
+        this.context.send(id, PROCESS_GROUP, [FrameKind.beat, heartbeat]);
       }
     }
   }
 
-  /** Its beats were missing for an election timeout, which is over for each group that it led. */
+  /**
+   * Starts elections in all groups that a peer led, after its coalesced heartbeats were missing for
+   * an election timeout.
+   */
   private campaignFor(id: ReplicaId, peer: PeerProcess): void {
-    peer.electionMs = this.electionMs();
-    for (const group of [...peer.followed.keys()]) {
+    peer.electionTimeoutMs = this.electionTimeoutMs();
+    for (const group of [...peer.followedGroups.keys()]) {
       this.wakeGroup(group, id);
       this.context.replica(group)?.step({ kind: "peer_unreachable", peer: id });
     }
   }
 
-  /** An election timeout, at random in [t, 2t) as in the core. */
-  private electionMs(): number {
+  /** Returns a random election timeout in [t, 2t), as the Raft core does. */
+  private electionTimeoutMs(): number {
     return this.timing.timeoutMs * (1 + this.context.random.next());
   }
 
-  /** Time in which this process did not run is no silence of the others. */
-  private discount(lateMs: number, nowMs: number): void {
+  /** Extends the peers' timeouts by the time in which this process did not run. */
+  private excludePause(pausedMs: number, nowMs: number): void {
     for (const peer of this.peers.values()) {
-      peer.lastBeatMs = Math.min(peer.lastBeatMs + lateMs, nowMs);
-      peer.lastReplyMs = Math.min(peer.lastReplyMs + lateMs, nowMs);
+      peer.lastHeartbeatMs = Math.min(peer.lastHeartbeatMs + pausedMs, nowMs);
+      peer.lastReplyMs = Math.min(peer.lastReplyMs + pausedMs, nowMs);
     }
   }
 
-  onBeat(from: ReplicaId, { sequence, digest }: Beat, nowMs: number): void {
+  onHeartbeat(from: ReplicaId, { sequence, digest }: CoalescedHeartbeat, nowMs: number): void {
     const peer = this.peer(from);
-    peer.lastBeatMs = nowMs;
-    const reply = beatCodec.encode({ sequence, digest: peer.followed.digest });
+    peer.lastHeartbeatMs = nowMs;
+    const reply = coalescedHeartbeatCodec.encode({ sequence, digest: peer.followedGroups.digest });
     this.context.send(from, PROCESS_GROUP, [FrameKind.beatReply, reply]);
-    this.wakeDoubtful(peer.followed, digest, nowMs);
+    this.wakeOnDigestMismatch(peer.followedGroups, digest, nowMs);
   }
 
-  onBeatReply(from: ReplicaId, { sequence, digest }: Beat, nowMs: number): void {
+  onHeartbeatReply(from: ReplicaId, { sequence, digest }: CoalescedHeartbeat, nowMs: number): void {
     const peer = this.peer(from);
     peer.lastReplyMs = nowMs;
-    peer.isSilent = false;
-    // Only the answer to the latest beat can be compared, and only while nothing changed since.
+    peer.isUnresponsive = false;
+    // Only the reply to the latest coalesced heartbeat is comparable, and only if the local digest
+    // has not changed since.
     if (sequence !== peer.sequence || peer.led.digest !== peer.sentDigest) return;
-    this.wakeDoubtful(peer.led, digest, nowMs);
+    this.wakeOnDigestMismatch(peer.led, digest, nowMs);
   }
 
   /**
-   * Wakes groups because digests differ. They differ for a moment whenever a third process wakes a
-   * group, and for long where a frame was lost: so they must differ for some beats, and then the
-   * groups that have rested longest wake, which rest again if they are not the reason.
+   * Wakes some groups if the digests keep differing. They differ briefly whenever a third process
+   * wakes a group, and permanently if a frame was lost. So groups wake only after several heartbeat
+   * intervals, starting with those that have been quiescent longest. Groups that did not cause the
+   * difference quiesce again.
    */
-  private wakeDoubtful(groups: RestingGroups, digest: number, nowMs: number): void {
+  private wakeOnDigestMismatch(groups: QuiescentGroups, digest: number, nowMs: number): void {
     if (digest === groups.digest) groups.wakeMs = null;
-    else groups.wakeMs ??= nowMs + DIFFERING_BEATS * this.timing.beatMs;
+    else groups.wakeMs ??= nowMs + MAX_MISMATCH_INTERVALS * this.timing.intervalMs;
     if (groups.wakeMs === null || nowMs < groups.wakeMs) return;
     groups.wakeMs = nowMs + this.timing.timeoutMs;
-    const count = Math.max(LEAST_WOKEN, Math.ceil(groups.size / WOKEN_PARTS));
+    const count = Math.max(MIN_WAKE_BATCH, Math.ceil(groups.size / WAKE_BATCH_DIVISOR));
     for (const group of [...groups.keys()].slice(0, count)) this.wakeGroup(group);
   }
 
@@ -340,14 +397,14 @@ export class HeartbeatCoalescer {
     let peer = this.peers.get(id);
     if (peer === undefined) {
       peer = {
-        lastBeatMs: -Infinity,
-        electionMs: this.electionMs(),
+        lastHeartbeatMs: -Infinity,
+        electionTimeoutMs: this.electionTimeoutMs(),
         lastReplyMs: -Infinity,
-        isSilent: false,
+        isUnresponsive: false,
         lastSentMs: -Infinity,
         sequence: 0,
-        led: new RestingGroups(),
-        followed: new RestingGroups(),
+        led: new QuiescentGroups(),
+        followedGroups: new QuiescentGroups(),
         sentDigest: 0,
       };
       this.peers.set(id, peer);
@@ -356,20 +413,29 @@ export class HeartbeatCoalescer {
   }
 }
 
-/** A beat is due after this part of its interval: ticks come a little early or late. */
-const ON_TIME = 0.82;
-/** So many groups stay awake for members that are gone. */
-const MOST_AWAKE = 16;
-/** Digests may differ for so many beats. */
-const DIFFERING_BEATS = 2;
-/** Then so many groups wake at a time at least, and this part of all. */
-const LEAST_WOKEN = 64;
-const WOKEN_PARTS = 32;
+/**
+ * A coalesced heartbeat is due after this fraction of its interval, because ticks come slightly
+ * early or late.
+ */
+const DUE_FRACTION = 0.82;
+/** The number of groups that stay awake when a member is down. */
+const MAX_AWAKE_GROUPS = 16;
+/** The number of heartbeat intervals for which digests may differ before groups wake. */
+const MAX_MISMATCH_INTERVALS = 2;
+/**
+ * When digests differ, groups wake in batches. A batch holds the shared groups divided by
+ * `WAKE_BATCH_DIVISOR`, but at least `MIN_WAKE_BATCH` groups.
+ */
+const MIN_WAKE_BATCH = 64;
+const WAKE_BATCH_DIVISOR = 32;
 
-/** The hashes of quiescent groups by name, those that have rested longest first. */
-class RestingGroups extends Map<string, number> {
+/** The hashes of quiescent groups by name, in the order in which they quiesced. */
+class QuiescentGroups extends Map<string, number> {
   digest = 0;
-  /** When some wake because the peer's digest is another; null: it is not. */
+  /**
+   * The time at which some groups wake because the peer's digest differs, or null if the digests
+   * match.
+   */
   wakeMs: number | null = null;
 
   add(group: string, term: number): void {
@@ -384,7 +450,7 @@ class RestingGroups extends Map<string, number> {
   }
 }
 
-/** FNV-1a over the group's name and its term. */
+/** Returns the FNV-1a hash of a group's name and term. */
 function hashOf(group: string, term: number): number {
   let hash = 0x811c9dc5;
   for (let at = 0; at < group.length; at += 1) {

@@ -1,29 +1,43 @@
-/** Which members keep a group without a leader, for the errors of requests that need one. */
+/**
+ * This module describes which unreachable voters prevent a group from electing a leader, for use in
+ * error messages.
+ */
 
 import { listed } from "../../base/listed.ts";
 import type { Membership, ReplicaId } from "../raft/types.ts";
 
-/** A group without a leader for this long is more than an election under way. */
+/**
+ * A group that has had no leader for this long is no longer assumed to be in an ordinary election.
+ */
 export const LEADERLESS_MS = 1_000;
 
-export interface Hearing {
+export interface MemberContact {
   readonly self: ReplicaId;
   readonly membership: Membership;
-  /** Milliseconds since a member's process was last heard here. */
-  readonly silentMs: (id: ReplicaId) => number;
+  /** Returns the milliseconds since the last frame from a member's process. */
+  readonly msSinceLastContact: (id: ReplicaId) => number;
 }
 
 /**
- * The voters that are missing for a majority, such as `b2 (127.0.0.1:9102) and b3
- * (127.0.0.1:9103) not heard for 14 s`; null where enough of them are heard.
+ * Describes the voters that are missing for a majority, such as `b2 (127.0.0.1:9102) and b3
+ * (127.0.0.1:9103) not heard for 14 s`. Returns null if enough voters are reachable. Released
+ * clients look for the words "not heard", so they must not change.
  */
-export function missingQuorum({ self, membership, silentMs }: Hearing): string | null {
+export function missingQuorum(
+  { self, membership, msSinceLastContact }: MemberContact,
+): string | null {
   for (const voters of [membership.voters, membership.outgoing]) {
-    const silent = voters.filter((id) => id !== self && silentMs(id) > LEADERLESS_MS);
-    if (silent.length === 0 || 2 * (voters.length - silent.length) > voters.length) continue;
+    const unreachable = voters.filter((id) =>
+      id !== self && msSinceLastContact(id) > LEADERLESS_MS
+    );
+    if (unreachable.length === 0 || 2 * (voters.length - unreachable.length) > voters.length) {
+      continue;
+    }
     const { nodes } = membership;
-    const names = silent.map((id) => nodes[id] ? `${nodes[id].name} (${nodes[id].address})` : id);
-    const shortestMs = Math.min(...silent.map(silentMs));
+    const names = unreachable.map((id) =>
+      nodes[id] ? `${nodes[id].name} (${nodes[id].address})` : id
+    );
+    const shortestMs = Math.min(...unreachable.map(msSinceLastContact));
     const seconds = Math.max(1, Math.round(shortestMs / 1_000));
     return `${listed(names.sort())} not heard for ${seconds} s`;
   }

@@ -1,6 +1,7 @@
 /**
- * Requests that wait: a proposal for its entry to be applied, a read for its index. Every one is
- * settled exactly once.
+ * This module tracks a replica's pending requests. A proposal waits until its entry is applied, and
+ * a read waits until its read index is applied. Every request is settled (resolved or rejected)
+ * exactly once.
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
@@ -12,7 +13,7 @@ interface Proposal {
   resolve(applied: Applied): void;
   reject(error: TrilogError): void;
   /** Settles the proposal as soon as it is in the leader's log. */
-  readonly logged?: (id: LogId) => void;
+  readonly onAppended?: (id: LogId) => void;
 }
 
 interface AcceptedProposal extends Proposal {
@@ -24,8 +25,8 @@ interface Read {
   reject(error: TrilogError): void;
 }
 
-/** An answer that is held back, and its refusal. */
-interface Held {
+/** A response that is held back, with a function that rejects the request instead. */
+interface HeldResponse {
   settle(): void;
   reject(error: TrilogError): void;
 }
@@ -35,51 +36,60 @@ type Readable = Extract<Outcome, { kind: "readable" }>;
 type Rejected = Extract<Outcome, { kind: "rejected" }>;
 
 export class PendingRequests {
-  private lastRequest = 0;
-  /** Stepped into the core, not yet answered by it. */
-  private readonly asked = new Map<number, Proposal>();
-  /** In the log, not yet applied, by index. */
+  private lastRequestId = 0;
+  /** Proposals that the Raft core has neither accepted nor rejected yet. */
+  private readonly submitted = new Map<number, Proposal>();
+  /** Proposals that are in the log but not applied yet, by index. */
   private readonly inLog = new Map<Index, AcceptedProposal>();
   private readonly reads = new Map<number, Read>();
-  /** Confirmed reads that wait for the state machine, in order of arrival. */
+  /**
+   * Reads whose read index is known and that wait for the state machine to reach it, in order of
+   * arrival.
+   */
   private waitingReads: { readonly index: Index; readonly read: Read }[] = [];
-  /** Answers from a state that may be wrong (`divergence.ts`); null: they leave at once. */
-  private held: Held[] | null = null;
+  /**
+   * Responses that are held until a quorum confirms that it has the same state as this replica (see
+   * `divergence.ts`). The field is null if responses are sent immediately.
+   */
+  private heldResponses: HeldResponse[] | null = null;
 
   constructor(private readonly addressOf: (replica: ReplicaId | null) => string | undefined) {}
 
-  /** Until {@link release} no answer leaves that depends on the state. */
+  /** Holds all responses that depend on the state until {@link release} is called. */
   hold(): void {
-    this.held ??= [];
+    this.heldResponses ??= [];
   }
 
   release(): void {
-    const held = this.held ?? [];
-    this.held = null;
-    for (const answer of held) answer.settle();
+    const heldResponses = this.heldResponses ?? [];
+    this.heldResponses = null;
+    for (const response of heldResponses) response.settle();
   }
 
-  /** Opens a proposal; `step` gives it to the core under the request id. */
-  open(step: (requestId: number) => void): Promise<Applied> {
+  /** Registers a proposal. `step` must pass it to the Raft core under the given request id. */
+  addProposal(step: (requestId: number) => void): Promise<Applied> {
     return new Promise((resolve, reject) => {
-      const requestId = ++this.lastRequest;
-      this.asked.set(requestId, { resolve, reject });
+      const requestId = ++this.lastRequestId;
+      this.submitted.set(requestId, { resolve, reject });
       step(requestId);
     });
   }
 
-  /** Opens a proposal that is settled when the leader has it in its log, committed or not. */
-  openLogged(step: (requestId: number) => void): Promise<LogId> {
+  /**
+   * Registers a proposal that is settled as soon as it is in the leader's log, even if it is not
+   * committed.
+   */
+  addAppendOnlyProposal(step: (requestId: number) => void): Promise<LogId> {
     return new Promise((resolve, reject) => {
-      const requestId = ++this.lastRequest;
-      this.asked.set(requestId, { resolve: () => {}, reject, logged: resolve });
+      const requestId = ++this.lastRequestId;
+      this.submitted.set(requestId, { resolve: () => {}, reject, onAppended: resolve });
       step(requestId);
     });
   }
 
-  openRead(step: (requestId: number) => void): Promise<Index> {
+  addRead(step: (requestId: number) => void): Promise<Index> {
     return new Promise((resolve, reject) => {
-      const requestId = ++this.lastRequest;
+      const requestId = ++this.lastRequestId;
       this.reads.set(requestId, { resolve, reject });
       step(requestId);
     });
@@ -90,110 +100,126 @@ export class PendingRequests {
     return this.inLog.size > 0;
   }
 
-  accepted(outcome: Accepted): void {
-    const proposal = this.asked.get(outcome.requestId);
+  onAccepted(outcome: Accepted): void {
+    const proposal = this.submitted.get(outcome.requestId);
     if (proposal === undefined) return;
-    this.asked.delete(outcome.requestId);
-    if (proposal.logged !== undefined) return proposal.logged(outcome.id);
+    this.submitted.delete(outcome.requestId);
+    if (proposal.onAppended !== undefined) return proposal.onAppended(outcome.id);
     const { resolve, reject } = proposal;
     this.inLog.set(outcome.id.index, { resolve, reject, id: outcome.id });
   }
 
-  readable(outcome: Readable, applied: Index): void {
+  onReadable(outcome: Readable, applied: Index): void {
     const read = this.reads.get(outcome.requestId);
     if (read === undefined) return;
     this.reads.delete(outcome.requestId);
-    if (outcome.index <= applied) this.answerRead(read, outcome.index);
+    if (outcome.index <= applied) this.resolveRead(read, outcome.index);
     else this.waitingReads.push({ index: outcome.index, read });
   }
 
-  rejected(outcome: Rejected, group: string): void {
-    const request = this.asked.get(outcome.requestId) ?? this.reads.get(outcome.requestId);
-    this.asked.delete(outcome.requestId);
+  onRejected(outcome: Rejected, group: string): void {
+    const request = this.submitted.get(outcome.requestId) ?? this.reads.get(outcome.requestId);
+    this.submitted.delete(outcome.requestId);
     this.reads.delete(outcome.requestId);
-    const [code, act, state] = REJECTIONS[outcome.reason];
+    const [code, action, reason] = REJECTIONS[outcome.reason];
     const leader = code === "not_leader" ? this.addressOf(outcome.leader) : undefined;
-    request?.reject(new TrilogError(code, `Cannot ${act} ${group}: ${state}`, { leader }));
+    request?.reject(new TrilogError(code, `Cannot ${action} ${group}: ${reason}`, { leader }));
   }
 
-  /** An entry is applied: its proposal is done, or another term's entry took its place. */
-  applied(entry: Entry, answer: Packable): void {
+  /**
+   * Settles the proposal at an applied entry's index. The proposal fails if an entry of another
+   * term replaced it.
+   */
+  applied(entry: Entry, response: Packable): void {
     const proposal = this.inLog.get(entry.index);
     if (proposal === undefined) return;
     this.inLog.delete(entry.index);
     if (proposal.id.term === entry.term) {
-      const applied = { id: proposal.id, timeMs: entry.timeMs, answer };
-      if (this.held === null) proposal.resolve(applied);
-      else this.held.push({ settle: () => proposal.resolve(applied), reject: proposal.reject });
+      const applied = { id: proposal.id, timeMs: entry.timeMs, response };
+      if (this.heldResponses === null) proposal.resolve(applied);
+      else {this.heldResponses.push({
+          settle: () => proposal.resolve(applied),
+          reject: proposal.reject,
+        });}
     } else {
-      const message = "Cannot commit command: another leader's took its place";
+      const message = "Cannot commit command: another leader's entry replaced it";
       proposal.reject(new TrilogError("not_leader", message));
     }
   }
 
-  readsUpTo(applied: Index): void {
+  resolveReadsUpTo(applied: Index): void {
     if (this.waitingReads.length === 0) return;
     const waiting = this.waitingReads;
     this.waitingReads = [];
     for (const entry of waiting) {
-      if (entry.index <= applied) this.answerRead(entry.read, entry.index);
+      if (entry.index <= applied) this.resolveRead(entry.read, entry.index);
       else this.waitingReads.push(entry);
     }
   }
 
-  private answerRead(read: Read, index: Index): void {
-    if (this.held === null) read.resolve(index);
-    else this.held.push({ settle: () => read.resolve(index), reject: read.reject });
+  private resolveRead(read: Read, index: Index): void {
+    if (this.heldResponses === null) read.resolve(index);
+    else this.heldResponses.push({ settle: () => read.resolve(index), reject: read.reject });
   }
 
-  /** A snapshot has replaced these entries: whether they were in it is unknown. */
+  /**
+   * Rejects the proposals up to `index` with an unknown outcome, because a snapshot has replaced
+   * their entries.
+   */
   supersededBySnapshot(index: Index): void {
     for (const [at, proposal] of this.inLog) {
       if (at > index) continue;
       this.inLog.delete(at);
       proposal.reject(unknownOutcome("a snapshot replaced the log"));
     }
-    this.readsUpTo(index);
+    this.resolveReadsUpTo(index);
   }
 
   leadershipLost(group: string, leader: string | undefined): void {
     const error = unknownOutcome(`leadership of ${group} was lost`, leader);
-    const proposals = [...this.inLog.values(), ...this.held ?? []];
+    const proposals = [...this.inLog.values(), ...this.heldResponses ?? []];
     this.inLog.clear();
-    this.held = null;
+    this.heldResponses = null;
     for (const proposal of proposals) proposal.reject(error);
   }
 
   rejectAll(error: TrilogError): void {
-    const unknown = unknownOutcome("the replica is closing");
-    for (const proposal of this.inLog.values()) proposal.reject(unknown);
-    for (const answer of this.held?.splice(0) ?? []) answer.reject(unknown);
-    for (const request of this.asked.values()) request.reject(error);
+    const outcomeUnknownError = unknownOutcome("the replica is closing");
+    for (const proposal of this.inLog.values()) proposal.reject(outcomeUnknownError);
+    for (const response of this.heldResponses?.splice(0) ?? []) {
+      response.reject(outcomeUnknownError);
+    }
+    for (const request of this.submitted.values()) request.reject(error);
     for (const read of this.reads.values()) read.reject(error);
     for (const { read } of this.waitingReads) read.reject(error);
     this.inLog.clear();
-    this.asked.clear();
+    this.submitted.clear();
     this.reads.clear();
     this.waitingReads = [];
   }
 }
 
-function unknownOutcome(state: string, leader?: string): TrilogError {
-  return new TrilogError("outcome_unknown", `Cannot determine the outcome of command: ${state}`, {
+function unknownOutcome(reason: string, leader?: string): TrilogError {
+  return new TrilogError("outcome_unknown", `Cannot determine the outcome of command: ${reason}`, {
     leader,
   });
 }
 
-const REJECTIONS: Record<RejectReason, readonly [code: ErrorCode, act: string, state: string]> = {
-  not_leader: ["not_leader", "serve", "not its leader"],
-  leadership_lost: ["not_leader", "serve", "not its leader"],
-  transferring: ["not_leader", "serve", "leadership is being handed over"],
-  overloaded: ["overloaded", "write to", "too much is under way"],
-  not_ready: ["unavailable", "change members of", "its leader was just elected"],
-  membership_change_in_progress: [
-    "membership_change_in_progress",
-    "change members of",
-    "another change is under way",
-  ],
-  invalid_membership: ["invalid_membership", "change members of", "no such membership is possible"],
-};
+const REJECTIONS: Record<RejectReason, readonly [code: ErrorCode, action: string, reason: string]> =
+  {
+    not_leader: ["not_leader", "serve", "this server is not its leader"],
+    leadership_lost: ["not_leader", "serve", "this server is not its leader"],
+    transferring: ["not_leader", "serve", "leadership is being transferred"],
+    overloaded: ["overloaded", "write to", "too many writes are in flight"],
+    not_ready: ["unavailable", "change members of", "its leader was just elected"],
+    membership_change_in_progress: [
+      "membership_change_in_progress",
+      "change members of",
+      "another membership change is in progress",
+    ],
+    invalid_membership: [
+      "invalid_membership",
+      "change members of",
+      "the requested membership is invalid",
+    ],
+  };

@@ -1,7 +1,8 @@
 /**
- * What every server process of trilog is made of: a locked data directory with an identity, one
- * port for peers and clients, remote calls, and a host for Raft groups. `node.ts` runs one group
- * on it, a broker many.
+ * This module provides the parts that every trilog server process shares: a locked data directory
+ * with an identity, one port for peers and clients, RPC, and a host for Raft groups. `node.ts` runs
+ * one group on it, and a broker runs many. A `ServerProcess` is not an operating-system process: a
+ * server that is both manager and broker runs two of them in one program.
  */
 
 import { sleep, type Timer } from "../../base/clock.ts";
@@ -11,10 +12,10 @@ import { limits } from "../../base/limits.ts";
 import type { Histogram } from "../../base/metrics.ts";
 import { type NetCounters, newCounters } from "../net/counters.ts";
 import { noUsers, type UserDirectory } from "../net/credentials.ts";
-import { type HandshakePolicy, judgeByRecord, type RemoteIdentity } from "../net/handshake.ts";
+import { checkPeerRecord, type HandshakePolicy, type RemoteIdentity } from "../net/handshake.ts";
 import { type ClusterKeys, clusterKeys } from "../net/keys.ts";
 import { LoginAttempts } from "../net/login_attempts.ts";
-import { Mux, type Resident } from "../net/mux.ts";
+import { Mux, type PortIdentity } from "../net/mux.ts";
 import { bypassingOwnAddresses } from "../net/own_addresses.ts";
 import { TcpPeers } from "../net/peers.ts";
 import { RpcServer } from "../net/rpc.ts";
@@ -29,58 +30,81 @@ import {
   openDataDirectory,
 } from "../storage/identity.ts";
 import type { RequireKnownState } from "../storage/known_versions.ts";
-import { type HandOver, handOverLeaderships } from "./hand_over.ts";
+import { type LeadershipTransfer, transferLeaderships } from "./leadership_transfer.ts";
 import { Host, type HostOptions } from "./host.ts";
 
-type Surroundings = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
-type Hooks = "addressesOf" | "onMembership" | "onCorrupt" | "wantedLevel";
+type EnvironmentKeys = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
+type HookKeys = "addressesOf" | "onMembership" | "onCorrupt" | "targetLevel";
 
-export interface ProcessOptions extends Pick<HostOptions, Surroundings | Hooks> {
-  /** Node name such as `a1`. */
+export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | HookKeys> {
+  /** The node name, such as `a1`. */
   readonly name: string;
-  /** `host:port` to bind; port 0 picks one. */
+  /** The `host:port` to bind. Port 0 selects a free port. */
   readonly listen: string;
-  /** Address under which others dial this process; the bound one by default. */
+  /** The address at which others dial this process. The default is the bound address. */
   readonly advertise?: string | undefined;
-  /** A second `host:port` to bind, for clients from outside a port mapping. */
+  /** A second `host:port` to bind, for clients that connect through a port mapping. */
   readonly publicListen?: string | undefined;
-  /** The default gateways of its network: clients that connect from one are outside it. */
+  /**
+   * Returns the default gateways of the server's network. A client that connects from one of them
+   * is outside the network.
+   */
   readonly gateways?: () => readonly string[];
-  /** Where the other processes of the same server listen, by their advertised addresses. */
+  /**
+   * The bound addresses of the other processes of the same server, keyed by their advertised
+   * addresses.
+   */
   readonly siblings?: ReadonlyMap<string, string> | undefined;
-  /** Secret that the cluster's servers share, and that its keys are made of. */
+  /** The secret that the cluster's servers share and from which its keys are derived. */
   readonly token: string;
-  /** Whether clients without a credential are admitted; by default where the token is empty. */
+  /**
+   * Whether clients without a credential are admitted. By default they are admitted if the token is
+   * empty.
+   */
   readonly openToClients?: boolean;
-  /** Clients that may log in as users; none by default. */
+  /** The users that clients may log in as. By default there are none. */
   readonly users?: UserDirectory;
   readonly disk: Disk;
-  /** Most connections that others may have to this process; `limits.connections` by default. */
+  /** The maximum number of inbound connections. The default is `limits.connections`. */
   readonly maxConnections?: number;
   readonly newIdentity: () => string;
-  /** See `DataDirectoryOptions`. */
+  /** Throws if this build cannot read the stored state. See `DataDirectoryOptions`. */
   readonly requireKnownState?: RequireKnownState;
-  /** A process that has the port already, and shares it; `listen` is not used then. */
+  /**
+   * The "neighbour": another `ServerProcess` of the same server, which has already bound the port
+   * and shares it. If there is a neighbour, `listen` is ignored.
+   */
   readonly neighbour?: ServerProcess | undefined;
-  /** Where connections come from; the machine's network by default. */
+  /** The socket implementation. The default is the operating system's TCP. */
   readonly sockets?: Sockets;
-  /** Makes the host of the Raft groups; the simulator watches its own. */
+  /** Creates the host of the Raft groups. The simulator supplies one that it can observe. */
   readonly newHost?: (options: HostOptions) => Host;
-  /** How long the disk's syncs take, where that is counted. */
+  /** The histogram of disk sync durations, if they are measured. */
   readonly syncTimes?: Histogram;
-  /** Called once when the process must end: its disk failed, or its identity is refused by others. */
+  /**
+   * Called once when the process must exit because its disk failed or peers refuse its identity.
+   */
   readonly onFatal: (error: unknown) => void;
-  /** Why an identity of a node of this name was superseded, where that is known. */
-  readonly whyFormer?: (name: string) => string | undefined;
-  /** The highest level that this process takes part in; default: that of this build. */
+  /**
+   * Returns the reason why an identity with this node name was superseded (removed or replaced), if
+   * the reason is known.
+   */
+  readonly supersededReason?: (name: string) => string | undefined;
+  /**
+   * The highest feature level that this process supports. The default is the highest level of this
+   * build.
+   */
   readonly maxLevel?: number;
 }
 
-/** Start numbers are `counter * 2^20 + random`: two starts of one copied directory differ. */
+/**
+ * Each start of a process sends its peers the number `start counter * 2^20 + random nonce`. The
+ * nonce lets peers distinguish two copies of one data directory that have the same start counter.
+ */
 const START_NONCES = 2 ** 20;
 
-/** How the data directory of a process is opened. */
-export function openingOf(
+/** Returns the options with which a process opens its data directory. */
+export function directoryOptionsOf(
   { name, newIdentity: newReplicaId, requireKnownState = () => {}, maxLevel }: Pick<
     ProcessOptions,
     "name" | "newIdentity" | "requireKnownState" | "maxLevel"
@@ -94,27 +118,30 @@ export class ServerProcess {
   readonly directory: DataDirectory;
   readonly rpc: RpcServer;
   readonly caller: RpcClient;
-  /** The network, in which this server's advertised addresses lead to its own listeners. */
+  /**
+   * The sockets of this process. They connect to the server's own advertised addresses through its
+   * bound addresses.
+   */
   readonly sockets: Sockets;
   readonly peers: TcpPeers;
   readonly mux: Mux;
   readonly host: Host;
   readonly counters: NetCounters = newCounters();
-  /** The highest level that this process takes part in. */
+  /** The highest feature level that this process supports. */
   readonly maxLevel: number;
-  /** The same of each peer, as its last handshake said. */
+  /** The highest feature level that each peer supports, according to its last handshake. */
   private readonly peerLevels = new Map<ReplicaId, number>();
   private storeTimer: Timer | null = null;
-  /** What the port needs of this process. */
-  private readonly resident: Resident;
-  /** Address that others dial; set by {@link listen}. */
+  /** This process's registration with the port multiplexer. */
+  private readonly portIdentity: PortIdentity;
+  /** The address that others dial. It is set by {@link listen}. */
   address = "";
-  /** Address really bound; set by {@link listen}. */
+  /** The address that is actually bound. It is set by {@link listen}. */
   bound = "";
 
   /**
-   * Opens the data directory, which serves no other `role` (such as `broker`) from then on; throws
-   * what `openDataDirectory` throws.
+   * Opens the data directory and ties it permanently to `role`, such as `broker`. Throws the errors
+   * of `openDataDirectory`.
    */
   constructor(readonly options: ProcessOptions, role: string) {
     const { clock, random, logger, disk } = options;
@@ -123,9 +150,9 @@ export class ServerProcess {
       (address) => address === this.address ? this.bound : options.siblings?.get(address),
     );
     this.maxLevel = options.maxLevel ?? HIGHEST_LEVEL;
-    this.directory = openDataDirectory(disk, openingOf(options, role));
+    this.directory = openDataDirectory(disk, directoryOptionsOf(options, role));
     this.directory.onFailed = (error) => options.onFatal(error);
-    this.storeLater();
+    this.scheduleStoreRetry();
     const keys = clusterKeys(options.token);
     const policy = this.policy(random.below(START_NONCES), keys);
     const { counters } = this;
@@ -140,13 +167,13 @@ export class ServerProcess {
       counters,
       sockets,
       onRefused: (error) => {
-        if (ENDING.includes(error.code)) options.onFatal(this.withAdvice(error));
+        if (FATAL_REFUSALS.includes(error.code)) options.onFatal(this.withAdvice(error));
       },
     });
     const { rpc, peers } = this;
     const { maxConnections = limits.connections, users = noUsers } = options;
     const { openToClients = options.token === "" } = options;
-    this.resident = { policy, peers };
+    this.portIdentity = { policy, peers };
     this.mux = options.neighbour?.mux ?? new Mux({
       policy,
       admission: { keys, anonymous: openToClients, users, attempts: new LoginAttempts(clock) },
@@ -176,16 +203,16 @@ export class ServerProcess {
       electionTimeoutMs: options.electionTimeoutMs,
       onFatal: (error) => options.onFatal(this.withAdvice(error)),
       address: () => this.address,
-      onAddress: (peer, address) => this.peers.noteAddress(peer, address),
-      onLevel: (level) => this.directory.reachLevel(level),
-      wantedLevel: options.wantedLevel,
+      onAddress: (peer, address) => this.peers.addReportedAddress(peer, address),
+      onLevel: (level) => this.directory.raiseLevel(level),
+      targetLevel: options.targetLevel,
       addressesOf: options.addressesOf,
       onCorrupt: options.onCorrupt,
       onMembership: (...change) => options.onMembership?.(...change),
     });
   }
 
-  /** The highest level that a peer takes part in, as its last handshake said; null before the first. */
+  /** Returns the highest feature level that a peer supports, or null before its first handshake. */
   levelOfPeer(id: ReplicaId): number | null {
     return id === this.directory.replicaId ? this.maxLevel : this.peerLevels.get(id) ?? null;
   }
@@ -194,14 +221,16 @@ export class ServerProcess {
     return id === this.directory.replicaId || this.peers.hasConnection(id);
   }
 
-  /** Binds the port, or joins the neighbour's, and serves; returns the address really bound. */
+  /**
+   * Binds the port, or shares the neighbour's port, and starts serving. Returns the bound address.
+   */
   listen(): string {
     const { listen, publicListen, advertise, neighbour } = this.options;
     if (neighbour === undefined) {
       this.bound = this.mux.listen(listen);
       if (publicListen !== undefined) this.mux.listenPublicly(publicListen);
     } else {
-      this.mux.share(this.resident);
+      this.mux.share(this.portIdentity);
       neighbour.rpc.neighbour = this.rpc;
       this.bound = neighbour.bound;
     }
@@ -209,31 +238,31 @@ export class ServerProcess {
     return this.bound;
   }
 
-  /** An identity was replaced: its connections are refused from now on. */
+  /** Records that an identity was replaced, and refuses its connections from now on. */
   supersede(id: ReplicaId): void {
     this.directory.supersede(id);
-    this.storeLater();
+    this.scheduleStoreRetry();
     this.peers.forget(id);
     const message = `Cannot admit ${id}: it is no longer a member`;
     this.mux.disconnect(id, new TrilogError("superseded", message));
   }
 
   /**
-   * Hands over what this process leads; waits up to `patienceMs` until other voters lead it, and
-   * not for one that is gone.
+   * Transfers all leaderships of this process and waits up to `timeoutMs` for the transfers to
+   * finish. It does not wait for a target that has disconnected.
    */
-  async handOver(patienceMs: number): Promise<void> {
+  async transferLeaderships(timeoutMs: number): Promise<void> {
     const { clock } = this.options;
-    const endMs = clock.monotonicMs() + patienceMs;
-    const begun = this.startHandOver();
-    const isUnderWay = () =>
-      begun.some(({ replica, to }) => replica.isLeader && this.peers.isConnected(to));
-    while (isUnderWay() && clock.monotonicMs() < endMs) await sleep(clock, 5);
+    const endMs = clock.monotonicMs() + timeoutMs;
+    const transfers = this.startLeadershipTransfers();
+    const isInProgress = () =>
+      transfers.some(({ replica, to }) => replica.isLeader && this.peers.isConnected(to));
+    while (isInProgress() && clock.monotonicMs() < endMs) await sleep(clock, 5);
   }
 
-  /** Begins to hand over what this process leads; does not wait. */
-  startHandOver(): HandOver[] {
-    return handOverLeaderships(this.host.replicas(), (id) => this.peers.isConnected(id));
+  /** Starts transferring all leaderships of this process without waiting. */
+  startLeadershipTransfers(): LeadershipTransfer[] {
+    return transferLeaderships(this.host.replicas(), (id) => this.peers.isConnected(id));
   }
 
   /** Closes groups, connections and the data directory, in that order. */
@@ -242,13 +271,15 @@ export class ServerProcess {
     this.host.stop();
     this.storeTimer?.cancel();
     if (this.options.neighbour === undefined) await this.mux.close(STOP_GRACE_MS);
-    else this.mux.leave(this.resident);
+    else this.mux.leave(this.portIdentity);
     this.peers.close();
     this.caller.close();
     this.directory.close();
   }
 
-  /** Ends a process that never listened, at once: its directory may be opened again. */
+  /**
+   * Immediately closes a process that never listened, so that its directory can be opened again.
+   */
   abandon(): void {
     this.host.stop();
     this.storeTimer?.cancel();
@@ -270,81 +301,95 @@ export class ServerProcess {
         name: directory.name,
         startCounter,
       }),
-      admitPeer: (peer) => this.judge(peer),
+      admitPeer: (peer) => this.checkPeer(peer),
     };
   }
 
-  /** A superseded or rolled-back identity is refused by name. */
-  private judge(peer: RemoteIdentity): TrilogError | null {
+  /**
+   * Returns the error with which to refuse a peer, or null to admit it. Superseded and rolled-back
+   * identities are refused.
+   */
+  private checkPeer(peer: RemoteIdentity): TrilogError | null {
     const { directory } = this;
     const id = peer.replicaId;
     if (id === null || id === directory.replicaId) return null;
     const record = directory.peerRecord(id);
     const { highestStartCounter } = record;
-    const why = record.superseded ? this.options.whyFormer?.(peer.name) : undefined;
-    const refusal = judgeByRecord(peer, record, why) ?? judgeLevel(peer, directory.level);
+    const reason = record.superseded ? this.options.supersededReason?.(peer.name) : undefined;
+    const refusal = checkPeerRecord(peer, record, reason) ?? checkPeerLevel(peer, directory.level);
     if (refusal !== null) return refusal;
-    const starts = Math.floor(peer.startCounter / START_NONCES);
-    // One start a second for half a year. What is remembered is never lowered, so an absurd number
-    // would keep the real peer out for good.
+    const startCount = Math.floor(peer.startCounter / START_NONCES);
+    // The limit allows one start per second for half a year. Without a limit, an absurdly high
+    // number would lock the real peer out permanently, because the remembered number is never
+    // lowered.
     if (peer.startCounter > highestStartCounter + 2 ** 24 * START_NONCES) {
-      const state = `no directory was started ${starts} times`;
-      return new TrilogError("bad_handshake", `Cannot admit ${peer.name} (${id}): ${state}`);
+      const detail = `its start count of ${startCount} is implausible`;
+      return new TrilogError("bad_handshake", `Cannot admit ${peer.name} (${id}): ${detail}`);
     }
-    const sameStart = starts === Math.floor(highestStartCounter / START_NONCES);
-    if (sameStart && peer.startCounter !== highestStartCounter) {
+    const isSameStartCount = startCount === Math.floor(highestStartCounter / START_NONCES);
+    if (isSameStartCount && peer.startCounter !== highestStartCounter) {
       const message = `Cannot admit ${peer.name} (${id}): its data directory was rolled back, ` +
         "another start with the same number was seen";
       return new TrilogError("rolled_back", message);
     }
     this.peerLevels.set(id, levelOf(peer));
     directory.rememberPeerStart(id, peer.startCounter);
-    this.storeLater();
+    this.scheduleStoreRetry();
     return null;
   }
 
-  /** What a full disk has not taken is offered to it again until it does. */
-  private storeLater(): void {
+  /**
+   * Periodically retries the identity updates that a full disk has refused, until they are stored.
+   */
+  private scheduleStoreRetry(): void {
     if (!this.directory.hasUnstored || this.storeTimer !== null) return;
-    this.storeTimer = this.options.clock.after(STORE_AGAIN_MS, () => {
+    this.storeTimer = this.options.clock.after(STORE_RETRY_MS, () => {
       this.storeTimer = null;
       try {
-        this.directory.storeWaiting();
+        this.directory.storePending();
       } catch (error) {
         return this.options.onFatal(error);
       }
-      this.storeLater();
+      this.scheduleStoreRetry();
     });
   }
 
-  /** Where an operator has to act, the error says what to do. */
+  /** Adds advice to errors that require action from an operator. */
   private withAdvice(error: unknown): unknown {
     const advice = error instanceof TrilogError ? ADVICE[error.code] : undefined;
     if (advice === undefined) return error;
-    const { code, message: state } = error as TrilogError;
-    const message = `Cannot take part as ${this.options.name}: ${code}: ${state}. ${advice}`;
+    const { code, message: detail } = error as TrilogError;
+    const message = `Cannot run as ${this.options.name}: ${code}: ${detail}. ${advice}`;
     return new TrilogError(code, message, { cause: error });
   }
 }
 
-const MOVE = "Move its data directory away; it then returns with a new identity";
+const MOVE_DIRECTORY_ADVICE =
+  "Move its data directory away and start it again; it will rejoin with a new identity";
 const ADVICE: { readonly [Code in ErrorCode]?: string } = {
-  superseded: MOVE,
-  rolled_back: MOVE,
-  // Its log is sound; without a majority for another state, its files may be the right ones.
-  diverged:
-    "Start it again: it makes its state from its log anew. Only if it ends like this again " +
-    "while the others agree, move its data directory away",
+  superseded: MOVE_DIRECTORY_ADVICE,
+  rolled_back: MOVE_DIRECTORY_ADVICE,
+  // The log is intact. Unless a majority has a different state, these files may be the correct
+  // ones.
+  diverged: "Start it again to rebuild its state from its log. Move its data directory away only " +
+    "if it fails like this again while the other servers agree",
 };
-/** Refusals by a peer that hold for as long as this process runs. */
-const ENDING: readonly ErrorCode[] = ["superseded", "rolled_back", "unsupported_version"];
+/**
+ * The error codes with which a peer refuses this process permanently, and which are therefore
+ * fatal.
+ */
+const FATAL_REFUSALS: readonly ErrorCode[] = ["superseded", "rolled_back", "unsupported_version"];
 const STOP_GRACE_MS = 500;
-const STORE_AGAIN_MS = 1_000;
+const STORE_RETRY_MS = 1_000;
 
-/** A build that does not know the level of what is stored here could not read it. */
-function judgeLevel({ name, replicaId, ...peer }: RemoteIdentity, level: number) {
+/**
+ * Refuses a peer that does not support the feature level of the local data, because the peer could
+ * not read that data.
+ */
+function checkPeerLevel({ name, replicaId, ...peer }: RemoteIdentity, level: number) {
   if (levelOf(peer) >= level) return null;
-  const state = `its trilog takes part up to level ${levelOf(peer)}, and the cluster has level ` +
-    `${level}: start a newer one there`;
-  return new TrilogError("unsupported_version", `Cannot admit ${name} (${replicaId}): ${state}`);
+  const detail =
+    `its version of trilog supports feature levels up to ${levelOf(peer)}, but the cluster ` +
+    `is at level ${level}. Upgrade trilog on that server`;
+  return new TrilogError("unsupported_version", `Cannot admit ${name} (${replicaId}): ${detail}`);
 }

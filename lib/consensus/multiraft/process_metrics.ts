@@ -1,26 +1,38 @@
-/** What any server process counts: its disk, its network, and the groups that live in it. */
+/**
+ * This module reports the metrics that every server process has: those of its disk, its network and
+ * its Raft groups.
+ */
 
-import { histogramSamples, type MetricFamily, type Sample, single } from "../../base/metrics.ts";
+import {
+  histogramSamples,
+  type MetricFamily,
+  type Sample,
+  singleSampleFamily,
+} from "../../base/metrics.ts";
 import { VERSION } from "../../base/version.ts";
 import type { ServerProcess } from "./process.ts";
 
-/** A follower that lacks no more than this is not behind: its next answers are on their way. */
-const BEHIND_ENTRIES = 100;
+/**
+ * A follower that lags by at most this many entries is not reported, because its acknowledgements
+ * are normally in flight.
+ */
+const MIN_REPORTED_LAG = 100;
 
-export function processFamilies({ host, rpc, counters, options }: ServerProcess): MetricFamily[] {
-  const sums = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
-  const behind: Sample[] = [];
+export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
+  const { host, options } = process;
+  const totals = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
+  const lagSamples: Sample[] = [];
   for (const replica of host.replicas()) {
     const { commit, last, applied, progress } = replica.status();
     for (const { id, match } of progress) {
       const value = last.index - match;
       const labels = ["group", replica.group, "replica", id];
-      if (value > BEHIND_ENTRIES) behind.push({ suffix: "", labels, value });
+      if (value > MIN_REPORTED_LAG) lagSamples.push({ suffix: "", labels, value });
     }
-    sums.groups += 1;
-    sums.led += Number(replica.isLeader);
-    sums.uncommitted += last.index - commit;
-    sums.unapplied += commit - applied;
+    totals.groups += 1;
+    totals.led += Number(replica.isLeader);
+    totals.uncommitted += last.index - commit;
+    totals.unapplied += commit - applied;
   }
   const freeBytes = options.disk.freeBytes();
   return [
@@ -30,39 +42,89 @@ export function processFamilies({ host, rpc, counters, options }: ServerProcess)
       help: "Always 1; the version of the program is a label.",
       samples: [{ suffix: "", labels: ["version", VERSION], value: 1 }],
     },
-    ...(freeBytes === null
-      ? []
-      : [single("gauge", "trilog_disk_free_bytes", "Free space for the data.", freeBytes)]),
+    ...(freeBytes === null ? [] : [
+      singleSampleFamily(
+        "gauge",
+        "trilog_disk_free_bytes",
+        "Free space on the data directory's disk.",
+        freeBytes,
+      ),
+    ]),
     {
       name: "trilog_replica_behind_entries",
       type: "gauge",
-      help: "Log entries that a follower lacks, for groups led from here; only large numbers.",
-      samples: behind,
+      help: "Log entries by which a follower lags, for groups that this server leads. Small lags " +
+        "are omitted.",
+      samples: lagSamples,
     },
     ...(options.syncTimes === undefined ? [] : [{
       name: "trilog_disk_sync_seconds",
       type: "histogram" as const,
-      help: "Time of one sync of a file.",
+      help: "Duration of one file sync.",
       samples: histogramSamples(options.syncTimes),
     }]),
-    single("gauge", "trilog_groups", "Raft groups with a replica here.", sums.groups),
-    single("gauge", "trilog_groups_led", "Raft groups led from here.", sums.led),
-    single("gauge", "trilog_uncommitted_entries", "Entries not committed.", sums.uncommitted),
-    single("gauge", "trilog_unapplied_entries", "Committed entries not applied.", sums.unapplied),
-    single("gauge", "trilog_running_calls", "Remote calls being answered.", rpc.running),
-    single("gauge", "trilog_connections", "Open connections.", counters.connections),
-    single("counter", "trilog_received_bytes_total", "Bytes from the network.", counters.bytesIn),
-    single("counter", "trilog_sent_bytes_total", "Bytes to the network.", counters.bytesOut),
-    single(
+    ...groupFamilies(totals),
+    ...networkFamilies(process),
+  ];
+}
+
+function groupFamilies(
+  totals: Record<"groups" | "led" | "uncommitted" | "unapplied", number>,
+): MetricFamily[] {
+  return [
+    singleSampleFamily(
+      "gauge",
+      "trilog_groups",
+      "Raft groups with a replica on this server.",
+      totals.groups,
+    ),
+    singleSampleFamily(
+      "gauge",
+      "trilog_groups_led",
+      "Raft groups that this server leads.",
+      totals.led,
+    ),
+    singleSampleFamily(
+      "gauge",
+      "trilog_uncommitted_entries",
+      "Log entries that are not committed yet.",
+      totals.uncommitted,
+    ),
+    singleSampleFamily(
+      "gauge",
+      "trilog_unapplied_entries",
+      "Committed entries that are not applied yet.",
+      totals.unapplied,
+    ),
+  ];
+}
+
+function networkFamilies({ rpc, counters }: ServerProcess): MetricFamily[] {
+  return [
+    singleSampleFamily("gauge", "trilog_running_calls", "Remote calls in progress.", rpc.running),
+    singleSampleFamily("gauge", "trilog_connections", "Open connections.", counters.connections),
+    singleSampleFamily(
+      "counter",
+      "trilog_received_bytes_total",
+      "Bytes received from the network.",
+      counters.bytesIn,
+    ),
+    singleSampleFamily(
+      "counter",
+      "trilog_sent_bytes_total",
+      "Bytes sent to the network.",
+      counters.bytesOut,
+    ),
+    singleSampleFamily(
       "counter",
       "trilog_dropped_frames_total",
-      "Frames dropped for lack of a connection or of room in its queue.",
+      "Frames dropped because there was no connection or its send queue was full.",
       counters.dropped,
     ),
-    single(
+    singleSampleFamily(
       "counter",
       "trilog_refused_connections_total",
-      "Connections refused, or closed for bytes that make no sense.",
+      "Connections that were refused, or closed because of malformed data.",
       counters.refused + counters.malformed,
     ),
   ];

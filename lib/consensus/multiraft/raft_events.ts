@@ -1,7 +1,8 @@
 /**
- * What happened lately in the Raft groups of a process, for people who watch one. Elections, new
- * members and received snapshots are always noted. Messages, appends and commits are noted for a
- * group while a page or a command watches it. Otherwise an input costs a few comparisons.
+ * This module records recent events in the Raft groups of a process, for the dashboard and the
+ * command line. Role changes, membership changes and received snapshots are always recorded.
+ * Messages, appends and commits are recorded only while someone watches the group. Otherwise each
+ * input costs only a few comparisons.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -10,20 +11,20 @@ import type { Input, Membership, Message, Ready, ReplicaId, Role } from "../raft
 import type { ReplicaObserver } from "./replica_types.ts";
 
 export interface RaftEvent {
-  /** Counts the events of this process. */
+  /** The sequence number of the event within this process. */
   readonly sequence: number;
   /** Milliseconds since 1970. */
   readonly atMs: number;
   readonly group: string;
-  /** What happens here, or the kind of a message that leaves. */
+  /** The kind of local event, or the kind of an outgoing message. */
   readonly kind: "role" | "members" | "snapshot" | "append" | "commit" | Message["kind"];
   readonly to: ReplicaId | null;
   readonly text: string;
 }
 
-/** The newest events that are kept: some hundred kilobytes at most. */
-const MOST_EVENTS = 2_000;
-/** A group counts as watched for so long after the last look at it. */
+/** The number of events that are kept. They take a few hundred kilobytes at most. */
+const MAX_EVENTS = 2_000;
+/** A group counts as watched for this long after its events were last requested. */
 const WATCHED_MS = 3_000;
 
 export class RaftEvents {
@@ -33,20 +34,23 @@ export class RaftEvents {
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs" | "wallMs">) {}
 
-  /** Events of a group after a sequence number, the oldest first; details come from now on. */
-  look(group: string, after: number): RaftEvent[] {
+  /**
+   * Returns a group's events after a sequence number, oldest first, and starts recording detailed
+   * events for the group.
+   */
+  poll(group: string, after: number): RaftEvent[] {
     const nowMs = this.clock.monotonicMs();
     for (const [other, untilMs] of this.watchedUntilMs) {
       if (untilMs < nowMs) this.watchedUntilMs.delete(other);
     }
     this.watchedUntilMs.set(group, nowMs + WATCHED_MS);
-    const held = this.ring.length;
-    const from = (at: number) => this.ring[(this.lastSequence + at) % held];
-    return Array.from({ length: held }, (_, at) => from(at))
+    const count = this.ring.length;
+    const eventAt = (at: number) => this.ring[(this.lastSequence + at) % count];
+    return Array.from({ length: count }, (_, at) => eventAt(at))
       .filter((event) => event.group === group && event.sequence > after);
   }
 
-  /** An observer for a group that passes all on to `inner`. */
+  /** Returns an observer that records a group's events and forwards every call to `inner`. */
   observer(group: string, inner: ReplicaObserver | undefined): ReplicaObserver {
     return new GroupObserver(this, group, inner);
   }
@@ -56,10 +60,10 @@ export class RaftEvents {
     return untilMs !== undefined && this.clock.monotonicMs() < untilMs;
   }
 
-  note(group: string, kind: RaftEvent["kind"], to: ReplicaId | null, text: string): void {
+  record(group: string, kind: RaftEvent["kind"], to: ReplicaId | null, text: string): void {
     const sequence = this.lastSequence + 1;
     const event = { sequence, atMs: this.clock.wallMs(), group, kind, to, text };
-    this.ring[this.lastSequence % MOST_EVENTS] = event;
+    this.ring[this.lastSequence % MAX_EVENTS] = event;
     this.lastSequence = sequence;
   }
 }
@@ -84,14 +88,14 @@ class GroupObserver implements ReplicaObserver {
     const { membership } = raft;
     if (membership !== this.membership) {
       if (this.membership !== null) {
-        this.events.note(this.group, "members", null, membersOf(membership));
+        this.events.record(this.group, "members", null, membersOf(membership));
       }
       this.membership = membership;
     }
     if (raft.role === this.role && raft.term === this.term) return;
     this.role = raft.role;
     this.term = raft.term;
-    this.events.note(this.group, "role", null, `${raft.role} in term ${raft.term}`);
+    this.events.record(this.group, "role", null, `${raft.role} in term ${raft.term}`);
   }
 
   ready(ready: Ready, raft: Raft): void {
@@ -99,21 +103,23 @@ class GroupObserver implements ReplicaObserver {
     const { events, group } = this;
     if (ready.snapshot !== null) {
       const { index, term } = ready.snapshot.last;
-      events.note(group, "snapshot", null, `up to entry ${index} of term ${term}`);
+      events.record(group, "snapshot", null, `up to entry ${index} of term ${term}`);
     }
     if (!events.isWatched(group)) return;
     const { entries, committed, messages, messagesAfterSync } = ready;
-    if (entries.length > 0) events.note(group, "append", null, indexesOf(entries));
+    if (entries.length > 0) events.record(group, "append", null, indexesOf(entries));
     for (const list of [messages, messagesAfterSync]) {
-      for (const message of list) events.note(group, message.kind, message.to, textOf(message));
+      for (const message of list) events.record(group, message.kind, message.to, textOf(message));
     }
-    if (committed.length > 0) events.note(group, "commit", null, indexesOf(committed));
+    if (committed.length > 0) events.record(group, "commit", null, indexesOf(committed));
   }
 }
 
 function membersOf({ voters, learners, nodes }: Membership): string {
-  const named = (ids: readonly ReplicaId[]) => ids.map((id) => nodes[id]?.name ?? id).join(", ");
-  return `voters ${named(voters)}${learners.length === 0 ? "" : `; learners ${named(learners)}`}`;
+  const namesOf = (ids: readonly ReplicaId[]) => ids.map((id) => nodes[id]?.name ?? id).join(", ");
+  return `voters ${namesOf(voters)}${
+    learners.length === 0 ? "" : `; learners ${namesOf(learners)}`
+  }`;
 }
 
 function indexesOf(entries: readonly { readonly index: number }[]): string {
@@ -121,14 +127,14 @@ function indexesOf(entries: readonly { readonly index: number }[]): string {
   return first === last ? `entry ${first}` : `entries ${first} to ${last}`;
 }
 
-/** What a message says beside its kind and its receiver. */
+/** Describes the content of a message, apart from its kind and receiver. */
 function textOf(message: Message): string {
   switch (message.kind) {
     case "vote_request":
       return `${message.preVote ? "pre-vote" : "vote"} for term ${message.term}`;
     case "vote_response": {
-      const answer = message.granted ? "granted" : "denied";
-      return `${message.preVote ? "pre-vote" : "vote"} ${answer} for term ${message.requestTerm}`;
+      const response = message.granted ? "granted" : "denied";
+      return `${message.preVote ? "pre-vote" : "vote"} ${response} for term ${message.requestTerm}`;
     }
     case "append_request":
       return message.entries.length === 0

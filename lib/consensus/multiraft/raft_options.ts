@@ -1,4 +1,4 @@
-/** The settings of a core in production. */
+/** This module builds the production settings of a Raft core. */
 
 import { limits } from "../../base/limits.ts";
 import type { RaftOptions } from "../raft/types.ts";
@@ -6,7 +6,7 @@ import type { RaftOptions } from "../raft/types.ts";
 /** See `RaftOptions`. */
 export type LeaseOptions = Pick<RaftOptions, "leaseMs" | "clockErrorRatio" | "formerLeaseMs">;
 
-/** Raft settings for one election timeout and heartbeat interval, with the limits filled in. */
+/** Returns the Raft settings for the given timing, with the default limits. */
 export function raftOptions(
   timing: { readonly electionTimeoutMs: number; readonly heartbeatMs: number },
   lease: LeaseOptions = { leaseMs: 0, clockErrorRatio: 0 },

@@ -1,35 +1,42 @@
 /**
- * A replica that was removed from its group, deleted, and created again under the same identity has
- * forgotten its term, the vote it gave there and the entries it acknowledged. If a member that
- * missed the removal asks it again, old membership and new could both find a majority. The removal
- * itself gives the remedy: it was committed at some position, and from then on only a replica
- * that holds that position can win an election. So this replica hears no leader of a lower
- * term, votes for no candidate whose log ends before it, and wins no election before its own log
- * reaches it: the old membership, which it receives first, may name it as a voter.
+ * This module keeps a re-created replica from violating Raft's safety. A replica that was removed
+ * from its group, deleted, and created again under the same identity has forgotten its term, its
+ * vote and the entries that it acknowledged. If a member that missed the removal contacts it, both
+ * the old and the new membership could reach a majority.
+ *
+ * The "rejoin fence" is a committed log position at or after the removal. Only a replica whose log
+ * contains that position can legitimately win an election. The re-created replica therefore ignores
+ * leaders of a lower term, and votes for no candidate whose log ends before the fence. It also wins
+ * no election until its own log reaches the fence, because the old membership, which it receives
+ * first, may list it as a voter.
  */
 
 import type { Input, LogId, Message } from "../raft/types.ts";
 
 /**
- * Whether a replica created again, whose log ends at `ownLast`, must not hear `message`; to its sender it
- * is as good as lost. Votes of others count as soon as its own log holds the position, whatever term
- * the voters are in: one that has heard nothing yet answers in term 0.
+ * Whether a re-created replica whose log ends at `localLast` must ignore `message`. To the sender,
+ * the message appears lost. Votes count as soon as the replica's log reaches the fence, regardless
+ * of the voter's term, because a voter that has received nothing yet responds in term 0.
  */
-export function isBelowFence(rejoinFence: LogId, message: Message, ownLast: LogId): boolean {
+export function isBelowFence(rejoinFence: LogId, message: Message, localLast: LogId): boolean {
   switch (message.kind) {
     case "vote_request":
       return message.term < rejoinFence.term || isBefore(message.last, rejoinFence);
     case "vote_response":
-      return isBefore(ownLast, rejoinFence);
+      return isBefore(localLast, rejoinFence);
     default:
       return message.term < rejoinFence.term;
   }
 }
 
-/** Whether an input is a message that a replica with that rejoin fence must not hear. */
-export function isHiddenBy(rejoinFence: LogId | undefined, input: Input, ownLast: LogId): boolean {
+/** Whether an input is a message that a replica with this rejoin fence must ignore. */
+export function isFencedInput(
+  rejoinFence: LogId | undefined,
+  input: Input,
+  localLast: LogId,
+): boolean {
   return rejoinFence !== undefined && input.kind === "message" &&
-    isBelowFence(rejoinFence, input.message, ownLast);
+    isBelowFence(rejoinFence, input.message, localLast);
 }
 
 function isBefore(left: LogId, right: LogId): boolean {

@@ -1,38 +1,46 @@
 /**
- * Entries of a replica's own log that can no longer be read are asked for from the other members
- * and their segment is written again, while the replica goes on: it leads, commits and serves what
- * is whole. A follower that needs the damaged entries waits for them.
+ * This module repairs corrupt entries in a replica's log. It requests the entries from other
+ * members and rewrites their segment. Meanwhile the replica continues to lead, commit and serve
+ * intact entries. A follower that needs the corrupt entries waits for them.
  *
- * Any member may answer. An entry of the same index and term is the same entry in every log (log
- * matching, paper 5.3), and the terms of the whole log are in memory, so an answer is checked
- * against them and need not be committed.
+ * Any member may supply the entries. Entries with the same index and term are identical in every
+ * log (log matching, section 5.3 of the Raft paper). The terms of the whole log are in memory, so a
+ * response is validated against them and need not be committed.
  *
- *   whole      nothing is known to be damaged
- *   asking     a member has been asked for the first damaged entries; the next one is asked when it
- *              has none of them, or is silent. After two rounds, four, eight and so on a leader hands
- *              over: the log of the next one may begin behind them, with a state that contains them.
- *              One that applies nothing meanwhile does so after each round from the second on
- *   given up   every member has answered in one round that it has none of them, and the log cannot
- *              do without them: `corrupt`, and the replica is quarantined. While a member is silent
- *              it may still have them. A replica without which the others are no quorum is never
- *              given up: they could not rebuild it
+ * A repair is in one of three states:
+ * - Idle: No corruption is known.
+ * - Requesting: One member has been asked for the first corrupt entries. The next member is asked
+ *   if it lacks them or does not respond. After 2, 4, 8, ... failed rounds a leader transfers
+ *   leadership, because the next leader may have a snapshot that covers the entries. A leader that
+ *   cannot apply anything meanwhile tries this after every round from the second on.
+ * - Failed: In one round every member has responded that it lacks the entries, and the log still
+ *   needs them. The replica fails with `corrupt` and is quarantined. A replica never fails this way
+ *   if the others have no quorum without it, because they could not rebuild it.
  *
- * Steps, and what a crash, a loss or a change means for them:
- * - a read fails, and the newest segment is closed if need be: the rot is met again
- * - the segment is walked up to the next live entry: nothing was changed
- * - `entriesWanted` to one member after the other: asked again after 500 ms, the next member first
- * - `entries`, index and term are compared: what does not fit counts as "has none"
- * - the entries wait in memory, then the segment is replaced: the damage is as before, or gone
- * - no room for the new segment: they are asked for again, as from members that are silent
- * - the log changed meanwhile: what was superseded or removed is not asked for any more
- * - every member has none of them: `corrupt`; the replica is quarantined and rebuilt
- * - the same, for a follower's uncommitted entries: asked again, since its leader has or replaces
- *   them
- * - the same, where compaction is `previous` and a state is later: the log is trimmed to that state
- * - the same, and without this replica the others are no quorum: it goes on without them
- * - a member is silent: it may have them, so the repair goes on, and so does the leader
- * - a leader has asked all members 2, 4, 8, ... times in vain: it hands over
- * - the same, twice or more, and it has applied nothing meanwhile: it tries to hand over each time
+ * Steps, and the effect of a crash, a lost message or a concurrent change on each:
+ * - A read fails, and the newest segment is closed if necessary: After a crash the corruption is
+ *   detected again.
+ * - The segment is scanned up to the next live entry: Nothing has been changed yet.
+ * - The entries are requested from one member at a time: After 500 ms the next member is asked.
+ * - The response is validated by index and term: A mismatch counts as if the member lacked the
+ *   entries.
+ * - The entries are buffered, and then the segment is replaced: After a crash the corruption is
+ *   unchanged or fully repaired.
+ * - There is no space for the new segment: The entries are requested again, as after a timeout.
+ * - The log has changed meanwhile: Entries that were overwritten or removed are no longer
+ *   requested.
+ * - No member has the entries: The replica fails with `corrupt`, and is quarantined and rebuilt.
+ * - No member has a follower's uncommitted entries: The follower asks again, because its leader
+ *   will supply or overwrite them.
+ * - No member has the entries, but a checkpoint covers them under `previous` compaction: The log is
+ *   trimmed to that checkpoint.
+ * - No member has the entries, and the others have no quorum without this replica: The replica
+ *   continues without the entries.
+ * - A member does not respond: It may have the entries, so the repair continues and the leader
+ *   stays in office.
+ * - A leader has completed 2, 4, 8, ... failed rounds: It transfers leadership.
+ * - A leader has completed two or more failed rounds and applied nothing meanwhile: It tries to
+ *   transfer leadership after every round.
  */
 
 import type { Timer } from "../../base/clock.ts";
@@ -41,61 +49,64 @@ import type { Logger } from "../../base/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../raft/types.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
-import { fits, isDiskFull } from "../storage/disk.ts";
+import { isDiskFull, tryWrite } from "../storage/disk.ts";
 import type { Damage, LogStore } from "../storage/store.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { entriesCodec, FrameKind, rangeCodec } from "./frames.ts";
-import { handOverLeaderships, type Leading } from "./hand_over.ts";
+import { type TransferableLeader, transferLeaderships } from "./leadership_transfer.ts";
 import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 
-const PART_BYTES = 256 * 1024;
-const ASK_EVERY_MS = 500;
-/** Between two steps of a segment's copy. */
-const PAUSE_MS = 1;
+const MAX_RESPONSE_BYTES = 256 * 1024;
+const REQUEST_TIMEOUT_MS = 500;
+/** The delay between two steps of copying a segment. */
+const COPY_STEP_DELAY_MS = 1;
 
-interface Repaired extends GroupMember, Leading {
+interface RepairableReplica extends GroupMember, TransferableLeader {
   readonly appliedIndex: Index;
-  /** Whether entries wait in memory for room on the disk. */
+  /** Whether entries are waiting in memory for disk space. */
   readonly diskFull: boolean;
-  /** What its log holds for others only: that is dropped where no member has it any more. */
-  readonly checkpoints: Pick<Checkpoints, "neededFrom" | "canDoWithout">;
+  /**
+   * The log's checkpoints. They determine which entries the log keeps only for other replicas. Such
+   * entries are deleted ("trimmed") if no member can repair them.
+   */
+  readonly checkpoints: Pick<Checkpoints, "neededFrom" | "trimIfCovered">;
 }
 
-export class Repair<Hosted extends Repaired> {
+export class LogRepair<HostedReplica extends RepairableReplica> {
   private damage: Damage | null = null;
-  /** An entry that could not be read, while it is not known yet how much is damaged. */
-  private unread: Index | null = null;
+  /** The index of a failed read, while the extent of the corruption is still unknown. */
+  private unreadableIndex: Index | null = null;
   private error: TrilogError | null = null;
-  private asked: ReplicaId | null = null;
-  /** Members that were asked in this round, and those of them that have none of the entries. */
-  private readonly inRound = new Set<ReplicaId>();
-  private readonly without = new Set<ReplicaId>();
-  /** Whole rounds in which nothing was repaired. */
-  private vainRounds = 0;
-  /** What was applied at the end of the last one. */
+  private askedMember: ReplicaId | null = null;
+  /** The members that were asked in this round. `membersWithoutEntries` holds those that lack the entries. */
+  private readonly askedInRound = new Set<ReplicaId>();
+  private readonly membersWithoutEntries = new Set<ReplicaId>();
+  /** The number of complete rounds in which nothing was repaired. */
+  private failedRounds = 0;
+  /** The applied index at the end of the last round. */
   private appliedBefore: Index = 0;
-  private waiting: (() => void)[] = [];
+  private repairListeners: (() => void)[] = [];
   private timer: Timer | null = null;
   private closed = false;
 
   constructor(
-    private readonly context: ReplicaContext<Hosted>,
-    private readonly replica: Hosted,
+    private readonly context: ReplicaContext<HostedReplica>,
+    private readonly replica: HostedReplica,
     private readonly store: LogStore,
     private readonly logger: Logger,
   ) {}
 
-  /** Whether entries of the log are known to be damaged. */
-  get underWay(): boolean {
-    return this.damage !== null || this.unread !== null;
+  /** Whether the log has corrupt entries that are being repaired. */
+  get isInProgress(): boolean {
+    return this.damage !== null || this.unreadableIndex !== null;
   }
 
   /**
-   * The entries that `store.read` gives from `from` on. Where they have rotted, null: a repair is
-   * under way, and `later`, if given, is called at its end. Throws `corrupt` where no other member
-   * could help, and `shutting_down` when the replica is closed.
+   * Reads entries from index `from`, like `store.read`. If they are corrupt, this starts a repair,
+   * returns null, and calls `onRepaired` when the repair is done. Throws `corrupt` if the group has no
+   * other member, and `shutting_down` if the replica is closed.
    */
-  read(from: Index, maxBytes: number, later?: () => void): Entry[] | null {
+  read(from: Index, maxBytes: number, onRepaired?: () => void): Entry[] | null {
     if (this.closed) {
       const message = `Cannot read entries of ${this.replica.group}: its replica is closing`;
       throw new TrilogError("shutting_down", message);
@@ -103,157 +114,178 @@ export class Repair<Hosted extends Repaired> {
     try {
       return this.store.read(from, maxBytes);
     } catch (thrown) {
-      if (!isCorrupt(thrown) || this.others().length === 0) throw thrown;
-      if (later !== undefined) this.waiting.push(later);
+      if (!isCorrupt(thrown) || this.otherMembers().length === 0) throw thrown;
+      if (onRepaired !== undefined) this.repairListeners.push(onRepaired);
       this.begin(from, thrown);
       return null;
     }
   }
 
-  /** Ends: the replica is closed. */
+  /** Stops the repair because the replica is closed. */
   close(): void {
     this.closed = true;
     this.timer?.cancel();
-    this.waiting = [];
+    this.repairListeners = [];
   }
 
-  /** A member asks for entries of its own that have rotted. */
-  answer(peer: ReplicaId, { first, last }: { first: Index; last: Index }): void {
-    const entries = (this.read(first, PART_BYTES) ?? []).filter(({ index }) => index <= last);
-    const answer = entriesCodec.encode({ first, entries });
-    this.context.sendFrame(peer, this.replica.group, [FrameKind.entries, answer]);
+  /** Responds to a member that requests entries which are corrupt in its own log. */
+  respond(peer: ReplicaId, { first, last }: { first: Index; last: Index }): void {
+    const entries = (this.read(first, MAX_RESPONSE_BYTES) ?? []).filter(({ index }) =>
+      index <= last
+    );
+    const response = entriesCodec.encode({ first, entries });
+    this.context.sendFrame(peer, this.replica.group, [FrameKind.entries, response]);
   }
 
-  /** A member has answered. Throws `corrupt` when every member has, and none could help. */
-  take(peer: ReplicaId, first: Index, entries: readonly Entry[]): void {
+  /**
+   * Handles a member's response. Throws `corrupt` if all members have responded and none has the
+   * entries.
+   */
+  onEntries(peer: ReplicaId, first: Index, entries: readonly Entry[]): void {
     const { damage } = this;
     if (damage === null || first !== damage.first || first > damage.last) return;
-    const fitting = this.fitting(damage, entries);
-    if (fitting.length > 0) return this.mend(damage, fitting);
+    const matchingEntries = this.matchingEntries(damage, entries);
+    if (matchingEntries.length > 0) return this.writeRepair(damage, matchingEntries);
     const { checkpoints } = this.replica;
     const end = this.endOfSegment(damage);
-    // The log has lost them meanwhile, at its beginning or at its end.
-    if (end < checkpoints.neededFrom || first > this.store.lastIndex()) return this.goOn(null);
+    // The entries have been trimmed or truncated from the log in the meantime.
+    if (end < checkpoints.neededFrom || first > this.store.lastIndex()) {
+      return this.continueRepair(null);
+    }
     if (this.mayBeReplaced(first)) return;
-    this.without.add(peer);
-    if (!this.others().every((id) => this.without.has(id))) {
-      if (peer === this.asked) this.ask(damage);
-    } else if (!checkpoints.canDoWithout(end) && this.canBeRebuilt) throw this.error!;
+    this.membersWithoutEntries.add(peer);
+    if (!this.otherMembers().every((id) => this.membersWithoutEntries.has(id))) {
+      if (peer === this.askedMember) this.requestEntries(damage);
+    } else if (!checkpoints.trimIfCovered(end) && this.canBeRebuilt) throw this.error!;
   }
 
-  /** The last entry that may not be found behind the damage: the log is dropped by whole segments. */
+  /**
+   * Returns the last index of the corrupt segment. Entries after the corruption may be unreachable
+   * too, and the log is trimmed by whole segments.
+   */
   private endOfSegment({ last }: Damage): Index {
     const next = this.store.segmentStarts().find(({ first }) => first > last);
     return next === undefined ? this.store.lastIndex() : next.first - 1;
   }
 
   /**
-   * Whether the log here may lose this entry, so that it is no matter that the others have another
-   * one: a follower's entry that is not committed, or what newer entries replace when the disk has
-   * room for them. Until then the others are asked again from time to time.
+   * Whether this entry may still be overwritten, so that it does not matter if other members have a
+   * different one. This applies to a follower's uncommitted entries, and to any entry while newer
+   * writes wait for disk space. The request for such an entry is retried periodically.
    */
   private mayBeReplaced(index: Index): boolean {
     const { raft, diskFull } = this.replica;
     return diskFull || (raft.role !== "leader" && index > raft.commitIndex);
   }
 
-  /** Whether the group can go on without this replica, and so replace it. */
+  /** Whether the group has a quorum without this replica and can therefore rebuild it. */
   get canBeRebuilt(): boolean {
     const { self } = this.context;
     return quorumVote(this.replica.raft.membership, (id) => id !== self) === "won";
   }
 
-  private others(): ReplicaId[] {
+  private otherMembers(): ReplicaId[] {
     const members = Object.keys(this.replica.raft.membership.nodes);
     return members.filter((id) => id !== this.context.self);
   }
 
   private begin(from: Index, error: TrilogError): void {
-    if (this.underWay) return;
+    if (this.isInProgress) return;
     this.error = error;
-    this.unread = from;
-    this.logger.error("entries have rotted: they are repaired from another replica", {
+    this.unreadableIndex = from;
+    this.logger.error("log entries are corrupt; repairing them from another replica", {
       from,
       reason: error.message,
     });
-    // Not within the read: a caller may be in the middle of its own step.
-    this.after(0, () => this.locate());
+    // The work is deferred because the caller may be in the middle of its own step.
+    this.schedule(0, () => this.locateDamage());
   }
 
-  private locate(): void {
-    const from = this.unread;
+  private locateDamage(): void {
+    const from = this.unreadableIndex;
     if (from === null) return;
-    const isLocated = fits(() => {
+    const isLocated = tryWrite(() => {
       const damage = this.store.findDamage(from);
-      // A read that failed once may succeed now; one that fails again is beyond repair.
+      // A read that failed once may succeed now. If it fails again, it cannot be repaired.
       if (damage === null) this.store.read(from, 1);
-      this.unread = null;
-      this.goOn(damage);
+      this.unreadableIndex = null;
+      this.continueRepair(damage);
     });
-    // Closing the newest segment needs room.
-    if (!isLocated) this.after(ASK_EVERY_MS, () => this.locate());
+    // Closing the newest segment requires disk space.
+    if (!isLocated) this.schedule(REQUEST_TIMEOUT_MS, () => this.locateDamage());
   }
 
-  /** Entries from the first damaged one on, as far as they are those of this log. */
-  private fitting(damage: Damage, entries: readonly Entry[]): readonly Entry[] {
+  /**
+   * Returns the prefix of `entries` that matches the corrupt range of this log in index and term.
+   */
+  private matchingEntries(damage: Damage, entries: readonly Entry[]): readonly Entry[] {
     const end = entries.findIndex(({ index, term }, at) =>
       index !== damage.first + at || index > damage.last || term !== this.store.termAt(index)
     );
     return end < 0 ? entries : entries.slice(0, end);
   }
 
-  private goOn(damage: Damage | null): void {
+  private continueRepair(damage: Damage | null): void {
     this.damage = damage;
-    this.vainRounds = 0;
+    this.failedRounds = 0;
     if (damage === null) this.end();
-    else if (damage.last < damage.first) this.after(PAUSE_MS, () => this.ask(damage));
-    else this.ask(damage);
+    else if (damage.last < damage.first) {
+      this.schedule(COPY_STEP_DELAY_MS, () => this.requestEntries(damage));
+    } else this.requestEntries(damage);
   }
 
-  /** Without room nothing changes, and the timer of the question runs on. */
-  private mend(damage: Damage, entries: readonly Entry[]): void {
-    let left: Damage | null;
+  /**
+   * Writes the received entries. If the disk is full, nothing changes and the retry timer keeps
+   * running.
+   */
+  private writeRepair(damage: Damage, entries: readonly Entry[]): void {
+    let remaining: Damage | null;
     try {
-      left = this.store.mend(damage, entries);
+      remaining = this.store.repairWith(damage, entries);
     } catch (thrown) {
       if (!isDiskFull(thrown)) throw thrown;
-      if (this.vainRounds > 0) return;
-      return this.logger.warn("a repair waits for room on the disk", { reason: thrown.message });
+      if (this.failedRounds > 0) return;
+      return this.logger.warn("a log repair is waiting for disk space", { reason: thrown.message });
     }
     this.startRound();
-    this.goOn(left);
+    this.continueRepair(remaining);
   }
 
-  private endVainRound(): void {
+  private endFailedRound(): void {
     this.startRound();
-    this.vainRounds += 1;
+    this.failedRounds += 1;
     const { appliedIndex, raft } = this.replica;
     const isStuck = appliedIndex === this.appliedBefore && appliedIndex < raft.lastIndex;
     this.appliedBefore = appliedIndex;
-    // The first one is too early: the log may be about to begin behind the damage.
-    if (this.vainRounds === 1) return;
-    if (!isStuck && !Number.isInteger(Math.log2(this.vainRounds))) return;
-    handOverLeaderships([this.replica], (id) => this.context.silentMs(id) < ASK_EVERY_MS);
+    // Leadership is not transferred after the first failed round, because the corrupt entries may
+    // be about to be trimmed.
+    if (this.failedRounds === 1) return;
+    if (!isStuck && !Number.isInteger(Math.log2(this.failedRounds))) return;
+    transferLeaderships(
+      [this.replica],
+      (id) => this.context.msSinceLastContact(id) < REQUEST_TIMEOUT_MS,
+    );
   }
 
   private startRound(): void {
-    this.inRound.clear();
-    this.without.clear();
+    this.askedInRound.clear();
+    this.membersWithoutEntries.clear();
   }
 
-  private ask(damage: Damage): void {
-    const others = this.others();
-    // A member that had none of them, or was silent, may have them by the next round.
-    if (others.every((id) => this.inRound.has(id))) this.endVainRound();
-    const next = others.find((id) => !this.inRound.has(id));
+  private requestEntries(damage: Damage): void {
+    const otherMembers = this.otherMembers();
+    // A member that lacked the entries or did not respond may have them by the next round.
+    if (otherMembers.every((id) => this.askedInRound.has(id))) this.endFailedRound();
+    const next = otherMembers.find((id) => !this.askedInRound.has(id));
     if (next === undefined) return;
-    this.asked = next;
-    this.inRound.add(next);
-    this.after(ASK_EVERY_MS, () => {
-      if (this.damage === damage) this.ask(damage);
+    this.askedMember = next;
+    this.askedInRound.add(next);
+    this.schedule(REQUEST_TIMEOUT_MS, () => {
+      if (this.damage === damage) this.requestEntries(damage);
     });
-    // All were given, or only records that count no more were there.
-    if (damage.last < damage.first) return this.mend(damage, []);
+    // The range is empty because all entries have been received, or because it held only obsolete
+    // records.
+    if (damage.last < damage.first) return this.writeRepair(damage, []);
     const range = rangeCodec.encode({ first: damage.first, last: damage.last });
     this.context.sendFrame(next, this.replica.group, [FrameKind.entriesWanted, range]);
   }
@@ -261,13 +293,13 @@ export class Repair<Hosted extends Repaired> {
   private end(): void {
     this.timer?.cancel();
     this.timer = null;
-    this.asked = null;
+    this.askedMember = null;
     this.startRound();
-    this.logger.info("rotted entries are repaired");
-    for (const later of this.waiting.splice(0)) later();
+    this.logger.info("corrupt log entries were repaired");
+    for (const onRepaired of this.repairListeners.splice(0)) onRepaired();
   }
 
-  private after(delayMs: number, run: () => void): void {
+  private schedule(delayMs: number, run: () => void): void {
     this.timer?.cancel();
     this.timer = this.context.clock.after(delayMs, () => {
       if (this.closed) return;

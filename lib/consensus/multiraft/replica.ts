@@ -1,8 +1,8 @@
 /**
- * One replica of one group: the Raft core, its storage and its state machine, and the requests
- * that wait for them. The host calls {@link Replica.process} once a turn; everything that
- * arrived since the last turn has been stepped into the core by then, so that one write and one
- * sync serve all of it.
+ * This module implements one replica of one Raft group: the Raft core, its storage, its state
+ * machine and its pending requests. The host calls {@link Replica.process} once per event-loop
+ * turn. By then the core has received all input since the previous turn, so one write and one sync
+ * cover all of that input.
  */
 
 import { limits } from "../../base/limits.ts";
@@ -27,24 +27,25 @@ import {
   type Ready,
   type ReplicaId,
   type SnapshotMeta,
+  type Starvation,
 } from "../raft/types.ts";
-import { fits } from "../storage/disk.ts";
+import { tryWrite } from "../storage/disk.ts";
 import type { LogStore } from "../storage/store.ts";
-import { Acknowledged } from "./acknowledged.ts";
+import { PromiseTracker } from "./acknowledged.ts";
 import { AppliedState } from "./applied_state.ts";
 import { firstLeaderOf } from "./campaigns.ts";
 import { Checkpoints } from "./checkpoints.ts";
-import { Divergence } from "./divergence.ts";
-import { isHiddenBy } from "./rejoin_fence.ts";
+import { DivergenceDetector } from "./divergence.ts";
+import { isFencedInput } from "./rejoin_fence.ts";
 import { LEADERLESS_MS, missingQuorum } from "./missing_quorum.ts";
 import { PendingRequests } from "./pending.ts";
-import { Questions } from "./questions.ts";
-import { raiseBeforeCommand } from "./raising.ts";
-import { Repair } from "./repair.ts";
+import { RollbackCheck } from "./rollback_check.ts";
+import { raiseBeforeCommand } from "./raise_level.ts";
+import { LogRepair } from "./repair.ts";
 import type { ReplicaContext } from "./replica_context.ts";
 import type { Applied, AppliedListener, ReplicaObserver, ReplicaOptions } from "./replica_types.ts";
 import type { StateMachine } from "./state_machine.ts";
-import { Stamps } from "./stamps.ts";
+import { LogClock } from "./log_clock.ts";
 import { type SyncBatch, WriteQueue } from "./write_queue.ts";
 
 export type { Applied, AppliedListener, ReplicaOptions };
@@ -55,48 +56,69 @@ export class Replica {
   readonly machine: StateMachine;
   readonly raft: Raft;
   readonly checkpoints: Checkpoints;
-  /** What this replica and its peers acknowledged to each other. */
-  readonly questions: Questions<Replica>;
-  /** Compares the state here with that of the other replicas. */
-  readonly divergence: Divergence<Replica>;
-  /** Entries of the log that have rotted, and their repair. */
-  readonly repair: Repair<Replica>;
-  /** Quiescent: without ticks and heartbeats of its own; the process's beats take their place. */
+  /**
+   * Detects rolled-back files by comparing what this replica and its peers acknowledged to each
+   * other.
+   */
+  readonly rollbackCheck: RollbackCheck<Replica>;
+  /** Compares the local state with that of the other replicas. */
+  readonly divergence: DivergenceDetector<Replica>;
+  /** Repairs corrupt log entries. */
+  readonly repair: LogRepair<Replica>;
+  /**
+   * Whether the replica is "quiescent", which means that its group is idle and has stopped its
+   * timers. Coalesced heartbeats then replace the group's ticks and heartbeats.
+   */
   quiescent = false;
-  /** Host's time when this replica was opened or last woke. */
+  /** The monotonic time at which this replica was opened or last woke. */
   awakeSinceMs: number;
-  /** Host's time when a client last wanted something here; 0: none did. */
+  /** The monotonic time of the last client request, or 0 if there was none. */
   lastActiveMs = 0;
-  /** Host's time of the next tick, while this replica is awake. */
+  /** The monotonic time of the next tick, while this replica is awake. */
   tickDueMs = -Infinity;
-  /** See `Campaigner`, as for the next. */
+  /**
+   * The replica that should campaign first after a start, and whether this replica waits for
+   * permission to campaign. See campaigns.ts.
+   */
   firstLeader: ReplicaId | null;
-  waitsForTurn = false;
+  isWaitingForSlot = false;
 
   private readonly pending = new PendingRequests((id) => this.addressOf(id));
   private readonly writes: WriteQueue;
-  private readonly stamps: Stamps;
+  private readonly logClock: LogClock;
   private readonly listeners = new Set<AppliedListener>();
   private readonly logger: Logger;
   private readonly rejoinFence: LogId | undefined;
   private readonly observer: ReplicaObserver | undefined;
   readonly applied: AppliedState;
-  /** The membership that the host has got last. */
-  private knownMembership: Membership | null = null;
-  /** Committed behind a snapshot that waits to be adopted: applied after it. */
+  /** The membership that was last reported to the host. */
+  private reportedMembership: Membership | null = null;
+  /**
+   * Committed entries that follow a received snapshot. They are applied once the log has "adopted"
+   * the snapshot, which means that the log starts after it.
+   */
   private committedAfterSnapshot: readonly Entry[] = [];
-  /** The term in which it was last seen to lead; 0 once it was seen not to. */
+  /** The term in which this replica was last seen to lead, or 0 if it has since lost leadership. */
   private ledTerm = 0;
-  /** Since when no leader is known here; null while one is. */
+  /** The time since which no leader is known, or null while one is known. */
   private leaderlessSinceMs: number | null = null;
-  /** Time without running that the core knows of; see `Lateness.lostMs`. */
-  private lostMs: number;
-  /** Reads that found no descriptor: an empty answer would mean that the entries are gone. */
+  /** The total time in which this process did not run, as last reported to the Raft core. */
+  private totalPausedMs: number;
+  /**
+   * Log reads that are retried because no file descriptor was free. An empty result would wrongly
+   * mean that the entries are gone.
+   */
   private readonly waitingFetches: Fetch[] = [];
   private retryTimer: Timer | null = null;
-  /** Room may come and go with each write: the warning comes at most once for each retry. */
+  /**
+   * Whether the full disk was logged since the last retry. Free space may come and go with each
+   * write, which would otherwise flood the log.
+   */
   private hasWarnedOfFullDisk = false;
-  /** The core is asked for its output again in any case: an input needs no other turn. */
+  /**
+   * Whether `process` is running. That method polls the core until it has no more output, so a new
+   * input need not schedule another event-loop turn.
+   */
   private isProcessing = false;
   private closed = false;
 
@@ -108,21 +130,21 @@ export class Replica {
     this.observer = options.observer;
     this.logger = context.logger.with({ group: options.group });
     this.awakeSinceMs = context.clock.monotonicMs();
-    this.lostMs = context.lateness.lostMs;
+    this.totalPausedMs = context.starvationMonitor.totalPausedMs;
     this.checkpoints = new Checkpoints({
       store: this.store,
       compaction: options.compaction,
       clock: context.clock,
       logger: this.logger,
       sliceBytes: options.sliceBytes ?? limits.checkpointSliceBytes,
-      confirmedUpTo: (wanted) => this.divergence.confirmedUpTo(wanted),
+      confirmedUpTo: (requiredIndex) => this.divergence.confirmedUpTo(requiredIndex),
       onTrimmed: (snapshot) => this.step({ kind: "compacted", snapshot }),
       onFailed: (error) => context.fatal(error),
     });
     const restored = this.checkpoints.restoreNewest(this.machine);
     const recovered = this.store.recovered;
-    const blank = { last: { index: 0, term: 0 }, timeMs: 0, membership: recovered.baseMembership };
-    this.applied = new AppliedState(this.machine, restored ?? blank);
+    const empty = { last: { index: 0, term: 0 }, timeMs: 0, membership: recovered.baseMembership };
+    this.applied = new AppliedState(this.machine, restored ?? empty);
     this.raft = new Raft(
       { ...options.raft, id: context.self },
       { ...recovered, applied: this.appliedIndex },
@@ -130,21 +152,27 @@ export class Replica {
     );
     const { hardState, last } = recovered;
     this.firstLeader = firstLeaderOf(hardState);
-    const opened = { index: last.index, term: hardState.term };
-    this.repair = new Repair(context, this, this.store, this.logger);
-    this.questions = new Questions(context, this, new Acknowledged(opened, options.rejoinFence));
-    this.stamps = new Stamps(context.time, context.clock);
-    this.writes = new WriteQueue(this.store, hardState, (meta) => this.adopted(meta));
-    this.divergence = new Divergence(context, this, this.pending, this.logger);
-    this.noticeMembership();
+    const logAtOpen = { index: last.index, term: hardState.term };
+    this.repair = new LogRepair(context, this, this.store, this.logger);
+    this.rollbackCheck = new RollbackCheck(
+      context,
+      this,
+      new PromiseTracker(logAtOpen, options.rejoinFence),
+    );
+    this.logClock = new LogClock(context.time, context.clock);
+    this.writes = new WriteQueue(this.store, hardState, (meta) => this.onSnapshotAdopted(meta));
+    this.divergence = new DivergenceDetector(context, this, this.pending, this.logger);
+    this.checkMembership();
   }
 
-  /** Highest index that the state machine contains. */
+  /** The index of the last applied entry. */
   get appliedIndex(): Index {
     return this.applied.index;
   }
 
-  /** What the replicas agree on after that; entries that follow have this level or a higher one. */
+  /**
+   * The feature level as of the last applied entry. Later entries have this level or a higher one.
+   */
   get level(): number {
     return this.applied.level;
   }
@@ -154,27 +182,28 @@ export class Replica {
   }
 
   /**
-   * Whether a question may be answered at this very moment from this replica's state and clock
-   * alone (thesis 6.4.1): the lease is valid now, and the machine contains all that is committed.
+   * Whether a query may be answered right now from local state alone (section 6.4.1 of the Raft
+   * thesis). This requires a valid lease and that all committed entries are applied.
    */
-  get mayAnswerAlone(): boolean {
-    return !this.closed && !this.divergence.inDoubt && this.appliedIndex >= this.raft.commitIndex &&
+  get mayReadLocally(): boolean {
+    return !this.closed && !this.divergence.isUnconfirmed &&
+      this.appliedIndex >= this.raft.commitIndex &&
       this.raft.leaseValid(this.context.clock.monotonicMs());
   }
 
   /**
-   * The stamp of an entry that this replica would append now as the leader, milliseconds since
-   * 1970: what leaders compare expiries with.
+   * Returns the timestamp that this replica would give a new entry as the leader, in milliseconds
+   * since 1970. Leaders compare expiry times with this value.
    */
-  stampMs(): number {
-    return this.stamps.nowMs(this.raft.lastTimeMs);
+  logTimeMs(): number {
+    return this.logClock.nowMs(this.raft.lastTimeMs);
   }
 
   status(): RaftStatus {
     return this.raft.status();
   }
 
-  /** Address of the leader, or undefined where this replica has none. */
+  /** Returns the leader's address, or undefined if no leader is known. */
   leaderAddress(): string | undefined {
     return this.addressOf(this.raft.leader);
   }
@@ -184,84 +213,98 @@ export class Replica {
     return node === undefined ? undefined : this.context.addressOf(replica!, node);
   }
 
-  /** The voters that keep this group without a leader, in words; null while it has or may get one. */
+  /**
+   * Describes the unreachable voters that prevent an election. Returns null if the group has a
+   * leader or can elect one.
+   */
   missingQuorum(): string | null {
-    const { self, clock, silentMs } = this.context;
+    const { self, clock, msSinceLastContact } = this.context;
     const sinceMs = this.leaderlessSinceMs;
     if (sinceMs === null || clock.monotonicMs() - sinceMs < LEADERLESS_MS) return null;
-    return missingQuorum({ self, membership: this.raft.membership, silentMs });
+    return missingQuorum({ self, membership: this.raft.membership, msSinceLastContact });
   }
 
-  /** Whether a member rests with this quiescent leader: one that was gone does not. */
-  restsWith(member: ReplicaId): boolean {
-    return this.context.restsWith(this, member);
+  /**
+   * Whether a member is quiescent under this leader. A member that was down when the group quiesced
+   * is not.
+   */
+  isQuiescentWith(member: ReplicaId): boolean {
+    return this.context.isQuiescentWith(this, member);
   }
 
-  /** Whether the disk refused this replica's last entries for want of space. */
+  /** Whether this replica's last entries could not be written because the disk is full. */
   get diskFull(): boolean {
     return this.writes.blocked;
   }
 
   /**
-   * Replicates a command. Resolves when it is committed and applied here. Rejects with
-   * `not_leader`, `overloaded`, `disk_full` or `unavailable` when it certainly had and will have no
-   * effect, with `outcome_unknown` when leadership was lost in between. `timeMs`: a {@link stampMs}
-   * that was taken just now.
+   * Replicates a command, and resolves when it is committed and applied locally. Rejects with
+   * `not_leader`, `overloaded`, `disk_full` or `unavailable` if the command certainly has no
+   * effect, and with `outcome_unknown` if leadership was lost meanwhile. `timeMs` must be a fresh
+   * result of {@link logTimeMs}.
    */
-  propose(data: Uint8Array, timeMs: number = this.stampMs()): Promise<Applied> {
+  propose(data: Uint8Array, timeMs: number = this.logTimeMs()): Promise<Applied> {
     const refusal = this.refusal();
     if (refusal !== null) return Promise.reject(refusal);
-    raiseBeforeCommand(this, this.context.wantedLevel(this.group));
-    return this.pending.open((requestId) =>
+    raiseBeforeCommand(this, this.context.targetLevel(this.group));
+    return this.pending.addProposal((requestId) =>
       this.step({ kind: "propose", requestId, data, timeMs })
     );
   }
 
   /**
-   * Hands a command to the log and resolves when this leader has it there: whether it will be
-   * committed, and what the machine says to it, remains open. Rejects like {@link propose}.
+   * Proposes a command and resolves as soon as it is in this leader's log. The caller does not find
+   * out whether it commits or what its result is. Rejects like {@link propose}.
    */
-  proposeLogged(data: Uint8Array): Promise<LogId> {
+  proposeWithoutCommit(data: Uint8Array): Promise<LogId> {
     const refusal = this.refusal();
     if (refusal !== null) return Promise.reject(refusal);
-    raiseBeforeCommand(this, this.context.wantedLevel(this.group));
-    return this.pending.openLogged((requestId) =>
-      this.step({ kind: "propose", requestId, data, timeMs: this.stampMs() })
-    );
-  }
-
-  /** Resolves when the new membership (the final one of a joint change) is on its way. */
-  async changeMembers(next: MembershipTarget): Promise<Applied> {
-    if (this.closed) throw this.closedError();
-    this.context.reachLevel(levelOf(next));
-    return await this.pending.open((requestId) =>
-      this.step({ kind: "change_members", requestId, next, timeMs: this.stampMs() })
+    raiseBeforeCommand(this, this.context.targetLevel(this.group));
+    return this.pending.addAppendOnlyProposal((requestId) =>
+      this.step({ kind: "propose", requestId, data, timeMs: this.logTimeMs() })
     );
   }
 
   /**
-   * Resolves when the state machine here contains everything that was committed anywhere before
-   * the call (thesis 6.4): a query after it is linearizable. Rejects with `not_leader`.
+   * Changes the membership. Resolves when the change is applied. For a joint change, the final
+   * membership has then been proposed.
+   */
+  async changeMembers(next: MembershipTarget): Promise<Applied> {
+    if (this.closed) throw this.closedError();
+    this.context.recordLevel(levelOf(next));
+    return await this.pending.addProposal((requestId) =>
+      this.step({ kind: "change_members", requestId, next, timeMs: this.logTimeMs() })
+    );
+  }
+
+  /**
+   * Resolves when the local state machine has applied everything that was committed before the call
+   * (section 6.4 of the Raft thesis). A query after that is linearizable. Rejects with
+   * `not_leader`.
    */
   readBarrier(): Promise<Index> {
     if (this.closed) return Promise.reject(this.closedError());
-    return this.pending.openRead((requestId) => this.step({ kind: "read", requestId }));
+    return this.pending.addRead((requestId) => this.step({ kind: "read", requestId }));
   }
 
-  /** Hands leadership to a voter, if this is the leader; watch `status` for the effect. */
+  /**
+   * Starts a leadership transfer to a voter, if this replica is the leader. `status` shows the
+   * result.
+   */
   transferLeadership(to: ReplicaId): void {
     this.step({ kind: "transfer_leadership", to });
   }
 
   /**
-   * Committed entries from `from` on, at most `maxBytes` of data but at least one. Throws
-   * `unavailable` while they are repaired after rot, `corrupt` where nothing can repair them.
+   * Returns committed entries from index `from`, up to `maxBytes` of data but at least one entry.
+   * Throws `unavailable` while corrupt entries are being repaired, and `corrupt` if they cannot be
+   * repaired.
    */
   readCommitted(from: Index, maxBytes: number): Entry[] {
     const entries = this.repair.read(from, maxBytes);
     if (entries === null) {
-      const state = "they have rotted here and are being repaired from another replica";
-      throw new TrilogError("unavailable", `Cannot read entries of ${this.group}: ${state}`);
+      const reason = "they are corrupt on this server and are being repaired from another replica";
+      throw new TrilogError("unavailable", `Cannot read entries of ${this.group}: ${reason}`);
     }
     while (entries.length > 0 && entries[entries.length - 1].index > this.appliedIndex) {
       entries.pop();
@@ -269,91 +312,113 @@ export class Replica {
     return entries;
   }
 
-  /** Calls `listener` after every application; the returned function ends that. */
+  /**
+   * Calls `listener` whenever entries were applied. Returns a function that removes the listener.
+   */
   onApplied(listener: AppliedListener): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** Drops the log before a stored checkpoint; followers behind it get that checkpoint. */
-  trimTo(checkpoint: SnapshotMeta): void {
-    this.checkpoints.trimTo(checkpoint);
+  /**
+   * Deletes the log before a stored checkpoint. Followers that are further behind receive that
+   * checkpoint.
+   */
+  trimTo(checkpointIfDue: SnapshotMeta): void {
+    this.checkpoints.trimTo(checkpointIfDue);
   }
 
-  /** Takes one input into the core; what follows from it happens in the host's next turn. */
+  /** Passes one input to the Raft core. The core's output is processed in the host's next turn. */
   step(input: Input): void {
-    if (this.closed || (this.quiescent && isEcho(input, this.raft))) return;
-    if (isHiddenBy(this.rejoinFence, input, this.raft.last)) return;
+    if (this.closed || (this.quiescent && isLateHeartbeatResponse(input, this.raft))) return;
+    if (isFencedInput(this.rejoinFence, input, this.raft.last)) return;
     const nowMs = this.context.clock.monotonicMs();
     if (input.kind === "tick") {
-      this.questions.tick(nowMs);
+      this.rollbackCheck.tick(nowMs);
       this.divergence.tick(nowMs);
       this.tick(input.held === true, nowMs);
     } else {
       if (input.kind === "message") {
-        this.context.reachLevel(levelIn(input.message));
-        this.questions.heard(input.message);
+        this.context.recordLevel(levelIn(input.message));
+        this.rollbackCheck.recordReceived(input.message);
       }
       if (isActivity(input)) this.lastActiveMs = nowMs;
       if (this.quiescent) this.context.wake(this, input);
-      // While it rested, beats took the place of the timers in the core.
-      if (input.kind === "resume") this.lostMs = this.context.lateness.lostMs;
-      else if (this.lostMs < this.context.lateness.lostMs || isVote(input)) this.tick(true, nowMs);
-      this.feed(input, nowMs);
+      // While the replica was quiescent, coalesced heartbeats replaced the core's timers.
+      if (input.kind === "resume") {
+        this.totalPausedMs = this.context.starvationMonitor.totalPausedMs;
+      } else if (
+        this.totalPausedMs < this.context.starvationMonitor.totalPausedMs || isVoteRequest(input)
+      ) {
+        this.tick(true, nowMs);
+      }
+      this.stepCore(input, nowMs);
     }
     if (!this.isProcessing) this.context.markDirty(this);
   }
 
-  /** A core learns of time in which this process did not run before it judges anything. */
-  private tick(held: boolean, nowMs: number): void {
-    const { lostMs, patienceMs, crowdMs } = this.context.lateness;
-    const starvation = { lateMs: lostMs - this.lostMs, patienceMs: patienceMs + crowdMs, crowdMs };
-    this.lostMs = lostMs;
-    this.feed({ kind: "tick", starvation, held }, nowMs);
+  /**
+   * Ticks the core and reports the time in which this process did not run, so that its timeouts
+   * exclude that time. `patienceMs` is the total extension of the core's timeouts. If `held` is
+   * true, the core does not campaign even if its election timer has expired.
+   */
+  private tick(isElectionTimerStopped: boolean, nowMs: number): void {
+    const { totalPausedMs, timeoutExtensionMs, loadExtensionMs } = this.context.starvationMonitor;
+    const starvation: Starvation = {
+      pausedMs: totalPausedMs - this.totalPausedMs,
+      patienceMs: timeoutExtensionMs + loadExtensionMs,
+      loadExtensionMs,
+    };
+    this.totalPausedMs = totalPausedMs;
+    this.stepCore({ kind: "tick", starvation, held: isElectionTimerStopped }, nowMs);
   }
 
-  private feed(input: Input, nowMs: number): void {
+  private stepCore(input: Input, nowMs: number): void {
     this.raft.step(input, nowMs);
     this.observer?.stepped(input, this.raft, nowMs);
   }
 
-  /** When a tick has something to do here. */
+  /** The earliest time at which a tick has work to do. */
   get nextTickMs(): number {
-    return Math.min(this.raft.nextDeadlineMs, this.questions.nextMs, this.divergence.nextTickMs);
+    return Math.min(
+      this.raft.nextDeadlineMs,
+      this.rollbackCheck.nextAttemptMs,
+      this.divergence.nextTickMs,
+    );
   }
 
-  /** Carries out everything the core wants done; see the file's head. */
+  /** Processes all pending output of the Raft core. */
   process(): void {
     if (this.closed) return;
     if (this.retryTimer === null) this.retry();
     this.isProcessing = true;
     try {
       for (let ready = this.raft.takeReady(); ready !== null; ready = this.raft.takeReady()) {
-        this.carryOut(ready);
+        this.processReady(ready);
         if (this.closed) return;
       }
     } finally {
       this.isProcessing = false;
     }
-    this.noticeLeadership();
-    this.noticeMembership();
+    this.checkLeadership();
+    this.checkMembership();
   }
 
-  /** Whether something waits to be made durable and no sync is on its way. */
+  /** Whether there are unsynced writes and no sync is in flight. */
   get wantsSync(): boolean {
     return !this.closed && this.writes.wantsSync;
   }
 
-  /** Makes everything written so far durable while the process waits. */
+  /** Syncs all writes and blocks the process until they are durable. */
   syncNow(): void {
     const batch = this.writes.startSync();
-    // Another sync may hold the file, and there be no descriptor for a second one.
-    if (fits(() => this.store.syncNow())) this.finishSync(batch);
-    else void this.syncLater(batch);
+    // Another sync may be using the file, and there may be no free descriptor for a second one.
+    if (tryWrite(() => this.store.syncNow())) this.finishSync(batch);
+    else void this.syncInBackground(batch);
   }
 
-  /** The same in the background; the host goes on meanwhile. */
-  async syncLater(batch: SyncBatch = this.writes.startSync()): Promise<void> {
+  /** Syncs all writes in the background. */
+  async syncInBackground(batch: SyncBatch = this.writes.startSync()): Promise<void> {
     try {
       await this.store.sync();
     } catch (error) {
@@ -365,7 +430,7 @@ export class Replica {
     if (this.wantsSync) this.context.markUnsynced(this);
   }
 
-  /** Rejects what waits and closes the store. */
+  /** Rejects all pending requests and closes the store. */
   close(): void {
     if (this.closed) return;
     this.closed = true;
@@ -386,10 +451,10 @@ export class Replica {
     return new TrilogError("shutting_down", `Cannot use ${this.group}: its replica is closing`);
   }
 
-  private carryOut(ready: Ready): void {
+  private processReady(ready: Ready): void {
     this.observer?.ready(ready, this.raft);
     for (const message of ready.messages) this.send(message);
-    for (const outcome of ready.outcomes) this.settle(outcome);
+    for (const outcome of ready.outcomes) this.handleOutcome(outcome);
     if (ready.snapshot !== null) this.committedAfterSnapshot = [];
     this.write(ready);
     if (!this.writes.adopting) this.apply(ready.committed);
@@ -399,14 +464,17 @@ export class Replica {
   }
 
   private send(message: Message): void {
-    this.questions.sent(message);
+    this.rollbackCheck.recordSent(message);
     this.context.sendMessage(this.group, message);
   }
 
-  /** Old entries for a follower or for this replica; where they have rotted, after their repair. */
+  /**
+   * Reads old entries for a follower or for this replica. Corrupt entries are read again after
+   * their repair.
+   */
   private fetch(fetch: Fetch): void {
     const { to, from, maxBytes } = fetch;
-    const isRead = fits(() => {
+    const isRead = tryWrite(() => {
       const entries = this.repair.read(from, maxBytes, () => this.fetch(fetch));
       if (entries !== null) this.step({ kind: "fetched", to, entries });
     });
@@ -415,33 +483,37 @@ export class Replica {
     this.retryLater();
   }
 
-  private settle(outcome: Outcome): void {
-    if (outcome.kind === "readable") this.pending.readable(outcome, this.appliedIndex);
-    else if (outcome.kind === "accepted") this.pending.accepted(outcome);
-    else this.pending.rejected(outcome, this.group);
+  private handleOutcome(outcome: Outcome): void {
+    if (outcome.kind === "readable") this.pending.onReadable(outcome, this.appliedIndex);
+    else if (outcome.kind === "accepted") this.pending.onAccepted(outcome);
+    else this.pending.onRejected(outcome, this.group);
   }
 
   private write(ready: Ready): void {
-    const held = ready.messagesAfterSync;
+    const { messagesAfterSync } = ready;
     const wasFull = this.diskFull;
-    const result = this.writes.take(ready);
+    const result = this.writes.enqueue(ready);
     if (result === "nothing_unsynced") {
-      for (const message of held) this.send(message);
+      for (const message of messagesAfterSync) this.send(message);
       return;
     }
     if (this.diskFull && !wasFull) {
       if (!this.hasWarnedOfFullDisk) {
-        this.logger.warn("the disk is full: entries wait in memory until there is room");
+        this.logger.warn("the disk is full; entries are kept in memory until space is available");
       }
       this.hasWarnedOfFullDisk = true;
       this.retryLater();
     }
     if (this.writes.wantsSync) this.context.markUnsynced(this);
-    // A segment that has just begun behind all that is applied: the state as of it is here now.
-    if (ready.entries.length > 0) this.checkpoint();
+    // If a new segment starts right after the applied index, the current state is the one to
+    // checkpoint.
+    if (ready.entries.length > 0) this.checkpointIfDue();
   }
 
-  /** What found no room or no descriptor is repeated by one timer, until it succeeds. */
+  /**
+   * Schedules a retry of the operations that lacked disk space or a file descriptor. They share one
+   * timer.
+   */
   private retryLater(): void {
     this.retryTimer ??= this.context.clock.after(RETRY_MS, () => {
       this.retryTimer = null;
@@ -455,8 +527,9 @@ export class Replica {
       for (const fetch of this.waitingFetches.splice(0)) this.fetch(fetch);
     }
     if (!this.diskFull) return;
-    if (this.writes.retry()) this.logger.info("the disk has room again: waiting entries written");
-    else this.retryLater();
+    if (this.writes.retry()) {
+      this.logger.info("disk space is available again; the waiting entries were written");
+    } else this.retryLater();
     if (this.writes.wantsSync) this.context.markUnsynced(this);
   }
 
@@ -466,10 +539,13 @@ export class Replica {
     if (batch.sequence > 0) this.step({ kind: "synced", sequence: batch.sequence });
   }
 
-  /** A received snapshot has replaced the log that it covers; now the state (paper figure 13). */
-  private adopted(meta: SnapshotMeta): void {
-    this.checkpoints.adopted(meta, this.machine);
-    this.divergence.restored();
+  /**
+   * Restores the state from a received snapshot after the log has adopted it (figure 13 of the Raft
+   * paper).
+   */
+  private onSnapshotAdopted(meta: SnapshotMeta): void {
+    this.checkpoints.onSnapshotAdopted(meta, this.machine);
+    this.divergence.onRestored();
     const { membership } = this.applied.meta;
     this.applied.meta = meta;
     this.context.membershipCommitted(this, meta.membership, membership);
@@ -485,21 +561,21 @@ export class Replica {
     if (entries.length === 0) return;
     for (const entry of entries) {
       const { membership } = this.applied.meta;
-      const answer = this.applied.take(entry, this.raft.term);
+      const response = this.applied.apply(entry, this.raft.term);
       if (entry.kind === EntryKind.membership) {
         this.context.membershipCommitted(this, this.applied.meta.membership, membership);
       }
-      this.divergence.applied(entry);
-      this.pending.applied(entry, answer);
-      this.checkpoint();
+      this.divergence.onApplied(entry);
+      this.pending.applied(entry, response);
+      this.checkpointIfDue();
     }
     this.step({ kind: "applied", index: this.appliedIndex });
-    this.pending.readsUpTo(this.appliedIndex);
+    this.pending.resolveReadsUpTo(this.appliedIndex);
     this.notify();
   }
 
-  /** At a segment's first index the state before it is kept. */
-  private checkpoint(): void {
+  /** Starts a checkpoint if the next entry is the first of a segment and a checkpoint is due. */
+  private checkpointIfDue(): void {
     const { meta } = this.applied;
     if (meta.last.index === 0 || this.writes.adopting) return;
     if (!this.checkpoints.dueAfter(meta.last.index, this.raft.lastTimeMs)) return;
@@ -507,17 +583,18 @@ export class Replica {
   }
 
   /**
-   * Requests that a deposed leader had accepted may or may not survive: say so at once, so that
-   * clients repeat them elsewhere under the same session and sequence.
+   * Handles leadership changes. Requests that a deposed leader had accepted may or may not commit.
+   * They are rejected immediately, so that clients retry them elsewhere with the same session and
+   * sequence number.
    */
-  private noticeLeadership(): void {
+  private checkLeadership(): void {
     const { term, leader } = this.raft;
     if (this.isLeader) {
-      const isNews = this.ledTerm !== term && !this.observer?.logsLeadership;
-      if (isNews) this.logger.info("became leader", { term });
+      const shouldLog = this.ledTerm !== term && !this.observer?.logsLeadership;
+      if (shouldLog) this.logger.info("became leader", { term });
       this.ledTerm = term;
     } else if (this.ledTerm !== 0 || this.pending.hasAccepted) {
-      // A term as the leader may also begin and end within one turn.
+      // A replica may also gain and lose leadership within one turn.
       if (this.ledTerm !== 0) this.logger.info("is no longer leader", { term });
       this.ledTerm = 0;
       this.pending.leadershipLost(this.group, this.leaderAddress());
@@ -526,11 +603,14 @@ export class Replica {
     else this.leaderlessSinceMs ??= this.context.clock.monotonicMs();
   }
 
-  /** A membership is effective as soon as it is in the log: addresses are needed then. */
-  private noticeMembership(): void {
+  /**
+   * Reports a new membership to the host. A membership takes effect as soon as it is in the log, so
+   * its addresses are needed then.
+   */
+  private checkMembership(): void {
     const { membership } = this.raft;
-    if (membership === this.knownMembership) return;
-    this.knownMembership = membership;
+    if (membership === this.reportedMembership) return;
+    this.reportedMembership = membership;
     this.context.membershipChanged(membership);
   }
 
@@ -542,32 +622,32 @@ export class Replica {
 const RETRY_MS = 200;
 
 /**
- * Whether a client or an operator wants something of a leader. Elections, heartbeats and what follows
- * from a command are no reason to stay awake: the core says itself when it has nothing left to do.
+ * Whether an input is a request from a client or an operator. Elections, heartbeats and replication
+ * do not count as activity, because the core itself reports when it is idle.
  */
 function isActivity(input: Input): boolean {
   return input.kind === "message"
     ? input.message.kind === "read_index_request"
-    : ACTS.has(input.kind);
+    : ACTIVITY_KINDS.has(input.kind);
 }
 
-const ACTS: ReadonlySet<Input["kind"]> = new Set([
+const ACTIVITY_KINDS: ReadonlySet<Input["kind"]> = new Set([
   "propose",
   "read",
   "change_members",
   "transfer_leadership",
 ]);
 
-/** Whether another replica campaigns. */
-function isVote(input: Input): boolean {
+/** Whether an input is a vote request. */
+function isVoteRequest(input: Input): boolean {
   return input.kind === "message" && input.message.kind === "vote_request";
 }
 
 /**
- * Whether an input to a quiescent replica only answers the last heartbeats before its leader's group
- * becomes quiescent: that is no reason to wake.
+ * Whether an input is only a late response to the last heartbeats before the group quiesced. Such a
+ * response must not wake the replica.
  */
-function isEcho(input: Input, raft: Raft): boolean {
+function isLateHeartbeatResponse(input: Input, raft: Raft): boolean {
   if (input.kind !== "message") return false;
   const { message } = input;
   return message.kind === "heartbeat_response" && message.term === raft.term &&

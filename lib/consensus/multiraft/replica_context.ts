@@ -1,4 +1,7 @@
-/** What a replica needs of the host it lives in. */
+/**
+ * This module defines the interface through which a replica uses its host, the object that runs all
+ * replicas of a process.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -6,8 +9,8 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Input, Membership, Message, NodeInfo, ReplicaId } from "../raft/types.ts";
-import type { Lateness } from "./lateness.ts";
-import type { SteadyTime } from "./stamps.ts";
+import type { StarvationMonitor } from "./starvation.ts";
+import type { SteadyTime } from "./log_clock.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 /** The part of a replica that its helpers see. */
@@ -17,45 +20,57 @@ export interface GroupMember {
   readonly machine: StateMachine;
 }
 
-/** `Hosted`: the replicas of the host. */
-export interface ReplicaContext<Hosted> {
+/** The services of the host. The type parameter is the type of its replicas. */
+export interface ReplicaContext<HostedReplica> {
   readonly self: ReplicaId;
   readonly clock: Clock;
-  /** What stamps are made from. */
+  /** The source of entry timestamps. */
   readonly time: SteadyTime;
   readonly random: Random;
   readonly logger: Logger;
-  /** Sends a message of this group's core. */
+  /** Sends a Raft message. */
   sendMessage(group: string, message: Message): void;
-  /** Sends a frame of this group that is none of its core's. */
+  /** Sends a frame that is not a Raft message. */
   sendFrame(to: ReplicaId, group: string, body: Packable): void;
-  /** Asks for a turn. */
-  markDirty(replica: Hosted): void;
-  /** The replica has something to make durable. */
-  markUnsynced(replica: Hosted): void;
-  /** How much this process was kept from running. */
-  readonly lateness: Pick<Lateness, "lostMs" | "patienceMs" | "crowdMs">;
-  /** A replica must not go on being quiescent, because of an input or for another reason. */
-  wake(replica: Hosted, input?: Input): void;
-  /** Whether a member is quiescent under the leader here, as far as is known. */
-  restsWith(replica: Hosted, member: ReplicaId): boolean;
-  startSnapshotTransfer(replica: Hosted, to: ReplicaId): void;
-  /** A membership is in force, committed or not: its members must be reachable. */
-  membershipChanged(membership: Membership): void;
-  membershipCommitted(replica: Hosted, membership: Membership, previous: Membership): void;
+  /** Schedules the replica for processing in the next event-loop turn. */
+  markDirty(replica: HostedReplica): void;
+  /** Schedules a sync of the replica's log. */
+  markUnsynced(replica: HostedReplica): void;
+  /** The measurements of how long this process was prevented from running. */
+  readonly starvationMonitor: Pick<
+    StarvationMonitor,
+    "totalPausedMs" | "timeoutExtensionMs" | "loadExtensionMs"
+  >;
   /**
-   * Call it before anything of that level is stored: from then on older builds refuse the directory.
-   * Throws `disk_full`.
+   * Wakes a "quiescent" replica, which is one that stopped its timers because its group was idle.
+   * `input` is the cause, if there is one.
    */
-  reachLevel(level: number): void;
-  /** What a group is to have when its leader here is written to. */
-  wantedLevel(group: string): number;
-  /** Where a member is dialled from here. */
+  wake(replica: HostedReplica, input?: Input): void;
+  /** Whether a member is known to be quiescent under the local leader. */
+  isQuiescentWith(replica: HostedReplica, member: ReplicaId): boolean;
+  startSnapshotTransfer(replica: HostedReplica, to: ReplicaId): void;
+  /**
+   * Reports a membership that is in effect, even if uncommitted, so that the host can connect to
+   * its members.
+   */
+  membershipChanged(membership: Membership): void;
+  membershipCommitted(replica: HostedReplica, membership: Membership, previous: Membership): void;
+  /**
+   * Records a feature level in the data directory, after which older builds refuse the directory.
+   * Call it before storing any data of that level. Throws `disk_full`.
+   */
+  recordLevel(level: number): void;
+  /** Returns the feature level to which a locally led group is raised on its next write. */
+  targetLevel(group: string): number;
+  /** Returns the address at which this process dials a member. */
   addressOf(id: ReplicaId, node: NodeInfo): string;
-  /** Milliseconds since a member's process was last heard, or since this one started. */
-  silentMs(id: ReplicaId): number;
-  /** This replica's files have rotted beyond repair, or something worse happened. */
-  failed(replica: Hosted, error: unknown): void;
-  /** Something happened after which this process must not go on. */
+  /**
+   * Returns the milliseconds since the last frame from a member's process, or since this process
+   * started.
+   */
+  msSinceLastContact(id: ReplicaId): number;
+  /** Reports that a replica failed, for example because its files are corrupt beyond repair. */
+  failed(replica: HostedReplica, error: unknown): void;
+  /** Reports an error after which this process must exit. */
   fatal(error: unknown): void;
 }

@@ -1,4 +1,4 @@
-/** How a replica is opened, and what it answers. */
+/** This module defines the options, results and observers of a replica. */
 
 import type { Packable } from "../../base/msgpack.ts";
 import type { Raft } from "../raft/raft.ts";
@@ -10,19 +10,21 @@ import type { StateMachine } from "./state_machine.ts";
 /** A command that is committed and applied on this replica. */
 export interface Applied {
   readonly id: LogId;
-  /** The entry's stamp, milliseconds since 1970. */
+  /** The entry's timestamp, in milliseconds since 1970. */
   readonly timeMs: number;
-  /** What the state machine answered. */
-  readonly answer: Packable;
+  /** The state machine's response. */
+  readonly response: Packable;
 }
 
-/** Sees everything that a replica's core takes in and gives out, in order. */
+/** Observes every input and output of a replica's Raft core, in order. */
 export interface ReplicaObserver {
-  /** Whether it logs that the replica became leader, so that the replica need not. */
+  /**
+   * Whether the observer logs that the replica became leader, so that the replica need not log it.
+   */
   readonly logsLeadership?: boolean;
-  /** The core has taken `input`. */
+  /** Called after the core has processed `input`. */
   stepped(input: Input, raft: Raft, nowMs: number): void;
-  /** The replica is about to carry this out. */
+  /** Called before the replica processes `ready`. */
   ready(ready: Ready, raft: Raft): void;
 }
 
@@ -32,16 +34,17 @@ export interface ReplicaOptions {
   readonly store: LogStore;
   readonly raft: Omit<RaftOptions, "id">;
   readonly compaction: Compaction;
-  /** Bytes of a checkpoint that are written at a time; for tests. */
+  /** The number of checkpoint bytes that are written at a time. Tests set this. */
   readonly sliceBytes?: number | undefined;
   /**
-   * Committed position at or after which this replica was created again under an identity that may
-   * have been a member before: see `rejoin_fence.ts`.
+   * Set if this replica was re-created under an identity that may have been a member before. The
+   * value is a committed log position at or after the removal of that member. See
+   * `rejoin_fence.ts`.
    */
   readonly rejoinFence?: LogId | undefined;
-  /** Sees what goes into the core and what comes out of it. */
+  /** An observer of the Raft core's input and output. */
   readonly observer?: ReplicaObserver | undefined;
 }
 
-/** Called after this replica applied entries; `applied` is the highest index. */
+/** Called after this replica has applied entries. `applied` is the index of the last one. */
 export type AppliedListener = (applied: Index) => void;

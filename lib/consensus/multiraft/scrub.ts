@@ -1,12 +1,12 @@
 /**
- * Scrubbing: closed segments are read in the background, so that rot is found while other replicas
- * still hold what it took. Nothing else reads old entries for as long as no follower or consumer
- * asks for them, and opening a log trusts the index files.
+ * This module scrubs logs: it reads closed segments in the background, so that corruption is found
+ * while other replicas still have intact copies. Otherwise old entries are read only when a
+ * follower or consumer requests them, because opening a log trusts the index files.
  *
- * One stretch of one group is read at a time, at a low rate, and not while the process is late with
- * its timers. What has rotted is repaired from the other members (repair.ts); where there are none
- * it is reported. The operating system may answer from its cache, which hides rot of the medium
- * until the pages are read again.
+ * The scrubber reads one range of one group at a time, at a low rate, and pauses while the
+ * process's timers are late. Corrupt entries are repaired from other members (see repair.ts), or
+ * reported if there are no other members. The operating system may serve reads from its page cache,
+ * which hides corruption on the disk until the pages are read from it again.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
@@ -15,29 +15,35 @@ import type { Replica } from "./replica.ts";
 import type { ReplicaContext } from "./replica_context.ts";
 
 export interface ScrubOptions {
-  /** Most bytes of entries read in a second. */
+  /** The maximum number of entry bytes that are read per second. */
   readonly bytesPerSecond: number;
-  /** Time from the end of one pass over all groups to the beginning of the next. */
-  readonly everyMs: number;
+  /** The time from the end of one pass over all groups to the start of the next. */
+  readonly intervalMs: number;
 }
 
-/** Half a tebibyte takes three days; a mebibyte of checksums costs less than a millisecond. */
-export const SCRUB: ScrubOptions = {
+/**
+ * The default settings. At this rate half a tebibyte takes three days. Checksumming a mebibyte
+ * takes less than a millisecond.
+ */
+export const DEFAULT_SCRUB_OPTIONS: ScrubOptions = {
   bytesPerSecond: 2 * 1024 * 1024,
-  everyMs: 6 * 60 * 60 * 1_000,
+  intervalMs: 6 * 60 * 60 * 1_000,
 };
 
 const STEP_MS = 125;
-/** A timer that fires so much too late shows that the process has enough to do. */
+/** A timer that fires later than this shows that the process is busy. */
 const LATE_MS = 25;
 
-export class Scrub {
+export class Scrubber {
   /** Groups that this pass has yet to read. */
-  private left: string[] = [];
-  private next: Index = 0;
-  /** The pass over the current log ends here, because a busy log grows faster than it is read. */
-  private end: Index | null = null;
-  private current: string | null = null;
+  private remainingGroups: string[] = [];
+  private nextIndex: Index = 0;
+  /**
+   * The index at which the pass over the current log ends. It is fixed in advance, because a busy
+   * log grows faster than it is read.
+   */
+  private endIndex: Index | null = null;
+  private currentGroup: string | null = null;
 
   constructor(
     private readonly context: ReplicaContext<Replica>,
@@ -46,57 +52,58 @@ export class Scrub {
     private readonly stopped: () => boolean,
   ) {}
 
-  stepIn(delayMs: number = STEP_MS): void {
+  scheduleStep(delayMs: number = STEP_MS): void {
     const { clock, fatal } = this.context;
     const dueMs = clock.monotonicMs() + delayMs;
     clock.after(delayMs, () => {
       if (this.stopped()) return;
       try {
         const passEnds = clock.monotonicMs() - dueMs <= LATE_MS && !this.step();
-        this.stepIn(passEnds ? this.options.everyMs : STEP_MS);
+        this.scheduleStep(passEnds ? this.options.intervalMs : STEP_MS);
       } catch (thrown) {
         fatal(thrown);
       }
     });
   }
 
-  /** Reads the next stretch; false at the end of a pass. */
+  /** Reads the next range. Returns false at the end of a pass. */
   private step(): boolean {
-    if (this.current === null) {
-      if (this.left.length === 0) this.left = [...this.groups.keys()];
-      this.current = this.left.shift() ?? null;
-      this.next = 0;
-      this.end = null;
+    if (this.currentGroup === null) {
+      if (this.remainingGroups.length === 0) this.remainingGroups = [...this.groups.keys()];
+      this.currentGroup = this.remainingGroups.shift() ?? null;
+      this.nextIndex = 0;
+      this.endIndex = null;
     }
-    const replica = this.current === null ? undefined : this.groups.get(this.current);
-    if (replica === undefined || !this.read(replica)) this.current = null;
-    return this.current !== null || this.left.length > 0;
+    const replica = this.currentGroup === null ? undefined : this.groups.get(this.currentGroup);
+    if (replica === undefined || !this.read(replica)) this.currentGroup = null;
+    return this.currentGroup !== null || this.remainingGroups.length > 0;
   }
 
-  /** Reads on in one log; false where this pass is done with it. */
+  /** Reads the next range of one log. Returns false if this pass has finished the log. */
   private read({ group, store, repair }: Replica): boolean {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
-    this.end = Math.min(this.end ?? newest, newest);
-    const from = Math.max(this.next, store.firstIndex());
-    if (from >= this.end || repair.underWay) return false;
+    this.endIndex = Math.min(this.endIndex ?? newest, newest);
+    const from = Math.max(this.nextIndex, store.firstIndex());
+    if (from >= this.endIndex || repair.isInProgress) return false;
     const maxBytes = this.options.bytesPerSecond * STEP_MS / 1_000;
     try {
       const entries = repair.read(from, maxBytes);
       if (entries === null || entries.length === 0) return false;
-      this.next = from + entries.length;
+      this.nextIndex = from + entries.length;
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      // The process may open no more files: the same stretch is read later.
+      // The code `disk_full` here means that the process has run out of file descriptors. The same
+      // range is read again later.
       if (error.code === "disk_full") return true;
       if (error.code !== "corrupt") throw thrown;
       const fields = { group, from, reason: error.message };
       this.context.logger.error(
-        "entries have rotted, and no other replica could repair them",
+        "log entries are corrupt, and no other replica can repair them",
         fields,
       );
       const following = store.segmentStarts().find(({ first }) => first > from);
       if (following === undefined) return false;
-      this.next = following.first;
+      this.nextIndex = following.first;
     }
     return true;
   }

@@ -1,38 +1,38 @@
 /**
- * Writes and stores a snapshot in slices, so that a large one never keeps the process from its
- * other work for long, nor the disk: what is written is made durable every few MiB, since a log's
- * sync may have to wait for it.
+ * This module writes a snapshot in slices, so that a large snapshot blocks neither the process nor
+ * the disk for long. The file is synced every few MiB, because a log sync may have to wait for its
+ * unsynced data.
  */
 
-import { type Clock, giveWay, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import type { SnapshotWriter } from "../storage/store.ts";
 
-/** What is written before it is made durable. */
+/** The number of bytes that are written between two syncs. */
 export const SYNC_BYTES = 4 * 1024 * 1024;
-/** Between two slices of a state. */
-const PAUSE_MS = 1;
+/** The delay between two slices. */
+const SLICE_DELAY_MS = 1;
 
 export class SnapshotTask {
   private cancelled = false;
-  private paused: { readonly timer: Timer; readonly goOn: () => void } | null = null;
+  private paused: { readonly timer: Timer; readonly resume: () => void } | null = null;
   private unsynced = 0;
 
   constructor(readonly writer: SnapshotWriter, private readonly clock: Clock) {}
 
   /**
-   * Writes all parts, `sliceBytes` at a time. Resolves to false when the task was cancelled;
-   * rejects with what the writer throws.
+   * Writes all parts, `sliceBytes` at a time. Resolves to false if the task was cancelled, and
+   * rejects with the writer's errors.
    */
   async writeAll(parts: Iterable<Uint8Array>, sliceBytes: number): Promise<boolean> {
-    let room = sliceBytes;
+    let remainingBytes = sliceBytes;
     for (const part of parts) {
       for (let at = 0; at < part.length;) {
-        const taken = part.subarray(at, at + room);
-        this.write(taken);
-        at += taken.length;
-        room -= taken.length;
-        if (room > 0) continue;
-        room = sliceBytes;
+        const slice = part.subarray(at, at + remainingBytes);
+        this.write(slice);
+        at += slice.length;
+        remainingBytes -= slice.length;
+        if (remainingBytes > 0) continue;
+        remainingBytes = sliceBytes;
         await this.pause();
         if (this.wantsSync) await this.sync();
         if (this.cancelled) return false;
@@ -46,12 +46,12 @@ export class SnapshotTask {
     this.unsynced += part.length;
   }
 
-  /** Whether so much is written that it should be made durable before more is. */
+  /** Whether the file should be synced before more is written. */
   get wantsSync(): boolean {
     return this.unsynced >= SYNC_BYTES;
   }
 
-  /** Makes what is written durable. Resolves to false when the task was cancelled. */
+  /** Syncs the data written so far. Resolves to false if the task was cancelled. */
   async sync(): Promise<boolean> {
     if (this.cancelled) return false;
     this.unsynced = 0;
@@ -63,32 +63,35 @@ export class SnapshotTask {
     return !this.cancelled;
   }
 
-  /** Ends the snapshot, reads it back and gives it its name; see {@link writeAll}. */
+  /**
+   * Finishes the snapshot, verifies it by reading it back, and gives it its final name. Resolves
+   * like {@link writeAll}.
+   */
   async store(): Promise<boolean> {
     if (this.cancelled) return false;
     this.writer.end();
-    // It may have been cancelled since the sync ended.
+    // The task may have been cancelled after the sync finished.
     if (!await this.sync() || this.cancelled) return false;
     while (!this.writer.check()) {
-      await giveWay(this.clock);
+      await yieldToEventLoop(this.clock);
       if (this.cancelled) return false;
     }
     this.writer.publish();
     return true;
   }
 
-  /** Drops what was written; nothing happens once it is stored. */
+  /** Discards the partial file. It has no effect once the snapshot is stored. */
   cancel(): void {
     this.cancelled = true;
     this.writer.abort();
-    // The loop over the parts ends, so that their source is released.
+    // Resume the write loop so that it exits and releases the source of its parts.
     this.paused?.timer.cancel();
-    this.paused?.goOn();
+    this.paused?.resume();
   }
 
   private async pause(): Promise<void> {
-    await new Promise<void>((goOn) => {
-      this.paused = { timer: this.clock.after(PAUSE_MS, goOn), goOn };
+    await new Promise<void>((resume) => {
+      this.paused = { timer: this.clock.after(SLICE_DELAY_MS, resume), resume };
     });
     this.paused = null;
   }

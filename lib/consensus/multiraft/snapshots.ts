@@ -1,15 +1,17 @@
 /**
- * Sending a group's snapshot to a follower that the log no longer reaches (paper 7), in chunks.
+ * This module sends a snapshot in chunks to a follower that is behind the start of the leader's log
+ * (section 7 of the Raft paper).
  *
- * The leader offers; the follower answers with the offset it wants, which is where an interrupted
- * transfer of the same snapshot by the same leader stopped; every chunk is answered with the next
- * wanted offset, so one chunk is under way and a slow follower is never flooded. When all bytes are
- * stored, the follower's core gets the snapshot; its acknowledgement waits for the disk like all
- * others. A lost frame is made good by the leader repeating its last one.
+ * The leader offers the snapshot, and the follower responds with the offset that it wants. An
+ * interrupted transfer of the same snapshot from the same leader thus resumes where it stopped. The
+ * follower answers every chunk with the next offset, so only one chunk is in flight and a slow
+ * follower is never flooded. When all bytes are stored, the follower passes the snapshot to its
+ * Raft core, whose acknowledgement waits for the sync as usual. The leader resends its last frame
+ * if no response arrives.
  *
- * Without room on its disk the follower drops what it has of the snapshot, since others need the
- * space, and refuses all offers for a while. The rest of the process goes on; the leader offers
- * again, and the transfer begins again once there is room.
+ * If the follower's disk is full, it deletes the partial snapshot, because other groups need the
+ * space, and refuses all offers for a while. The process keeps running. The leader repeats its
+ * offer, and the transfer restarts once there is space.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -26,31 +28,39 @@ import type { SnapshotReader } from "../storage/store.ts";
 import {
   type Chunk,
   chunkCodec,
+  type ChunkRequest,
+  chunkRequestCodec,
   FrameKind,
-  type Offer,
   offerCodec,
-  plausible,
   refusedCodec,
+  requirePlausibleTerm,
+  type SnapshotOffer,
   unknownKind,
-  type Wanted,
-  wantedCodec,
 } from "./frames.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplicaContext } from "./replica_context.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
 
-/** A snapshot on its way here. */
+/** A snapshot that is being received. */
 interface Incoming {
   readonly task: SnapshotTask;
   /**
-   * Who sends it, and its bytes in all. Another replica's snapshot of the same entry may have other
-   * bytes: its release may write states differently, and a state need not be exact (`isExact`).
+   * The sender of the snapshot. A transfer resumes only with the same sender and the same `size` in
+   * bytes. Another replica's snapshot at the same entry may have different bytes, because its
+   * release may encode states differently, or because its state is temporarily different (see
+   * `StateMachine.isExact`).
    */
   readonly from: ReplicaId;
   readonly size: number;
-  /** The disk works on it: what comes meanwhile is ignored, and repeated by the leader. */
+  /**
+   * Whether a disk operation is in progress. Frames that arrive meanwhile are ignored, and the
+   * leader resends them.
+   */
   busy: boolean;
-  /** Ends the watch for entries that make it useless. */
+  /**
+   * Removes the listener that cancels the transfer when applied entries make the snapshot
+   * unnecessary.
+   */
   readonly unwatch: () => void;
 }
 
@@ -59,90 +69,100 @@ interface Outgoing {
   readonly to: ReplicaId;
   readonly reader: SnapshotReader;
   readonly term: number;
-  /** The log behind the snapshot may be trimmed again. */
-  readonly release: () => void;
-  /** The frame to repeat while nothing returns. */
+  /** Allows the log to be trimmed again. */
+  readonly unblockTrimming: () => void;
+  /** The frame to resend if no response arrives. */
   lastFrame: Packable;
-  /** Offset of the chunk in it; null: it is the offer. */
+  /** The offset of the chunk in `lastFrame`, or null if that frame is the offer. */
   sentOffset: number | null;
-  repeats: number;
+  retries: number;
   timer: Timer;
 }
 
-/** Time to the first repeat of a frame; it doubles with each one up to the longest. */
-const REPEAT_MS = 300;
-const LONGEST_REPEAT_MS = 1_200;
-const REPEATS_BEFORE_GIVING_UP = 6;
-/** A group takes no snapshot for this long after the disk could not. */
-const PAUSE_MS = 3_000;
-/** A follower that refused is not offered one for this long: an offer opens the file. */
-const REFUSED_MS = 1_000;
+/**
+ * The delay before a frame is first resent. It doubles with each retry, up to the maximum below.
+ */
+const RETRY_DELAY_MS = 300;
+const MAX_RETRY_DELAY_MS = 1_200;
+const MAX_RETRIES = 6;
+/** The time for which a group refuses snapshots after it failed to store one. */
+const STORE_FAILURE_BACKOFF_MS = 3_000;
+/**
+ * The time before a follower that refused gets another offer. The delay matters because each offer
+ * opens the file.
+ */
+const REFUSAL_BACKOFF_MS = 1_000;
 
 export class SnapshotTransfers {
   private readonly outgoing = new Map<string, Outgoing>();
-  /** At most one incoming snapshot per group: a newer one replaces it. */
+  /** The incoming snapshot of each group. A newer snapshot replaces an older one. */
   private readonly incoming = new Map<string, Incoming>();
-  /** Groups whose snapshot found no room, and until when none is taken for them. */
+  /** The time until which each group refuses snapshots after a failure to store one. */
   private readonly pausedUntilMs = new Map<string, number>();
-  /** Transfers that the follower refused, and until when it is not offered another. */
+  /** The time until which no new offer is made, for each transfer that the follower refused. */
   private readonly refusedUntilMs = new Map<string, number>();
 
   constructor(private readonly context: ReplicaContext<Replica>) {}
 
-  /** Starts sending the group's base snapshot; ends with `snapshot_sent` into the core. */
+  /**
+   * Starts sending the snapshot after which the group's log starts. The Raft core receives
+   * `snapshot_sent` when the transfer ends.
+   */
   start(replica: Replica, to: ReplicaId): void {
     const key = keyOf(replica.group, to);
     if (this.outgoing.has(key)) return;
-    const reader = this.isBefore(this.refusedUntilMs, key) ? null : this.openBase(replica, to);
+    const reader = this.isBackingOff(this.refusedUntilMs, key) ? null : this.openBase(replica, to);
     if (reader === null) return replica.step({ kind: "snapshot_sent", to, ok: false });
     const { meta, size } = reader;
     const { term } = replica.raft;
     const offer = [FrameKind.snapshotOffer, offerCodec.encode({ term, meta, size })];
-    const timer = this.repeatLater(key, 0);
-    const release = replica.checkpoints.hold();
-    const frame = { lastFrame: offer, sentOffset: null, repeats: 0, timer };
-    this.outgoing.set(key, { replica, to, reader, term, release, ...frame });
+    const timer = this.scheduleRetry(key, 0);
+    const unblockTrimming = replica.checkpoints.blockTrimming();
+    const frame = { lastFrame: offer, sentOffset: null, retries: 0, timer };
+    this.outgoing.set(key, { replica, to, reader, term, unblockTrimming, ...frame });
     this.context.sendFrame(to, replica.group, offer);
   }
 
   /**
-   * The state that a follower needs; null: there is none, it has rotted and is not needed, or it
-   * cannot be opened or sent at the moment.
+   * Opens the snapshot that a follower needs. Returns null if there is none, if it is corrupt but
+   * dispensable, or if it cannot be opened or sent at the moment.
    */
   private openBase(replica: Replica, to: ReplicaId): SnapshotReader | null {
     const meta = replica.checkpoints.base();
     if (meta === null) return null;
     const open = () => replica.store.openSnapshot(meta.last.index);
-    return unlessFull(() => this.unlessRotted(replica, to, meta, open), () => null);
+    return unlessFull(() => this.unlessCorrupt(replica, to, meta, open), () => null);
   }
 
   /**
-   * What `read` brings from a stored state; null where that has rotted and is not needed, or where
-   * no other replica could rebuild this one. Then a later state takes its place when there is one.
+   * Returns the result of `read`. If the snapshot is corrupt, the result is null in two cases: the
+   * log does not depend on the snapshot, or the other replicas could not rebuild this one. The next
+   * checkpoint then replaces the snapshot. In any other case, `corrupt` is thrown.
    */
-  private unlessRotted<T>(
+  private unlessCorrupt<T>(
     { group, checkpoints, repair }: Replica,
     to: ReplicaId,
     meta: SnapshotMeta,
     read: () => T,
   ): T | null {
     try {
-      return checkpoints.unlessRotted(meta, read);
+      return checkpoints.unlessCorrupt(meta, read);
     } catch (thrown) {
       if (!isCorrupt(thrown) || repair.canBeRebuilt) throw thrown;
       const { clock, logger } = this.context;
       const { message: reason } = thrown;
-      logger.error("the state that a new member needs has rotted", { group, reason });
+      logger.error("the snapshot that a new member needs is corrupt", { group, reason });
       const key = keyOf(group, to);
-      this.refusedUntilMs.set(key, clock.monotonicMs() + REFUSED_MS);
-      // While it is sent, nothing is trimmed.
+      this.refusedUntilMs.set(key, clock.monotonicMs() + REFUSAL_BACKOFF_MS);
+      // The transfer must end first, because the start of the log cannot be deleted during a
+      // transfer.
       this.end(key, false);
-      checkpoints.canDoWithout(meta.last.index + 1);
+      checkpoints.trimIfCovered(meta.last.index + 1);
       return null;
     }
   }
 
-  /** Ends every transfer of a group that leaves this process. */
+  /** Ends all transfers of a group whose replica is closed. */
   forgetGroup(replica: Replica): void {
     for (const [key, transfer] of this.outgoing) {
       if (transfer.replica === replica) this.end(key, null);
@@ -154,12 +174,12 @@ export class SnapshotTransfers {
     }
   }
 
-  /** Takes a frame of a transfer; throws `malformed` for any other. */
-  take(from: ReplicaId, replica: Replica, kind: Packable, content: Packable): void {
+  /** Handles a frame of a snapshot transfer. Throws `malformed` for any other kind of frame. */
+  receive(from: ReplicaId, replica: Replica, kind: Packable, content: Packable): void {
     if (kind === FrameKind.snapshotOffer) {
       this.onOffer(from, replica, offerCodec.decode(content, "snapshot offer"));
     } else if (kind === FrameKind.snapshotWanted) {
-      this.onWanted(from, replica, wantedCodec.decode(content, "snapshot position"));
+      this.onChunkRequest(from, replica, chunkRequestCodec.decode(content, "snapshot position"));
     } else if (kind === FrameKind.snapshotChunk) {
       this.onChunk(from, replica, chunkCodec.decode(content, "snapshot chunk"));
     } else if (kind === FrameKind.snapshotRefused) {
@@ -167,54 +187,57 @@ export class SnapshotTransfers {
     } else throw unknownKind(kind);
   }
 
-  /** A leader offers a snapshot to this replica. */
-  private onOffer(from: ReplicaId, replica: Replica, offer: Offer): void {
-    const { term, meta, size } = plausible(offer, replica.raft.term);
+  /** Handles a leader's offer of a snapshot. */
+  private onOffer(from: ReplicaId, replica: Replica, offer: SnapshotOffer): void {
+    const { term, meta, size } = requirePlausibleTerm(offer, replica.raft.term);
     const index = meta.last.index;
     if (term < replica.raft.term) return this.refuse(from, replica, index);
     if (replica.appliedIndex >= index) {
-      // Already here, perhaps by an earlier transfer whose last answer was lost.
-      this.answer(from, replica, { index, offset: size });
-      this.tellCore(from, replica, term, meta);
+      // The replica already has this state, perhaps from an earlier transfer whose last response
+      // was lost.
+      this.requestChunk(from, replica, { index, offset: size });
+      this.notifyCore(from, replica, term, meta);
       return;
     }
-    const isPaused = this.isBefore(this.pausedUntilMs, replica.group);
+    const isPaused = this.isBackingOff(this.pausedUntilMs, replica.group);
     if (isPaused) return this.refuse(from, replica, index);
     let incoming = this.incoming.get(replica.group);
     if (incoming?.busy) return;
-    this.whereRoom(from, replica, index, async () => {
-      if (incoming === undefined || !goesOn(incoming, from, offer)) {
+    this.runOrRefuse(from, replica, index, async () => {
+      if (incoming === undefined || !isSameTransfer(incoming, from, offer)) {
         this.dropIncoming(replica);
-        this.context.reachLevel(levelOf(meta.membership));
+        this.context.recordLevel(levelOf(meta.membership));
         const task = new SnapshotTask(replica.store.beginSnapshot(meta), this.context.clock);
-        // Another leader may have sent the entries instead.
+        // Another leader may send the entries instead, which makes the snapshot unnecessary.
         const unwatch = replica.onApplied((applied) => {
           if (applied >= index) this.dropIncoming(replica);
         });
         incoming = { task, from, size, busy: false, unwatch };
         this.incoming.set(replica.group, incoming);
       }
-      await this.goOn(from, replica, incoming, { term, size });
+      await this.continueTransfer(from, replica, incoming, { term, size });
     });
   }
 
   private onChunk(from: ReplicaId, replica: Replica, chunk: Chunk): void {
     const incoming = this.incoming.get(replica.group);
-    const { index, offset, bytes, term, size } = plausible(chunk, replica.raft.term);
-    // The last answer was lost, or another leader has sent the entries.
-    if (replica.appliedIndex >= index) return this.answer(from, replica, { index, offset: size });
-    // What there was of it is gone with the process that received it: it has to be offered again.
+    const { index, offset, bytes, term, size } = requirePlausibleTerm(chunk, replica.raft.term);
+    // The last response was lost, or another leader has sent the entries.
+    if (replica.appliedIndex >= index) {
+      return this.requestChunk(from, replica, { index, offset: size });
+    }
+    // The partial snapshot was lost in a restart, so the leader must offer it again.
     if (incoming === undefined) return this.refuse(from, replica, index);
     if (incoming.busy || incoming.from !== from) return;
     if (incoming.task.writer.meta.last.index !== index || term < replica.raft.term) return;
-    this.whereRoom(from, replica, index, async () => {
+    this.runOrRefuse(from, replica, index, async () => {
       if (offset === incoming.task.writer.size) incoming.task.write(bytes);
-      await this.goOn(from, replica, incoming, chunk);
+      await this.continueTransfer(from, replica, incoming, chunk);
     });
   }
 
-  /** Asks for the next chunk, or stores the complete snapshot and informs the core. */
-  private async goOn(
+  /** Requests the next chunk, or stores the complete snapshot and passes it to the Raft core. */
+  private async continueTransfer(
     from: ReplicaId,
     replica: Replica,
     incoming: Incoming,
@@ -228,40 +251,44 @@ export class SnapshotTransfers {
       if (!await (complete ? task.store() : task.sync())) return;
       incoming.busy = false;
     }
-    this.answer(from, replica, { index: meta.last.index, offset: task.writer.size });
+    this.requestChunk(from, replica, { index: meta.last.index, offset: task.writer.size });
     if (!complete) return;
     this.dropIncoming(replica);
-    this.tellCore(from, replica, term, meta);
+    this.notifyCore(from, replica, term, meta);
   }
 
   /**
-   * Takes in a part of a snapshot. A full disk drops all of it and ends the transfer for now; so
-   * does a file that does not read back as it was written.
+   * Runs one step of receiving a snapshot. If the disk is full or the file does not read back as
+   * written, the partial snapshot is deleted and the transfer is refused for now.
    */
-  private whereRoom(
+  private runOrRefuse(
     from: ReplicaId,
     replica: Replica,
     index: number,
-    take: () => Promise<void>,
+    receive: () => Promise<void>,
   ): void {
-    take().catch((error) => {
+    receive().catch((error) => {
       const { clock, logger, fatal } = this.context;
       const code = error instanceof TrilogError ? error.code : "internal";
       if (code !== "disk_full" && code !== "corrupt") return fatal(error);
       const { group } = replica;
       const { message: reason } = error;
-      logger.warn("a snapshot is refused for now", { group, index, reason });
+      logger.warn("refusing snapshots temporarily because one could not be stored", {
+        group,
+        index,
+        reason,
+      });
       this.dropIncoming(replica);
-      this.pausedUntilMs.set(group, clock.monotonicMs() + PAUSE_MS);
+      this.pausedUntilMs.set(group, clock.monotonicMs() + STORE_FAILURE_BACKOFF_MS);
       this.refuse(from, replica, index);
     });
   }
 
-  private isBefore(ends: Map<string, number>, key: string): boolean {
-    const endMs = ends.get(key);
+  private isBackingOff(backoffEndsMs: Map<string, number>, key: string): boolean {
+    const endMs = backoffEndsMs.get(key);
     if (endMs === undefined) return false;
     if (this.context.clock.monotonicMs() < endMs) return true;
-    ends.delete(key);
+    backoffEndsMs.delete(key);
     return false;
   }
 
@@ -270,7 +297,7 @@ export class SnapshotTransfers {
     this.context.sendFrame(to, replica.group, [FrameKind.snapshotRefused, refused]);
   }
 
-  /** What is stored stays. */
+  /** Cancels the incoming transfer. A snapshot that is already stored is kept. */
   private dropIncoming({ group }: Replica): void {
     const incoming = this.incoming.get(group);
     this.incoming.delete(group);
@@ -278,14 +305,18 @@ export class SnapshotTransfers {
     incoming?.task.cancel();
   }
 
-  /** The follower says which byte it wants next; the end means it has all. */
-  private onWanted(from: ReplicaId, replica: Replica, { index, offset }: Wanted): void {
+  /**
+   * Handles the follower's request for a chunk. An offset at the end means that the follower has
+   * the whole snapshot.
+   */
+  private onChunkRequest(from: ReplicaId, replica: Replica, { index, offset }: ChunkRequest): void {
     const key = keyOf(replica.group, from);
     const transfer = this.outgoing.get(key);
     if (transfer === undefined || transfer.reader.meta.last.index !== index) return;
     if (isDeposed(transfer)) return this.end(key, false);
     if (offset >= transfer.reader.size) return this.end(key, true);
-    // Each repeated frame is answered, too. Were each answer, a repeat would never end.
+    // The follower also responds to resent frames. Answering those duplicates would keep duplicates
+    // circulating forever.
     if (offset === transfer.sentOffset) return;
     const { reader, term } = transfer;
     const { size } = reader;
@@ -294,64 +325,70 @@ export class SnapshotTransfers {
       this.context.logger.info("sending a snapshot", details);
     }
     const read = () => reader.read(offset, limits.snapshotChunkBytes);
-    const bytes = this.unlessRotted(replica, from, reader.meta, read);
+    const bytes = this.unlessCorrupt(replica, from, reader.meta, read);
     if (bytes === null) return this.end(key, false);
     const chunk = chunkCodec.encode({ term, index, offset, bytes, size });
     transfer.lastFrame = [FrameKind.snapshotChunk, chunk];
     transfer.sentOffset = offset;
-    transfer.repeats = 0;
+    transfer.retries = 0;
     transfer.timer.cancel();
-    transfer.timer = this.repeatLater(key, 0);
+    transfer.timer = this.scheduleRetry(key, 0);
     this.context.sendFrame(from, replica.group, transfer.lastFrame);
   }
 
   private onRefused(from: ReplicaId, replica: Replica, index: number): void {
     const key = keyOf(replica.group, from);
     if (this.outgoing.get(key)?.reader.meta.last.index !== index) return;
-    this.refusedUntilMs.set(key, this.context.clock.monotonicMs() + REFUSED_MS);
+    this.refusedUntilMs.set(key, this.context.clock.monotonicMs() + REFUSAL_BACKOFF_MS);
     this.end(key, false);
   }
 
-  private answer(to: ReplicaId, replica: Replica, wanted: Wanted): void {
-    const body = [FrameKind.snapshotWanted, wantedCodec.encode(wanted)];
+  private requestChunk(to: ReplicaId, replica: Replica, request: ChunkRequest): void {
+    const body = [FrameKind.snapshotWanted, chunkRequestCodec.encode(request)];
     this.context.sendFrame(to, replica.group, body);
   }
 
-  private tellCore(from: ReplicaId, replica: Replica, term: number, meta: SnapshotMeta): void {
+  private notifyCore(from: ReplicaId, replica: Replica, term: number, meta: SnapshotMeta): void {
     const to = this.context.self;
     const message = { kind: "snapshot_installed", from, to, term, meta } as const;
     replica.step({ kind: "message", message });
   }
 
-  private repeatLater(key: string, repeats: number): Timer {
-    const pauseMs = Math.min(REPEAT_MS * 2 ** repeats, LONGEST_REPEAT_MS);
-    return this.context.clock.after(pauseMs, () => this.repeat(key));
+  private scheduleRetry(key: string, retries: number): Timer {
+    const delayMs = Math.min(RETRY_DELAY_MS * 2 ** retries, MAX_RETRY_DELAY_MS);
+    return this.context.clock.after(delayMs, () => this.resend(key));
   }
 
-  private repeat(key: string): void {
+  private resend(key: string): void {
     const transfer = this.outgoing.get(key);
     assert(transfer !== undefined, "a transfer's timer ends with it");
-    transfer.repeats += 1;
-    const isVain = isDeposed(transfer) || transfer.repeats > REPEATS_BEFORE_GIVING_UP;
-    if (isVain) return this.end(key, false);
-    transfer.timer = this.repeatLater(key, transfer.repeats);
+    transfer.retries += 1;
+    const hasFailed = isDeposed(transfer) || transfer.retries > MAX_RETRIES;
+    if (hasFailed) return this.end(key, false);
+    transfer.timer = this.scheduleRetry(key, transfer.retries);
     this.context.sendFrame(transfer.to, transfer.replica.group, transfer.lastFrame);
   }
 
-  /** `ok` null: the group is gone, and its core gets no result. */
+  /**
+   * Ends a transfer. `ok` is null if the replica is closed, in which case its core gets no result.
+   */
   private end(key: string, ok: boolean | null): void {
     const transfer = this.outgoing.get(key);
     if (transfer === undefined) return;
     this.outgoing.delete(key);
     transfer.timer.cancel();
     transfer.reader.close();
-    transfer.release();
+    transfer.unblockTrimming();
     if (ok !== null) transfer.replica.step({ kind: "snapshot_sent", to: transfer.to, ok });
   }
 }
 
-/** Whether an offer is of the snapshot that is on its way here. */
-function goesOn(incoming: Incoming, from: ReplicaId, { meta: { last }, size }: Offer): boolean {
+/** Whether an offer is for the snapshot that is already being received. */
+function isSameTransfer(
+  incoming: Incoming,
+  from: ReplicaId,
+  { meta: { last }, size }: SnapshotOffer,
+): boolean {
   return incoming.from === from && incoming.size === size &&
     sameId(incoming.task.writer.meta.last, last);
 }

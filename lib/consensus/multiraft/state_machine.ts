@@ -1,89 +1,101 @@
 /**
- * What an application implements to be replicated. `apply` must be a pure function of the state
- * and its arguments: no clock, no randomness, no I/O. The same commands in the same order give
- * the same state and the same answers on every replica.
+ * This module defines the interface that an application implements to be replicated. `apply` must
+ * be a pure function of the state and its arguments, and must not use clocks, randomness or I/O.
+ * The same commands in the same order then give the same state and the same responses on every
+ * replica.
  */
 
-import type { Levelled } from "../../base/levels.ts";
+import type { HasFeatureLevel } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Index, Term } from "../raft/types.ts";
 
-/** `level`: that of the group where the entry lies; what came with a later one must not happen. */
-export interface ApplyContext extends Levelled {
+/**
+ * Describes the entry being applied. `level` is the group's feature level at that entry. Behaviour
+ * that a later level introduced must not be used.
+ */
+export interface ApplyContext extends HasFeatureLevel {
   readonly index: Index;
   readonly term: Term;
-  /** The leader's stamp of the entry, milliseconds since 1970; never goes back. */
+  /**
+   * The timestamp that the leader gave the entry, in milliseconds since 1970. It never decreases.
+   */
   readonly timeMs: number;
-  /** The first release wrote the entry: it has the outcome that it had there. */
+  /**
+   * Whether the first release wrote the entry. If so, the entry must have the same outcome as in
+   * that release.
+   */
   readonly isOfFirstRelease?: boolean;
 }
 
 export interface StateMachine {
   /**
-   * Takes one committed command. The answer is a value that is packed where it leaves the process;
-   * it must not change later. A refusal of the business (insufficient funds) is an answer, not
-   * an error, and so is a malformed command; throwing is a bug and stops the node.
+   * Applies one committed command and returns its response. The response is serialized later, so it
+   * must not be mutated. A business refusal, such as insufficient funds, and a malformed command
+   * must be reported in the response. Throwing is a bug and stops the node.
    */
   apply(command: Uint8Array, context: ApplyContext): Packable;
   /**
-   * This and the next one only read what earlier releases wrote, which emptied the commands that a
-   * later one makes up for: takes note of an emptied command.
+   * Applies a command whose data was removed from the log ("emptied"). Earlier releases emptied a
+   * command once a later command had superseded it. This method and `isExact` exist only to read
+   * the logs of those releases.
    */
-  passOver?(context: ApplyContext): void;
+  applyEmptied?(context: ApplyContext): void;
   /**
-   * Whether the state is what all replicas have at this place of the log. It need not be from an
-   * emptied command up to the one that makes up for it.
+   * Whether the state equals that of all other replicas at this log index. It may differ between an
+   * emptied command and the command that supersedes it.
    */
   isExact?(): boolean;
-  /** Answers a question about the present state; must not change it. */
-  query(question: Uint8Array): Packable;
+  /** Answers a query about the current state. It must not change the state. */
+  query(query: Uint8Array): Packable;
   /**
-   * The whole state, such that `restore` of it gives an equal machine. `level`: that of the group at
-   * this place of the log, whose forms older builds must be able to read; by default any.
+   * Serializes the whole state, so that `restore` gives an equal state machine. `level` is the
+   * group's feature level at this log index, and the format must be readable by builds that support
+   * only that level. Without `level`, any format is allowed.
    */
   snapshot(level?: number): Uint8Array;
-  /** Replaces the whole state; nothing of the old one remains. */
+  /** Replaces the whole state with a snapshot. */
   restore(snapshot: Uint8Array): void;
   /**
-   * Throws `unsupported_version` where `restore` would. Takes no more of the parts than it needs, and
-   * changes nothing.
+   * Throws `unsupported_version` if this build cannot read the snapshot's format. It reads only as
+   * many parts as it needs and changes nothing.
    */
   requireKnown?(snapshot: Iterable<Uint8Array>): void;
   /**
-   * For machines whose state may be large, together with `restoreParts`: the bytes of `snapshot`
-   * in parts of about 64 KiB. The call takes no longer than a command; the parts are made while
-   * they are taken, and show the state of the call whatever is applied in between.
+   * Returns the bytes of `snapshot` in parts of about 64 KiB. State machines with a large state
+   * implement this together with `restoreParts`. The call must be as fast as a command. The parts
+   * are produced lazily, but show the state at the time of the call even if commands are applied
+   * meanwhile.
    */
   freeze?(level?: number): Iterable<Uint8Array>;
   /**
-   * Replaces the whole state by one in parts of any size. After a failure the machine may be blank:
-   * it must be restored again before it is used.
+   * Replaces the whole state with a snapshot given in parts of any size. After a failure the state
+   * machine may be empty and must be restored again before use.
    */
   restoreParts?(parts: Iterable<Uint8Array>): void;
   /**
-   * A 32-bit checksum of the state, by which replicas notice that they have diverged; without it
-   * they do not look (`divergence.ts`). Equal states give equal sums, however they came about: entry
-   * by entry or by `restore`. It is asked for after every 256th entry and takes no longer than a
-   * command. What may legally differ between replicas is left out. What is summed up is a matter of
-   * the group's `level`.
+   * Returns a 32-bit checksum of the state, with which replicas detect divergence (see
+   * `divergence.ts`). Without this method they do not check. Equal states must give equal
+   * checksums, whether they were built entry by entry or by `restore`. It is called after every
+   * 256th entry and must be as fast as a command. It must exclude anything that may legitimately
+   * differ between replicas. The group's feature `level` determines what it covers.
    */
   checksum?(level?: number): number;
-  /** For machines whose answers were packed up to sessions of version 2: the value that was packed. */
-  olderAnswer?(packed: Uint8Array): Packable;
+  /** Decodes a response that a session table of version 2 or earlier stored in serialized form. */
+  decodeLegacyResponse?(packed: Uint8Array): Packable;
 }
 
-/** `machine` with each command passed to `apply`; the rest as it is. */
+/** Returns a state machine that behaves like `machine` but passes each command to `apply`. */
 export function withApply(machine: StateMachine, apply: StateMachine["apply"]): StateMachine {
   return {
     apply,
     query: machine.query.bind(machine),
     snapshot: machine.snapshot.bind(machine),
     restore: machine.restore.bind(machine),
-    passOver: machine.passOver?.bind(machine),
+    applyEmptied: machine.applyEmptied?.bind(machine),
     isExact: machine.isExact?.bind(machine),
     freeze: machine.freeze?.bind(machine),
     restoreParts: machine.restoreParts?.bind(machine),
     checksum: machine.checksum?.bind(machine),
-    olderAnswer: machine.olderAnswer?.bind(machine),
+    decodeLegacyResponse: machine.decodeLegacyResponse?.bind(machine),
   } as StateMachine;
 }

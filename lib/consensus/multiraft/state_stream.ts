@@ -1,33 +1,34 @@
 /**
- * PURE. The state of a machine as a stream of bytes, so that no part of it is ever in memory twice as a
- * whole: a mark, the version of what follows, and frames of one packed value each.
+ * PURE. This module encodes the state of a state machine as a byte stream, so that a second copy of
+ * the whole state is never in memory. The stream consists of a marker, a version, and frames that
+ * hold one value each.
  *
- *   0  u8   0xc1, which no MessagePack value begins with: snapshots of version 1 were one value
- *   1  u8   version, from 2 on
- *      u32  length of a frame, little-endian; the value as MessagePack; and so on
+ *     0  u8   0xc1, which starts no MessagePack value (a version 1 snapshot was a single value)
+ *     1  u8   version, 2 or higher
+ *        u32  frame length, little-endian, then the value as MessagePack; repeated
  *
- * One machine may carry another: its own frames come first, then the other's stream.
+ * If one state machine wraps another, its own frames come first, followed by the inner stream.
  */
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 const MARK = 0xc1;
 const START_BYTES = 2;
 const LENGTH_BYTES = 4;
-/** No frame is longer; a length beyond it is not one. */
-const LONGEST_FRAME_BYTES = 64 * 1024 * 1024;
+/** The maximum length of a frame. A larger length indicates malformed data. */
+const MAX_FRAME_BYTES = 64 * 1024 * 1024;
 
-/** The bytes of a stream with these values, by parts; values are taken as the parts are. */
+/** Encodes values as a stream of parts. The values are consumed lazily. */
 export function* streamOf(
   version: number,
   values: Iterable<Packable>,
 ): Generator<Uint8Array, void, void> {
   yield new Uint8Array([MARK, version]);
   for (const value of values) {
-    const packed = pack(value);
+    const packed = packFast(value);
     const frame = new Uint8Array(LENGTH_BYTES + packed.length);
     viewOf(frame).setUint32(0, packed.length, true);
     frame.set(packed, LENGTH_BYTES);
@@ -35,7 +36,7 @@ export function* streamOf(
   }
 }
 
-/** Groups items into lists of about `bytes`, for frames that are neither short nor long. */
+/** Groups items into lists of about `bytes` bytes, so that frames have a reasonable size. */
 export function* batched<T>(
   items: Iterable<T>,
   sizeOf: (item: T) => number,
@@ -56,10 +57,13 @@ export function* batched<T>(
 
 /** Reads a stream from parts of any size. */
 export class StateReader {
-  /** Version of the stream; null: it is none, and `rest` brings all of it. */
+  /**
+   * The version of the stream. It is null if the data is not a stream, and `remainingParts` then returns all
+   * the data.
+   */
   readonly version: number | null;
   private readonly parts: Iterator<Uint8Array>;
-  /** What is left of the part at hand. */
+  /** The unread remainder of the current part. */
   private part: Uint8Array = new Uint8Array(0);
 
   constructor(parts: Iterable<Uint8Array>) {
@@ -69,29 +73,29 @@ export class StateReader {
     if (start !== null && this.version === null) this.part = concatBytes([start, this.part]);
   }
 
-  /** The value of the next frame; throws `malformed` where there is none. */
+  /** Returns the value of the next frame. Throws `malformed` if there is none. */
   next(): Packable {
     const length = this.take(LENGTH_BYTES);
     if (length === null) throw malformed("it ends too early");
     const size = viewOf(length).getUint32(0, true);
-    if (size > LONGEST_FRAME_BYTES) throw malformed("a frame is too long");
+    if (size > MAX_FRAME_BYTES) throw malformed("a frame is too long");
     const frame = this.take(size);
     if (frame === null) throw malformed("it ends too early");
     return unpack(frame);
   }
 
-  /** The values up to the next null, which ends a list. */
+  /** Yields the values up to the next null, which terminates a list. */
   *list(): Generator<Packable, void, void> {
     for (let value = this.next(); value !== null; value = this.next()) yield value;
   }
 
-  /** What follows, in parts. */
-  *rest(): Generator<Uint8Array, void, void> {
+  /** Yields the remaining bytes in parts. */
+  *remainingParts(): Generator<Uint8Array, void, void> {
     if (this.part.length > 0) yield this.part;
     for (let next = this.parts.next(); !next.done; next = this.parts.next()) yield next.value;
   }
 
-  /** The next `count` bytes, in an array of their own; null where fewer are left. */
+  /** Returns the next `count` bytes in a new array, or null if fewer remain. */
   private take(count: number): Uint8Array | null {
     const bytes = new Uint8Array(count);
     let filled = 0;
@@ -115,19 +119,19 @@ export class StateReader {
 }
 
 /**
- * A machine's state as of this moment, in parts and in the forms of `level`; commands that are applied
- * meanwhile do not show.
+ * Returns a state machine's current state in parts, in the format of feature level `level`.
+ * Commands that are applied later do not affect the result.
  */
 export function frozenState(machine: StateMachine, level?: number): Iterable<Uint8Array> {
   return machine.freeze?.(level) ?? [machine.snapshot(level)];
 }
 
-/** Replaces a machine's state by one in parts. */
+/** Replaces a state machine's state with a snapshot given in parts. */
 export function restoreState(machine: StateMachine, parts: Iterable<Uint8Array>): void {
   if (machine.restoreParts !== undefined) machine.restoreParts(parts);
   else machine.restore(concatBytes([...parts]));
 }
 
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot restore a state: ${state}`);
+function malformed(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot restore a state: ${reason}`);
 }

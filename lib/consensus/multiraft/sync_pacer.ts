@@ -1,60 +1,63 @@
 /**
- * Decides between the two ways to make a write durable. While the process waits in `fdatasync`
- * the answer comes 0.15 ms sooner, but every other group and connection waits along; that pays
- * only while there is nothing else to do and the disk is quick.
+ * This module chooses between a blocking sync and a background sync. A blocking `fdatasync`
+ * responds 0.15 ms sooner, but stalls every other group and connection. It is worthwhile only while
+ * the process has nothing else to do and the disk is fast.
  */
 
 import type { Clock } from "../../base/clock.ts";
 
-/** When synchronous syncs take longer than this on average, the habit stops. */
+/** Blocking syncs are suspended when their average duration exceeds this. */
 const QUICK_SYNC_MS = 1;
-/** Weight of the latest one in the average: a single slow one in a thousand changes little. */
+/**
+ * The weight of the latest sync in the moving average. It is low so that a rare slow sync changes
+ * little.
+ */
 const LATEST_WEIGHT = 0.1;
-/** No single one counts for more, so that one bad moment is soon forgotten. */
+/** The cap on a single duration in the average, so that one outlier is soon forgotten. */
 const SLOWEST_COUNTED_MS = 5;
-/** After that the synchronous way is tried again when this much time went by. */
+/** The time after which suspended blocking syncs are tried again. */
 const RETRY_AFTER_MS = 1_000;
-/** Share of the recent time that may go into waiting for the disk. */
-const BUSY_SHARE = 0.5;
+/** The maximum fraction of each time window that may be spent in blocking syncs. */
+const MAX_BLOCKED_FRACTION = 0.5;
 const WINDOW_MS = 20;
 
 export class SyncPacer {
-  private underWay = 0;
+  private inFlight = 0;
   private slowUntilMs = -Infinity;
   private averageMs = 0;
   private windowStartMs = -Infinity;
-  private waitedMs = 0;
+  private blockedMs = 0;
 
   constructor(private readonly clock: Clock) {}
 
   maySyncNow(): boolean {
     const nowMs = this.clock.monotonicMs();
-    if (this.underWay > 0 || nowMs < this.slowUntilMs) return false;
+    if (this.inFlight > 0 || nowMs < this.slowUntilMs) return false;
     if (nowMs - this.windowStartMs > WINDOW_MS) {
       this.windowStartMs = nowMs;
-      this.waitedMs = 0;
+      this.blockedMs = 0;
     }
-    return this.waitedMs < WINDOW_MS * BUSY_SHARE;
+    return this.blockedMs < WINDOW_MS * MAX_BLOCKED_FRACTION;
   }
 
-  /** Runs a synchronous sync and learns from its time. */
+  /** Runs a blocking sync and records its duration. */
   timed(sync: () => void): void {
     const startMs = this.clock.monotonicMs();
     sync();
-    const tookMs = this.clock.monotonicMs() - startMs;
-    this.waitedMs += tookMs;
-    const counted = Math.min(tookMs, SLOWEST_COUNTED_MS);
-    this.averageMs += (counted - this.averageMs) * LATEST_WEIGHT;
+    const durationMs = this.clock.monotonicMs() - startMs;
+    this.blockedMs += durationMs;
+    const cappedMs = Math.min(durationMs, SLOWEST_COUNTED_MS);
+    this.averageMs += (cappedMs - this.averageMs) * LATEST_WEIGHT;
     if (this.averageMs <= QUICK_SYNC_MS) return;
     this.slowUntilMs = startMs + RETRY_AFTER_MS;
     this.averageMs = 0;
   }
 
-  /** Counts a sync in the background until it ends. */
+  /** Counts a background sync as in flight until it finishes. */
   track(sync: Promise<void>): void {
-    this.underWay += 1;
+    this.inFlight += 1;
     sync.finally(() => {
-      this.underWay -= 1;
+      this.inFlight -= 1;
     });
   }
 }

@@ -1,60 +1,67 @@
 /**
- * What a replica has given to its log and not yet seen durable: group commit on one side, a disk
- * without room on the other. Messages that promise durability leave with the sync that covers
- * them, never earlier.
+ * This module tracks the log writes of a replica that are not durable yet. It implements group
+ * commit and handles a full disk. Messages that promise durability are sent only after the sync
+ * that covers them. The log "adopts" a received snapshot by recording that it now starts after that
+ * snapshot. The "hard state" is the term, the vote and the commit index.
  *
- * On a full disk the changes of the log wait here in order, entries and adopted snapshots alike,
- * and `retry` carries them out as soon as there is room. Term and vote do not wait (storage keeps a
- * reserve for them). While a snapshot waits to be adopted, the commit index that is written with
- * them stays that of the old log: with the snapshot's index, a restart would take entries of the
- * old log that the snapshot contradicts for committed ones.
+ * On a full disk, entries and snapshot adoptions wait in this queue in order, and `retry` writes
+ * them as soon as there is space. The term and vote do not wait, because storage reserves space for
+ * them. While a snapshot waits to be adopted, the hard state is written with the commit index of
+ * the old log. With the snapshot's index, a restart would treat old entries that conflict with the
+ * snapshot as committed.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { Entry, HardState, Index, Message, Ready, SnapshotMeta, Term } from "../raft/types.ts";
-import { fits } from "../storage/disk.ts";
+import { tryWrite } from "../storage/disk.ts";
 import type { LogStore } from "../storage/store.ts";
 
-/** Everything one sync makes durable. */
+/** The writes that one sync makes durable, and the messages that wait for it. */
 export interface SyncBatch {
-  /** Highest Ready that is written whole, as are all before it. */
+  /**
+   * Every `Ready` (a batch of the Raft core's output) up to this sequence number is completely
+   * written.
+   */
   sequence: number;
   messages: Message[];
 }
 
-/** What found no room on the disk. */
-interface Waiting {
-  /** The oldest Ready that this comes from. */
+/** A write that waits for disk space. */
+interface BlockedWrite {
+  /** The sequence number of the oldest Ready that this write comes from. */
   readonly sequence: number;
-  /** To be adopted before anything else of this is written. */
+  /** A snapshot that must be adopted before the rest of this write. */
   snapshot: SnapshotMeta | null;
-  /** Whether a hard state waits; as a rule storage's reserve has room for it. */
+  /** Whether a hard state is waiting. Normally it fits into the space that storage reserves. */
   hardState: boolean;
   readonly entries: readonly Entry[];
-  /** Messages that rest on this, or on earlier changes. */
+  /** The messages that depend on this write or on earlier ones. */
   readonly messages: Message[];
 }
 
 /**
- * Messages that are kept before those go that a later one makes up for. A leader asks again and
- * again, for as long as the disk is full or does not answer.
+ * The number of held messages above which superseded ones are dropped. A leader keeps resending
+ * requests for as long as the disk is full or stalled.
  */
-const MOST_KEPT = 100;
+const MAX_HELD_MESSAGES = 100;
 
 export class WriteQueue {
-  /** In the order in which it is to be written. At most the first one has a snapshot. */
-  private backlog: Waiting[] = [];
-  private next: SyncBatch | null = null;
+  /** The writes that wait for space, in order. Only the first can have a snapshot. */
+  private backlog: BlockedWrite[] = [];
+  private nextBatch: SyncBatch | null = null;
   private inFlight: SyncBatch | null = null;
-  private lastTaken = 0;
-  /** The newest hard state of all; whenever one is written, it is this one. */
+  private lastSequence = 0;
+  /** The newest hard state. Every write of a hard state uses this value. */
   private newest: HardState;
   /** The commit index that was last written. */
   private writtenCommit: Index;
-  /** The newest hard state is of a log that begins with a snapshot, which is not adopted yet. */
-  private isAhead = false;
+  /** Whether the newest hard state refers to a snapshot that is not adopted yet. */
+  private isCommitAheadOfLog = false;
 
-  /** `recovered`: the hard state in the log. `onAdopted`: the log now begins after that snapshot. */
+  /**
+   * `recovered` is the hard state found in the log. `onAdopted` is called when the log has adopted
+   * a snapshot.
+   */
   constructor(
     private readonly store: LogStore,
     recovered: HardState,
@@ -64,57 +71,58 @@ export class WriteQueue {
     this.writtenCommit = recovered.commit;
   }
 
-  /** Whether entries or a snapshot wait for room on the disk. */
+  /** Whether entries or a snapshot are waiting for disk space. */
   get blocked(): boolean {
     return this.backlog.length > 0;
   }
 
-  /** Whether a snapshot waits to be adopted: the log is still the one before it. */
+  /** Whether a snapshot is waiting to be adopted. The old log is still in effect meanwhile. */
   get adopting(): boolean {
     return this.blocked && this.backlog[0].snapshot !== null;
   }
 
-  /** Whether something is written that no sync covers yet, and none is under way. */
+  /** Whether there are unsynced writes and no sync is in flight. */
   get wantsSync(): boolean {
-    return this.next !== null && this.inFlight === null;
+    return this.nextBatch !== null && this.inFlight === null;
   }
 
   /**
-   * Writes a Ready behind all earlier ones. `nothing_unsynced`: it needs no sync and neither does
-   * anything before it, so its messages may leave at once; otherwise they are kept here.
+   * Writes a Ready after all earlier ones. Returns `nothing_unsynced` if neither it nor any earlier
+   * write needs a sync, so that the caller may send its messages immediately. Otherwise the
+   * messages are held here.
    */
-  take(ready: Ready): "nothing_unsynced" | "kept" {
-    this.lastTaken = ready.sequence;
+  enqueue(ready: Ready): "nothing_unsynced" | "awaiting_sync" {
+    this.lastSequence = ready.sequence;
     if (ready.hardState !== null) this.newest = ready.hardState;
     this.write(ready);
-    const messages = this.withoutWaiting(ready.messagesAfterSync);
+    const messages = this.holdBlockedMessages(ready.messagesAfterSync);
     if (ready.mustSync) {
-      this.noteWritten(messages);
-      return "kept";
+      this.recordWritten(messages);
+      return "awaiting_sync";
     }
-    const batch = this.next ?? this.inFlight;
-    if (batch !== null) keep(batch.messages, messages);
+    const batch = this.nextBatch ?? this.inFlight;
+    if (batch !== null) holdMessages(batch.messages, messages);
     else if (!this.blocked) return "nothing_unsynced";
-    else if (messages.length > 0) this.noteWritten(messages);
-    return "kept";
+    else if (messages.length > 0) this.recordWritten(messages);
+    return "awaiting_sync";
   }
 
-  /** Carries out what waited for room; false while there still is none. */
+  /** Retries the writes that wait for space. Returns false if the disk is still full. */
   retry(): boolean {
     while (this.backlog.length > 0) {
       const [first] = this.backlog;
       if (first.snapshot !== null && !this.adopt(first)) return false;
       if (!this.append(first.hardState, first.entries)) return false;
       this.backlog.shift();
-      this.noteWritten(first.messages);
+      this.recordWritten(first.messages);
     }
     return true;
   }
 
-  /** Everything written until now belongs to the sync that the caller starts. */
+  /** Returns the batch of all writes so far, for the sync that the caller is about to start. */
   startSync(): SyncBatch {
-    const batch = this.next ?? { sequence: 0, messages: [] };
-    this.next = null;
+    const batch = this.nextBatch ?? { sequence: 0, messages: [] };
+    this.nextBatch = null;
     this.inFlight = batch;
     return batch;
   }
@@ -123,37 +131,41 @@ export class WriteQueue {
     this.inFlight = null;
   }
 
-  private noteWritten(messages: readonly Message[]): void {
-    this.next ??= { sequence: 0, messages: [] };
-    keep(this.next.messages, messages);
-    this.next.sequence = this.blocked ? this.backlog[0].sequence - 1 : this.lastTaken;
+  private recordWritten(messages: readonly Message[]): void {
+    this.nextBatch ??= { sequence: 0, messages: [] };
+    holdMessages(this.nextBatch.messages, messages);
+    this.nextBatch.sequence = this.blocked ? this.backlog[0].sequence - 1 : this.lastSequence;
   }
 
   private write(ready: Ready): void {
     const { snapshot, hardState, entries } = ready;
     if (snapshot === null && hardState === null && entries.length === 0) return;
-    if (snapshot !== null) this.isAhead = true;
+    if (snapshot !== null) this.isCommitAheadOfLog = true;
     if (snapshot === null && !this.blocked && this.append(hardState !== null, entries)) return;
-    // One that still waits is not adopted any more: the newest commit index is not of its log.
+    // A snapshot that is still waiting is superseded, because the newest commit index does not
+    // belong to its log.
     if (snapshot !== null && (this.adopting || !this.retry())) this.supersede(snapshot, ready);
-    else if (!this.waitsWithLast(ready)) this.backlog.push(waitingOf(ready));
+    else if (!this.mergesWithLast(ready)) this.backlog.push(blockedWriteOf(ready));
     // A snapshot frees the space of the log that it replaces.
     if (snapshot !== null && this.retry()) return;
-    this.passHardState();
+    this.writeHardStateEarly();
   }
 
-  /** Whether this is a hard state alone, and the last that waits is one, too: the newest is written. */
-  private waitsWithLast({ snapshot, entries }: Ready): boolean {
+  /**
+   * Whether both this Ready and the last waiting write hold only a hard state. One write of the
+   * newest hard state then covers both.
+   */
+  private mergesWithLast({ snapshot, entries }: Ready): boolean {
     const last = this.backlog.at(-1);
     return snapshot === null && entries.length === 0 && last?.hardState === true &&
       last.snapshot === null && last.entries.length === 0;
   }
 
   /**
-   * Term and vote pass what waits, but not another hard state that waits: acknowledgements may
-   * rest on that one.
+   * Writes the term and vote ahead of the waiting writes. They never overtake another waiting hard
+   * state, because acknowledgements may depend on that one.
    */
-  private passHardState(): void {
+  private writeHardStateEarly(): void {
     const last = this.backlog[this.backlog.length - 1];
     if (!last.hardState) return;
     if (this.backlog.some((waiting) => waiting !== last && waiting.hardState)) return;
@@ -161,32 +173,32 @@ export class WriteQueue {
     last.hardState = false;
     if (last.snapshot !== null || last.entries.length > 0) return;
     this.backlog.pop();
-    if (last.messages.length > 0) this.noteWritten(this.withoutWaiting(last.messages));
+    if (last.messages.length > 0) this.recordWritten(this.holdBlockedMessages(last.messages));
   }
 
   /**
-   * A snapshot came while entries wait for room. Those that it covers need none any more; those
-   * behind it stay if its last entry is in the log, else nothing of the log does. What was to be
-   * said about entries is not said: the messages count as lost.
+   * Replaces the waiting writes with a snapshot. Entries that the snapshot covers are dropped.
+   * Later entries are kept only if the log contains the snapshot's last entry. Held messages other
+   * than votes are dropped, as if the network had lost them.
    */
   private supersede(meta: SnapshotMeta, ready: Ready): void {
-    const kept = this.termAt(meta.last.index) === meta.last.term;
+    const hasSnapshotEntry = this.termAt(meta.last.index) === meta.last.term;
     const entries: Entry[] = [];
     for (const waiting of [...this.backlog, ready]) {
       for (const entry of waiting.entries) {
         while (entries.length > 0 && entries[entries.length - 1].index >= entry.index) {
           entries.pop();
         }
-        const stays = waiting === ready || (kept && entry.index > meta.last.index);
-        if (stays) entries.push(entry);
+        const isRetained = waiting === ready || (hasSnapshotEntry && entry.index > meta.last.index);
+        if (isRetained) entries.push(entry);
       }
     }
     const [{ sequence }] = this.backlog;
     const messages = this.backlog.flatMap((waiting) => waiting.messages).filter(isVote);
-    this.backlog = [{ ...waitingOf(ready), sequence, entries, messages }];
+    this.backlog = [{ ...blockedWriteOf(ready), sequence, entries, messages }];
   }
 
-  /** Term of an entry of the log as it will be when everything that waits is written. */
+  /** Returns the term of an entry as it will be once all waiting writes are done. */
   private termAt(index: Index): Term | null {
     for (const { entries } of this.backlog.toReversed()) {
       if (entries.length === 0 || entries[0].index > index) continue;
@@ -196,27 +208,28 @@ export class WriteQueue {
   }
 
   /**
-   * The messages that may leave with the next sync. An acknowledgement may rest on entries of an
-   * earlier Ready that wait for room; a vote rests on the hard state alone.
+   * Returns the messages that may be sent after the next sync, and holds the others. An
+   * acknowledgement may depend on earlier entries that wait for space, but a vote depends only on
+   * the hard state.
    */
-  private withoutWaiting(messages: readonly Message[]): readonly Message[] {
+  private holdBlockedMessages(messages: readonly Message[]): readonly Message[] {
     if (!this.blocked) return messages;
-    const { messages: held } = this.backlog[this.backlog.length - 1];
-    const stateWaits = this.backlog.some(({ hardState }) => hardState);
-    const mayLeave = (message: Message) => isVote(message) && !stateWaits;
-    keep(held, messages.filter((message) => !mayLeave(message)));
-    return messages.filter(mayLeave);
+    const { messages: heldMessages } = this.backlog[this.backlog.length - 1];
+    const isHardStateWaiting = this.backlog.some(({ hardState }) => hardState);
+    const maySend = (message: Message) => isVote(message) && !isHardStateWaiting;
+    holdMessages(heldMessages, messages.filter((message) => !maySend(message)));
+    return messages.filter(maySend);
   }
 
-  private adopt(first: Waiting): boolean {
+  private adopt(first: BlockedWrite): boolean {
     const { snapshot } = first;
     assert(
       snapshot !== null && this.newest.commit >= snapshot.last.index,
       "a snapshot is committed",
     );
-    if (!fits(() => this.store.adoptSnapshot(snapshot, this.newest))) return false;
+    if (!tryWrite(() => this.store.adoptSnapshot(snapshot, this.newest))) return false;
     this.writtenCommit = this.newest.commit;
-    this.isAhead = false;
+    this.isCommitAheadOfLog = false;
     first.snapshot = null;
     first.hardState = false;
     this.onAdopted(snapshot);
@@ -225,24 +238,27 @@ export class WriteQueue {
 
   private append(withHardState: boolean, entries: readonly Entry[]): boolean {
     if (!withHardState && entries.length === 0) return true;
-    const commit = this.isAhead ? this.writtenCommit : this.newest.commit;
+    const commit = this.isCommitAheadOfLog ? this.writtenCommit : this.newest.commit;
     const hardState = withHardState ? { ...this.newest, commit } : null;
-    if (!fits(() => this.store.append(hardState, entries))) return false;
+    if (!tryWrite(() => this.store.append(hardState, entries))) return false;
     if (withHardState) this.writtenCommit = commit;
     return true;
   }
 }
 
-function waitingOf({ sequence, snapshot, hardState, entries }: Ready): Waiting {
+function blockedWriteOf({ sequence, snapshot, hardState, entries }: Ready): BlockedWrite {
   return { sequence, snapshot, hardState: hardState !== null, entries, messages: [] };
 }
 
-/** Adds messages. Of many, only the newest of each kind to each receiver stay. */
-function keep(kept: Message[], messages: readonly Message[]): void {
-  kept.push(...messages);
-  if (kept.length <= MOST_KEPT) return;
-  const newest = new Map(kept.map((message) => [`${message.kind} ${message.to}`, message]));
-  kept.splice(0, kept.length, ...newest.values());
+/**
+ * Appends messages to a list of held messages. Above the limit, only the newest message of each
+ * kind for each receiver is kept.
+ */
+function holdMessages(heldMessages: Message[], messages: readonly Message[]): void {
+  heldMessages.push(...messages);
+  if (heldMessages.length <= MAX_HELD_MESSAGES) return;
+  const newest = new Map(heldMessages.map((message) => [`${message.kind} ${message.to}`, message]));
+  heldMessages.splice(0, heldMessages.length, ...newest.values());
 }
 
 function isVote(message: Message): boolean {

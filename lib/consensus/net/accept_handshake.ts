@@ -1,10 +1,10 @@
 /**
- * The accepting side of a handshake. It proves itself only to a side that has done so, and
- * whatever it says afterwards, refusals included, is signed.
+ * This module implements the accepting side of the handshake. It proves its own identity only after
+ * the other side has done so. Everything that it sends after that is signed, including refusals.
  *
- * Clients of the first release exchange one frame each way, `[magic, 1, cluster, replica, name, role,
- * starts, token, wanted replica]` and `[magic, 1, error, cluster, replica, name, starts]`. They send
- * the cluster's token as it is. Servers of that release are refused.
+ * Clients of the first release exchange one frame in each direction: `[magic, 1, cluster, replica,
+ * name, role, starts, token, wanted replica]` and `[magic, 1, error, cluster, replica, name,
+ * starts]`. They send the cluster's token in plain text. Servers of that release are refused.
  */
 
 import { errorToWire, type TrilogError } from "../../base/errors.ts";
@@ -12,7 +12,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
-import { isPresent, type Principal, type Verifier } from "./credentials.ts";
+import { isCurrentVerifier, type Principal, type Verifier } from "./credentials.ts";
 import {
   badHandshake,
   checkSides,
@@ -29,103 +29,121 @@ import {
   readIdentity,
   readSigned,
   type RemoteIdentity,
+  type ReportedAddresses,
+  reportedAddressesCodec,
   signedMessage,
-  type StatedAddresses,
-  statedAddressesCodec,
 } from "./handshake.ts";
 import { type Admission, clusterKeys, hmac } from "./keys.ts";
-import { equalInConstantTime, inventedChallenge, isClientProof, serverSignature } from "./scram.ts";
+import { equalInConstantTime, fakeChallenge, isClientProof, serverSignature } from "./scram.ts";
 
 const FIRST_VERSION = 1;
 
-/** What the hello asked for. */
-interface Claim {
+/** The identity that the other side claimed in its hello frame. */
+interface ClaimedIdentity {
   readonly role: ConnectionRole;
   readonly name: string;
   readonly level: number;
-  /** Null: by the cluster's key, or without a proof. */
+  /** The user who logs in. It is null if the other side uses a cluster key or no credential. */
   readonly user: { readonly name: string; readonly verifier: Verifier | null } | null;
 }
 
 export class AcceptHandshake {
-  /** The payloads of both sides so far. */
-  private readonly said: Uint8Array[] = [];
-  private claim: Claim | null = null;
-  /** Signs the answer to a side that has proved itself. */
+  /** The payloads that both sides have sent so far. */
+  private readonly transcript: Uint8Array[] = [];
+  private claimedIdentity: ClaimedIdentity | null = null;
+  /** Signs the final response. It is null until the other side has proved its identity. */
   private signer: ((message: Uint8Array) => Uint8Array) | null = null;
-  /** The other side is a client of the first release. */
-  private isFirst = false;
+  /** Whether the other side is a client of the first release. */
+  private isFirstRelease = false;
 
-  /** `from`: address of the other side. `others`: of more identities behind the same port. */
+  /**
+   * `from` is the address of the other side. `others` are the policies of further identities that
+   * share the port.
+   */
   constructor(
     private policy: HandshakePolicy,
     private readonly admission: Admission,
     private readonly from: string,
     others: readonly HandshakePolicy[] = [],
   ) {
-    this.addressed = [policy, ...others];
+    this.addressedPolicies = [policy, ...others];
   }
 
-  /** Those that the other side wants to reach: one by name, or whoever is there. */
-  addressed: readonly HandshakePolicy[];
+  /**
+   * The identities on this port that the other side wants to reach: the identity that it named, or
+   * all identities if it named none.
+   */
+  addressedPolicies: readonly HandshakePolicy[];
 
   /**
-   * Takes the other side's next frame. Gives what to answer to its hello; or, after its proof, its
-   * identity, to be followed by {@link answer}. Throws what it is refused with: `bad_handshake`,
-   * `unsupported_version`, `unauthorized`, `wrong_cluster`, `wrong_replica`, or what the policy says.
+   * Handles the other side's next frame. Returns the challenge for a hello, or the identity after a
+   * valid proof, in which case {@link response} must follow. Throws the refusal: `bad_handshake`,
+   * `unsupported_version`, `unauthorized`, `wrong_cluster`, `wrong_replica`, or the policy's error.
    */
-  async take(payload: Uint8Array): Promise<{ challenge: Packable } | { identity: RemoteIdentity }> {
-    if (this.claim !== null) return { identity: await this.judge(payload, this.claim) };
+  async receive(
+    payload: Uint8Array,
+  ): Promise<{ challenge: Packable } | { identity: RemoteIdentity }> {
+    if (this.claimedIdentity !== null) {
+      return { identity: await this.authenticate(payload, this.claimedIdentity) };
+    }
     const fields = readFields(payload);
     const [magic, version, , , , role] = fields;
-    this.isFirst = magic === MAGIC && version === FIRST_VERSION && fields.length === 9 &&
+    this.isFirstRelease = magic === MAGIC && version === FIRST_VERSION && fields.length === 9 &&
       role === 1;
-    return this.isFirst
-      ? { identity: this.judgeFirst(fields) }
+    return this.isFirstRelease
+      ? { identity: this.authenticateFirstRelease(fields) }
       : { challenge: this.challenge(payload) };
   }
 
-  /** The last frame: admits the other side, or refuses it. */
-  answer(refusal: TrilogError | null, addresses?: () => StatedAddresses): Packable {
+  /** Returns the final frame, which admits or refuses the other side. */
+  response(refusal: TrilogError | null, addresses?: () => ReportedAddresses): Packable {
     const error = refusal === null ? null : errorToWire(refusal);
     const { clusterId, replicaId, name, startCounter } = this.policy.local();
-    if (this.isFirst) {
-      // Only a client that is let in, or looks for another server, learns which one this is.
-      const isTold = refusal === null || refusal.code === "wrong_replica";
-      const identity = isTold ? [clusterId, replicaId, name, startCounter] : [null, null, "", 0];
+    if (this.isFirstRelease) {
+      // This server reveals its identity only to a client that is admitted or is looking for
+      // another server.
+      const revealsIdentity = refusal === null || refusal.code === "wrong_replica";
+      const identity = revealsIdentity
+        ? [clusterId, replicaId, name, startCounter]
+        : [null, null, "", 0];
       return [MAGIC, FIRST_VERSION, error, ...identity];
     }
-    if (this.claim === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
-    // Clients of earlier releases refuse an answer with more fields.
-    const readsAddresses = this.claim.role === "client" && this.claim.level >= THIRD_LEVEL;
-    const stated = readsAddresses && addresses ? [statedAddressesCodec.encode(addresses())] : [];
-    const signed = pack([error, clusterId, replicaId, name, startCounter, ...stated]);
+    if (this.claimedIdentity === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
+    // Clients of earlier releases refuse a response with additional fields.
+    const readsAddresses = this.claimedIdentity.role === "client" &&
+      this.claimedIdentity.level >= THIRD_LEVEL;
+    const addressFields = readsAddresses && addresses
+      ? [reportedAddressesCodec.encode(addresses())]
+      : [];
+    const signed = pack([error, clusterId, replicaId, name, startCounter, ...addressFields]);
     if (this.signer !== null) {
-      return [signed, this.signer(signedMessage("answer", [...this.said, signed]))];
+      return [signed, this.signer(signedMessage("answer", [...this.transcript, signed]))];
     }
-    // A side that has proved nothing gets as little information as possible.
+    // A side that has not proved its identity gets as little information as possible.
     return [refusal === null ? signed : pack([error]), null];
   }
 
-  private turnTo(replica: Packable): void {
-    const named = this.addressed.find((policy) => policy.local().replicaId === replica);
+  private selectPolicy(replica: Packable): void {
+    const named = this.addressedPolicies.find((policy) => policy.local().replicaId === replica);
     if (replica === null || named === undefined) return;
     this.policy = named;
-    this.addressed = [named];
+    this.addressedPolicies = [named];
   }
 
   private challenge(payload: Uint8Array): Packable {
     const [, , roleCode, nonce, name, user] = readFirstFrame(payload, 6);
-    if (roleCode !== 0 && roleCode !== 1) throw badHandshake("its role is unknown");
-    const right = typeof nonce === "string" && (user === null || typeof user === "string") &&
+    if (roleCode !== 0 && roleCode !== 1) {
+      throw badHandshake("the role in the hello frame is unknown");
+    }
+    const isWellFormed = typeof nonce === "string" && (user === null || typeof user === "string") &&
       (roleCode === 1 || user === null);
-    if (!right) throw badHandshake("a field is wrong");
+    if (!isWellFormed) throw badHandshake("a field is invalid");
     if (!isValidName(name)) throw badHandshake("the node name is malformed");
     const verifier = user === null ? null : this.admission.users.find(user)?.["sha-256"] ?? null;
-    const { salt, iterations } = verifier ?? this.inventedSalt(user);
+    const { salt, iterations } = verifier ?? this.fakeSalt(user);
     const challenge = [MAGIC, PROTOCOL_VERSION, null, nonceOf(this.policy), salt, iterations];
-    this.said.push(payload.slice(), pack(challenge));
-    this.claim = {
+    this.transcript.push(payload.slice(), pack(challenge));
+    this.claimedIdentity = {
       role: roleCode === 0 ? "peer" : "client",
       name,
       level: levelIn(nonce),
@@ -134,79 +152,99 @@ export class AcceptHandshake {
     return challenge;
   }
 
-  /** An unknown user gets a salt that stays the same, so that a stranger cannot test for names. */
-  private inventedSalt(user: string | null): Pick<Verifier, "salt" | "iterations"> {
+  /**
+   * Returns a stable fake salt for an unknown user, so that an attacker cannot probe for user
+   * names.
+   */
+  private fakeSalt(user: string | null): Pick<Verifier, "salt" | "iterations"> {
     if (user === null) return { salt: new Uint8Array(0), iterations: 0 };
     const { keys, users } = this.admission;
-    return inventedChallenge(hmac(keys.peer, utf8(`salt ${user}`)), users);
+    return fakeChallenge(hmac(keys.peer, utf8(`salt ${user}`)), users);
   }
 
-  private async judge(payload: Uint8Array, claim: Claim): Promise<RemoteIdentity> {
+  private async authenticate(
+    payload: Uint8Array,
+    claimedIdentity: ClaimedIdentity,
+  ): Promise<RemoteIdentity> {
     const { signed, proof } = readSigned(payload);
-    this.said.push(signed.slice());
-    const principal = this.verify(claim, proof);
-    const [clusterId, replicaId, startCounter, to, ...rest] = readFields(signed);
-    if (rest.length > 0 || !isIdentityOrNull(to)) throw badHandshake("a field is wrong");
-    this.turnTo(to);
-    const fields = { clusterId, replicaId, name: claim.name, startCounter, level: claim.level };
-    const identity = readIdentity(fields, claim.role, principal);
+    this.transcript.push(signed.slice());
+    const principal = this.verify(claimedIdentity, proof);
+    const [clusterId, replicaId, startCounter, to, ...extraFields] = readFields(signed);
+    if (extraFields.length > 0 || !isIdentityOrNull(to)) throw badHandshake("a field is invalid");
+    this.selectPolicy(to);
+    const fields = {
+      clusterId,
+      replicaId,
+      name: claimedIdentity.name,
+      startCounter,
+      level: claimedIdentity.level,
+    };
+    const identity = readIdentity(fields, claimedIdentity.role, principal);
     checkSides(this.policy.local(), identity, to);
-    if (claim.role === "client") return identity;
-    for (const policy of this.addressed) {
+    if (claimedIdentity.role === "client") return identity;
+    for (const policy of this.addressedPolicies) {
       const refusal = await policy.admitPeer(identity);
       if (refusal !== null) throw refusal;
     }
     return identity;
   }
 
-  private judgeFirst(fields: readonly Packable[]): RemoteIdentity {
+  private authenticateFirstRelease(fields: readonly Packable[]): RemoteIdentity {
     const [, , clusterId, replicaId, name, , startCounter, token, to] = fields;
-    this.turnTo(to);
-    if (typeof token !== "string" || !isIdentityOrNull(to)) throw badHandshake("a field is wrong");
+    this.selectPolicy(to);
+    if (typeof token !== "string" || !isIdentityOrNull(to)) {
+      throw badHandshake("a field is invalid");
+    }
     const { keys, anonymous, users } = this.admission;
     const hasToken = token !== "" && equalInConstantTime(clusterKeys(token).client, keys.client);
     const isOpen = anonymous && users.ready && !users.required;
-    if (!hasToken && !isOpen) throw unauthorized("its token is not ours");
-    const unread = { clusterId, replicaId, name, startCounter, level: 1 };
-    const client = readIdentity(unread, "client", { kind: hasToken ? "client" : "anonymous" });
+    if (!hasToken && !isOpen) throw unauthorized("its token does not match the cluster's token");
+    const unvalidated = { clusterId, replicaId, name, startCounter, level: 1 };
+    const client = readIdentity(unvalidated, "client", { kind: hasToken ? "client" : "anonymous" });
     checkSides(this.policy.local(), client, to);
     return { ...client, isOfFirstRelease: true };
   }
 
-  /** What the proof shows; throws `unauthorized`. */
-  private verify({ role, user }: Claim, proof: Uint8Array | null): Principal {
+  /** Returns the principal that the proof establishes. Throws `unauthorized`. */
+  private verify({ role, user }: ClaimedIdentity, proof: Uint8Array | null): Principal {
     const { keys, anonymous, users, attempts } = this.admission;
-    const message = signedMessage(role, this.said);
+    const message = signedMessage(role, this.transcript);
     if (user !== null) {
       const { name, verifier } = user;
-      if (!users.ready) throw unready();
-      const isRight = () =>
-        verifier !== null && proof !== null && isPresent(users, name, "sha-256", verifier) &&
+      if (!users.ready) throw usersNotLoaded();
+      const isProofValid = () =>
+        verifier !== null && proof !== null &&
+        isCurrentVerifier(users, name, "sha-256", verifier) &&
         isClientProof("sha-256", verifier, message, proof);
-      if (!attempts.from(this.from)(name, isRight) || verifier === null) {
-        throw users.current === false ? unready() : unauthorized("the user or password is wrong");
+      if (!attempts.checkerFor(this.from)(name, isProofValid) || verifier === null) {
+        throw users.current === false
+          ? usersNotLoaded()
+          : unauthorized("the user or password is wrong");
       }
-      this.signer = (answer) => serverSignature("sha-256", verifier, answer);
+      this.signer = (response) => serverSignature("sha-256", verifier, response);
       return { kind: "user", name };
     }
     const key = role === "peer" ? keys.peer : keys.client;
     if (proof !== null && equalInConstantTime(hmac(key, message), proof)) {
-      this.signer = (answer) => hmac(key, answer);
+      this.signer = (response) => hmac(key, response);
       return { kind: role };
     }
     if (role === "client" && anonymous) {
-      if (!users.ready) throw unready();
+      if (!users.ready) throw usersNotLoaded();
       if (!users.required) return { kind: "anonymous" };
     }
     throw unauthorized("it gives no valid proof of the cluster's token");
   }
 }
 
-/** A server that has just joined or is cut off: the client may be welcome later, or elsewhere. */
-function unready(): TrilogError {
-  return notAdmitted("unavailable", "this server has not heard yet which users there are");
+/**
+ * Returns the error of a server that has just joined or is partitioned. The client may be admitted
+ * later or by another server.
+ */
+function usersNotLoaded(): TrilogError {
+  return notAdmitted("unavailable", "this server has not received the list of users yet");
 }
 
-function unauthorized(state: string): TrilogError {
-  return notAdmitted("unauthorized", state);
+function unauthorized(reason: string): TrilogError {
+  return notAdmitted("unauthorized", reason);
 }

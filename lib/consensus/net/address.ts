@@ -1,18 +1,21 @@
-/** Network addresses as people write them: `host:port`, an IPv6 host in brackets. */
+/**
+ * This module parses and formats network addresses of the form `host:port`, with an IPv6 host in
+ * brackets.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 
 export interface Address {
   readonly hostname: string;
-  /** 0 to 65535; 0 asks the system to pick one when listening. */
+  /** The port, from 0 to 65535. When listening, 0 asks the system to select a free port. */
   readonly port: number;
 }
 
-const FORM = /^(?:\[([0-9a-fA-F:.%a-z]+)\]|([a-zA-Z0-9._-]+)):([0-9]{1,5})$/;
+const ADDRESS_PATTERN = /^(?:\[([0-9a-fA-F:.%a-z]+)\]|([a-zA-Z0-9._-]+)):([0-9]{1,5})$/;
 
-/** Reads `host:port`; throws `invalid_argument` on anything else. */
+/** Parses `host:port`. Throws `invalid_argument` for any other text. */
 export function parseAddress(text: string): Address {
-  const match = FORM.exec(text);
+  const match = ADDRESS_PATTERN.exec(text);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
     const message = `Cannot use address ${JSON.stringify(text)}: it is not HOST:PORT`;
@@ -39,7 +42,7 @@ export function isLoopbackHost(hostname: string): boolean {
   return hostname === "localhost" || hostname === "::1" || /^127\.\d+\.\d+\.\d+$/.test(hostname);
 }
 
-/** `address` with another host, and the same port. */
+/** Returns `address` with a different host and the same port. */
 export function withHost(address: string, hostname: string): string {
   return formatAddress({ hostname, port: parseAddress(address).port });
 }

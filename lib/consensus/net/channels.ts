@@ -1,13 +1,13 @@
 /**
- * The frames after the handshake: arrays that begin with their channel. Both sides of each channel
- * use these words.
+ * This module defines the frames that follow the handshake. Each is an array whose first element is
+ * its channel number.
  *
  *     [0, group, from, body]               a frame between replicas
- *     [1, id, method, deadlineMs, params]  a call; deadlineMs is what is left of it, from 0
- *     [2, id, error|null, result]          its answer, in any order
- *     [3, id]                              the caller no longer waits; there will be no answer
- *     [4, error]                           the last frame of a side that closes the connection
- *     [5] and [6]                          ping by the peer that dialled, and pong
+ *     [1, id, method, deadlineMs, params]  a request; deadlineMs is the remaining time, 0 or more
+ *     [2, id, error|null, result]          a response; responses may arrive in any order
+ *     [3, id]                              cancels a request, which then gets no response
+ *     [4, error]                           the last frame before a side closes the connection
+ *     [5] and [6]                          a ping from the peer that dialled, and its pong
  */
 
 import { errorToWire, TrilogError } from "../../base/errors.ts";
@@ -24,7 +24,10 @@ export const Channel = {
   pong: 6,
 } as const;
 
-/** What one replica sends to another: its group, the sender, and the body that its host has made. */
+/**
+ * A frame from one replica to another: the Raft group, the sender, and the body that the sender's
+ * host built.
+ */
 export type PeerFrame = readonly [
   channel: typeof Channel.peer,
   group: string,
@@ -32,24 +35,24 @@ export type PeerFrame = readonly [
   body: Packable,
 ];
 
-/** The last frame of a connection, with the reason for its end. */
-export function farewellFrame(reason: TrilogError): Packable {
+/** Returns the last frame of a connection, which carries the reason for closing it. */
+export function closeFrame(reason: TrilogError): Packable {
   return [Channel.farewell, errorToWire(reason)];
 }
 
-/** A frame as an array of exactly `fields` elements; throws `malformed`. */
+/** Returns the frame if it has exactly `fields` elements. Throws `malformed` otherwise. */
 export function checkFrame(frame: readonly Packable[], fields: number): readonly Packable[] {
   if (frame.length !== fields) throw malformedFrame("it has too few or too many fields");
   return frame;
 }
 
-/** Any decoded payload as a frame; throws `malformed`. */
+/** Returns a decoded payload as a frame. Throws `malformed` if it is not an array. */
 export function asFrame(value: Packable): readonly Packable[] {
   if (!Array.isArray(value)) throw malformedFrame("it is not an array");
   return value;
 }
 
-/** A whole number from 0 to 2^53; throws `malformed`. */
+/** Returns the value if it is an integer from 0 to 2^53. Throws `malformed` otherwise. */
 export function asCount(value: Packable): number {
   if (!Number.isSafeInteger(value) || (value as number) < 0) {
     throw malformedFrame("a number is out of range");
@@ -58,10 +61,10 @@ export function asCount(value: Packable): number {
 }
 
 export function asText(value: Packable): string {
-  if (typeof value !== "string") throw malformedFrame("a text is missing");
+  if (typeof value !== "string") throw malformedFrame("a field is not a string");
   return value;
 }
 
-export function malformedFrame(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot take frame: ${state}`);
+export function malformedFrame(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode frame: ${reason}`);
 }

@@ -1,34 +1,41 @@
 /**
- * The clients of a port: how many there may be, and how much memory they may hold together by frames
- * that they do not finish and answers that they do not read. Peers have places of their own.
+ * This module limits the clients of a port: how many may connect, and how much memory they may hold
+ * together in incomplete requests and unread responses. Peers have reserved connection slots.
  *
- * Without a free place, refused connections go first, then unfinished, then idle ones. Memory may
- * exceed its limit by a sixteenth; then the clients that hold most are dropped.
+ * When no slot is free, refused connections are closed first, then those still in the handshake,
+ * then idle ones. Memory use may exceed its limit by a sixteenth before the clients that hold the
+ * most are dropped.
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
-/** A connection of a client, of whatever protocol. */
+/** A client connection of any protocol. */
 export interface Client {
-  /** Where it comes from, as `networkAt` gives it. */
+  /** The client's source network, as returned by `networkAt`. */
   readonly network: string;
-  /** {@link Clients.now} when it was heard last. */
-  readonly heardAt: number;
-  /** Nothing of it runs or waits: it may be dropped and connect again without loss. */
+  /** The value of {@link Clients.logicalTime} when the client last sent data. */
+  readonly lastActivityAt: number;
+  /**
+   * Whether the client has no request in progress, so that it can be dropped and reconnect without
+   * loss.
+   */
   readonly isIdle: boolean;
-  readonly heldBytes: number;
+  readonly bufferedBytes: number;
   drop(reason: TrilogError): void;
 }
 
-/** Memory is added up each time that it may have grown by this much. */
+/** Total memory use is recomputed whenever it may have grown by this many bytes. */
 const CHECK_BYTES = limits.clientsBufferBytes / 16;
 
 export class Clients {
   private readonly all = new Set<Client>();
   private grownBytes = 0;
-  /** Connections accepted so far: a clock that costs nothing to read for each frame. */
-  now = 0;
+  /**
+   * The number of connections accepted so far. It serves as a logical clock that is cheap to read
+   * for every frame.
+   */
+  logicalTime = 0;
 
   constructor(private readonly maxClients: number) {}
 
@@ -37,37 +44,50 @@ export class Clients {
   }
 
   /**
-   * What each client may have its socket read into: with it alone, clients that send much never hold
-   * so much together that some are dropped. Early ones keep larger shares until they send again.
+   * The size of each client's read buffer. It is small enough that read buffers alone never cause
+   * clients to be dropped. Clients that connected earlier keep a larger buffer until they send
+   * again.
    */
   get chunkBytes(): number {
     return limits.clientsBufferBytes / 8 / this.all.size;
   }
 
-  /** Where all places are taken, another client {@link makeRoom makes room}; throws `overloaded`. */
+  /**
+   * Adds a client. If all slots are taken, another client is {@link evictForNewClient evicted}.
+   * Throws `overloaded` if no client can be evicted.
+   */
   add(client: Client): void {
-    if (this.all.size >= this.maxClients && !this.makeRoom(client.network)) {
-      throw endReason("overloaded", "too many clients are connected");
+    if (this.all.size >= this.maxClients && !this.evictForNewClient(client.network)) {
+      throw closeError("overloaded", "too many clients are connected");
     }
     this.all.add(client);
   }
 
   /**
-   * Drops the client that was idle for longest. If none is idle, one of an address that has more than
-   * half of all places goes, for a connection from elsewhere. False: there is none to drop.
+   * Drops the client that has been idle longest. If none is idle, drops a client of a network that
+   * holds more than half of all slots, unless the new connection is from that `network`. Returns
+   * false if no client can be dropped.
    */
-  makeRoom(network: string): boolean {
+  evictForNewClient(network: string): boolean {
     const idle = [...this.all].filter(({ isIdle }) => isIdle);
-    const candidates = idle.length > 0 ? idle : this.crowdBeside(network);
+    const candidates = idle.length > 0 ? idle : this.clientsOfDominantNetwork(network);
     if (candidates.length === 0) return false;
-    const oldest = candidates.reduce((a, b) => a.heardAt <= b.heardAt ? a : b);
+    const oldest = candidates.reduce((a, b) => a.lastActivityAt <= b.lastActivityAt ? a : b);
     this.all.delete(oldest);
-    oldest.drop(endReason("overloaded", "other connections need its place"));
+    oldest.drop(
+      closeError(
+        "overloaded",
+        "the server is at its connection limit and needs this slot for another connection",
+      ),
+    );
     return true;
   }
 
-  /** The clients of the address that has more than half of all places, unless it is this one. */
-  private crowdBeside(network: string): readonly Client[] {
+  /**
+   * Returns the clients of the network that holds more than half of all slots, unless that network
+   * is `network`.
+   */
+  private clientsOfDominantNetwork(network: string): readonly Client[] {
     const others = Map.groupBy(this.all, (client) => client.network);
     others.delete(network);
     return [...others.values()].find(({ length }) => length > this.maxClients / 2) ?? [];
@@ -77,26 +97,32 @@ export class Clients {
     this.all.delete(client);
   }
 
-  /** A client holds `bytes` more. Where all hold too much, those that hold most are dropped. */
-  grown(bytes: number): void {
+  /**
+   * Records that a client holds `bytes` more. If the total exceeds the limit, the clients that hold
+   * the most are dropped.
+   */
+  onBuffersGrown(bytes: number): void {
     this.grownBytes += bytes;
     if (this.grownBytes < CHECK_BYTES) return;
     this.grownBytes = 0;
-    const clients = [...this.all].map((client) => ({ client, bytes: client.heldBytes }));
-    let held = clients.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (held <= limits.clientsBufferBytes) return;
+    const clients = [...this.all].map((client) => ({ client, bytes: client.bufferedBytes }));
+    let totalBytes = clients.reduce((sum, { bytes }) => sum + bytes, 0);
+    if (totalBytes <= limits.clientsBufferBytes) return;
     clients.sort((a, b) => b.bytes - a.bytes);
     for (const { client, bytes } of clients) {
-      if (held <= limits.clientsBufferBytes / 2) return;
-      held -= bytes;
-      // Its handler may take a while to end: meanwhile others must not go for what it holds.
+      if (totalBytes <= limits.clientsBufferBytes / 2) return;
+      totalBytes -= bytes;
+      // The client's handler may take a while to finish. The client is removed now, so that its
+      // memory does not cause other clients to be dropped meanwhile.
       this.all.delete(client);
-      client.drop(endReason("overloaded", "clients hold too much memory, and this one the most"));
+      client.drop(
+        closeError("overloaded", "clients hold too much memory, and this client holds the most"),
+      );
     }
   }
 }
 
-/** Why this side ends a connection. */
-export function endReason(code: ErrorCode, state: string): TrilogError {
-  return new TrilogError(code, `Cannot keep connection: ${state}`);
+/** Returns the error with which this side closes a connection. */
+export function closeError(code: ErrorCode, reason: string): TrilogError {
+  return new TrilogError(code, `Cannot keep connection: ${reason}`);
 }

@@ -1,22 +1,24 @@
 /**
- * One connection: frames in both directions over a socket. What is sent within one turn of the
- * event loop leaves in one write; while a write is under way, later frames wait for the next one.
+ * This module implements a connection, which carries frames in both directions over a socket.
+ * Frames sent within one event-loop turn are combined into one write. While a write is in flight,
+ * later frames wait for the next write.
  *
- * - A write for each frame would take 1.5 us, where encoding a small frame takes 0.4 us, and might
- *   wake the reader once more.
- * - Flushing by `queueMicrotask` would split the answers of one turn. Flushing at the end of each
- *   read gained nothing: a call of 100 B takes 31 us, a bare exchange of the same bytes 24 us.
- * - A buffer for each read would clear 256 KiB for each small frame, and one overwritten buffer
- *   would force a copy of every payload.
+ * These alternatives were rejected:
+ * - One write per frame would take 1.5 us, compared with 0.4 us to encode a small frame, and could
+ *   wake the reader more often.
+ * - Flushing at the end of each read gains nothing: a 100-byte call takes 31 us, and a bare
+ *   exchange of the same bytes takes 24 us.
+ * - A new buffer for each read would zero 256 KiB for each small frame, and one reused buffer would
+ *   force a copy of every payload.
  *
- * After its last frame a side half-closes the socket and reads for up to a second, since TCP
- * discards that frame if bytes are unread. Clients for which more than 64 KiB wait are cut off at
- * once.
+ * After its last frame, a side half-closes the socket and keeps reading for up to a second, because
+ * TCP discards that frame if the socket is closed with unread bytes. A client with more than 64 KiB
+ * of queued output is disconnected immediately.
  */
 
-import { InvariantError } from "../../base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import { releaseBuffer } from "../../base/buffer_pool.ts";
-import { type Clock, giveWay, STRETCH_MS, type Timer } from "../../base/clock.ts";
+import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -26,31 +28,40 @@ import { FrameDecoder, FrameEncoder } from "./frame.ts";
 import { protocolOf } from "./other_protocols.ts";
 import type { Socket } from "./socket.ts";
 
-/** Read chunks start small, since most connections say little, and grow while reads fill them. */
-const SMALLEST_CHUNK_BYTES = 4 * 1024;
-const LARGEST_CHUNK_BYTES = 256 * 1024;
-/** Less room than this part of a chunk is not read into: a new chunk is taken instead. */
-const CHUNK_REST_DIVISOR = 4;
+/**
+ * Read buffers ("chunks") start small, because most connections send little, and grow while reads
+ * fill them.
+ */
+const MIN_CHUNK_BYTES = 4 * 1024;
+const MAX_CHUNK_BYTES = 256 * 1024;
+/**
+ * A new chunk is allocated when the free space is less than the chunk's size divided by this
+ * number.
+ */
+const CHUNK_FREE_SPACE_DIVISOR = 4;
 
-/** While frames are taken at a stretch, the clock is read after each so many. */
-const LOOK_EVERY = 8;
+/** The number of frames that are handled between two checks of the time slice. */
+const CLOCK_CHECK_FRAMES = 8;
 
-/** How long a closed connection may take to read its farewell. */
+/** The time for which a closed connection waits for the other side to read its close frame. */
 const LINGER_MS = 1_000;
 
-/** What a connection's frames go to: first the handshake, then what it agreed on. */
+/**
+ * The receiver of a connection's frames: first the handshake, then the handler of the admitted
+ * connection.
+ */
 export interface FrameSink {
   /**
-   * Takes one frame's payload. Binary parts decoded from it may be kept, but each keeps its whole
-   * chunk (up to 256 KiB) alive: copy what is small and kept for long. The next frame waits for a
-   * returned promise, and so does the sender once the socket's buffers are full. What is thrown
-   * closes the connection.
+   * Handles one frame's payload. Binary values decoded from it may be kept, but each keeps its
+   * whole chunk (up to 256 KiB) alive, so copy small values that live long. If the method returns a
+   * promise, the next frame waits for it, which eventually applies backpressure to the sender.
+   * Throwing closes the connection.
    */
   frame(payload: Uint8Array): void | Promise<void>;
-  /** The last frame for the other side when this one closes the connection; null for none. */
-  farewell(reason: TrilogError): Packable | null;
-  /** Called once, whatever ended the connection. */
-  closed(reason: TrilogError): void;
+  /** Returns the last frame to send when this side closes the connection, or null to send none. */
+  closeFrame(reason: TrilogError): Packable | null;
+  /** Called once when the connection ends for any reason. */
+  connectionClosedError(reason: TrilogError): void;
 }
 
 export interface ConnectionOptions {
@@ -58,50 +69,59 @@ export interface ConnectionOptions {
   readonly clock: Clock;
   readonly counters: NetCounters;
   readonly sink: FrameSink;
-  /** Called with the growth of the buffers for what the other side has not sent or read yet. */
-  readonly grown?: (bytes: number) => void;
-  /** How large the chunks may be that the socket is read into, where that is not the usual size. */
+  /**
+   * Called with the number of bytes by which the buffers for incomplete or unsent frames have
+   * grown.
+   */
+  readonly onBuffersGrown?: (bytes: number) => void;
+  /** Returns the maximum size of a read chunk, if it differs from the default. */
   readonly largestChunkBytes?: () => number;
   /**
-   * On accepted connections: takes over the socket, with all that was read, where the first bytes
-   * are of another protocol. The connection never touches it again. False: there is no handler.
+   * Takes over an accepted socket if the bytes read so far belong to another protocol. The
+   * connection then no longer uses the socket. Returns false if no handler accepts the protocol.
    */
   readonly takeOver?: (socket: Socket, firstBytes: Uint8Array) => boolean;
-  /** Called once the first bytes have shown that the other side speaks our protocol. */
+  /** Called once the first bytes show that the other side uses trilog's protocol. */
   readonly recognised?: () => void;
 }
 
-/** Starts with the limits of the handshake; `admit` raises them. Others only read its fields. */
+/**
+ * A connection starts with the frame limits of the handshake, and `admit` raises them. Its public
+ * fields are read-only for other classes.
+ */
 export class Connection {
-  /** Why the connection ended, or null while it is open. */
+  /** The reason why the connection ended, or null while it is open. */
   closeReason: TrilogError | null = null;
-  /** Bytes of all frames ever sent: the position in the stream where the next one begins. */
+  /** The total size of all frames sent, which is the stream position of the next frame. */
   sentPosition = 0;
-  /** Position up to which bytes were, or still will be, given to the socket: they may arrive. */
-  handedOverPosition = 0;
-  /** Bytes into which the socket is read; a frame handed out may keep more of them. */
-  chunkBytes = SMALLEST_CHUNK_BYTES;
+  /**
+   * The stream position up to which bytes were or will be passed to the socket, and so may reach
+   * the other side.
+   */
+  flushedPosition = 0;
+  /** The size of the current read chunk. Delivered frames may keep earlier chunks alive. */
+  chunkBytes = MIN_CHUNK_BYTES;
   private readonly encoder = new FrameEncoder(limits.handshakeFrameBytes);
   private readonly decoder: FrameDecoder;
   private sink: FrameSink;
-  /** The first bytes have shown that the other side speaks our protocol, or were not awaited. */
+  /** Whether the other side is known, or assumed, to use trilog's protocol. */
   private recognised: boolean;
   private socketClosed = false;
   private writeClosed = false;
-  private lingering: Timer | null = null;
+  private lingerTimer: Timer | null = null;
   private flushScheduled = false;
   private writing = false;
   private writingBytes = 0;
-  private readonly gone = deferred<void>();
+  private readonly socketEnded = deferred<void>();
   /** Resolves when the socket itself is closed, after the last bytes. */
-  readonly ended = this.gone.promise;
-  /** Callers of {@link drained}, with their bounds. */
+  readonly ended = this.socketEnded.promise;
+  /** The callers that wait in {@link drained}, with their thresholds. */
   private readonly waiters = new Map<() => void, number>();
 
   constructor(private readonly options: ConnectionOptions) {
     this.sink = options.sink;
     this.recognised = options.takeOver === undefined;
-    this.decoder = new FrameDecoder(limits.handshakeFrameBytes, options.grown);
+    this.decoder = new FrameDecoder(limits.handshakeFrameBytes, options.onBuffersGrown);
   }
 
   /** Starts reading. */
@@ -109,41 +129,41 @@ export class Connection {
     void this.readLoop();
   }
 
-  /** From the next frame on other limits hold, in bytes, and frames go to `sink`. */
+  /** Sets new frame size limits and a new sink, effective from the next frame. */
   admit(maxBytesIn: number, maxBytesOut: number, sink: FrameSink): void {
     this.decoder.maxFrameBytes = maxBytesIn;
     this.encoder.maxFrameBytes = maxBytesOut;
     this.sink = sink;
   }
 
-  /** Address of the other side, `host:port`; "" where it is not known. */
+  /** The `host:port` of the other side, or "" if it is unknown. */
   get remote(): string {
     return this.options.socket.remote;
   }
 
-  /** Bytes sent and not yet taken by the socket. */
+  /** The number of sent bytes that the socket has not accepted yet. */
   get queuedBytes(): number {
     return this.encoder.bytes + this.writingBytes;
   }
 
-  /** Bytes held for frames that are not whole yet, and for those that the other side has not read. */
-  get heldBytes(): number {
-    return this.queuedBytes + this.decoder.heldBytes;
+  /** The number of bytes held in incomplete incoming frames and in queued outgoing frames. */
+  get bufferedBytes(): number {
+    return this.queuedBytes + this.decoder.bufferedBytes;
   }
 
   /**
-   * Queues one frame. False: the connection has ended, or its queue would exceed `queueBytes`,
-   * and nothing was queued. Throws `frame_too_large`.
+   * Queues one frame. Returns false without queueing it if the connection has ended or its queue
+   * would exceed `queueBytes`. Throws `frame_too_large`.
    */
   send(frame: Packable, queueBytes: number = limits.connectionQueueBytes): boolean {
     if (this.closeReason !== null) return false;
-    const room = queueBytes - this.writingBytes;
-    if (this.encoder.bytes >= room) return false;
-    const bytes = this.encoder.append(frame, room);
+    const availableBytes = queueBytes - this.writingBytes;
+    if (this.encoder.bytes >= availableBytes) return false;
+    const bytes = this.encoder.append(frame, availableBytes);
     if (bytes === 0) return false;
     this.sentPosition += bytes;
     this.options.counters.framesOut += 1;
-    this.options.grown?.(bytes);
+    this.options.onBuffersGrown?.(bytes);
     this.scheduleFlush();
     return true;
   }
@@ -155,63 +175,66 @@ export class Connection {
   }
 
   /**
-   * Ends the connection; what is queued and the sink's farewell leave if they are taken soon. One that
-   * has not shown what it speaks gets no word: a client of another protocol would take it for its answer.
+   * Closes the connection gracefully. Queued frames and the close frame are delivered if the other
+   * side reads them soon. Nothing is sent if the protocol is still unknown, because a client of
+   * another protocol would mistake it for a response.
    */
   close(reason: TrilogError): void {
     if (this.closeReason !== null) return;
     if (!this.recognised) return this.abort(reason);
-    this.sayFarewell(reason);
-    this.handedOverPosition = this.sentPosition;
-    this.lingering = this.options.clock.after(LINGER_MS, () => this.closeSocket());
+    this.sendCloseFrame(reason);
+    this.flushedPosition = this.sentPosition;
+    this.lingerTimer = this.options.clock.after(LINGER_MS, () => this.closeSocket());
     this.end(reason);
     if (!this.writing) void this.flush();
   }
 
-  /** Ends the connection at once, without a word. */
+  /** Closes the connection immediately, without a close frame. */
   abort(reason: TrilogError): void {
     this.end(reason);
     this.closeSocket();
   }
 
-  /** The open connection alone no longer keeps the process running. */
+  /** Lets the process exit even though the connection is open. */
   unref(): void {
     this.options.socket.unref();
   }
 
-  /** The size of the next chunk: larger after one that a read filled. */
+  /** Returns the size of the next chunk, which is larger if a read filled the previous one. */
   private nextChunkBytes(chunkBytes: number, isFull: boolean): number {
-    const allowed = Math.floor(this.options.largestChunkBytes?.() ?? Infinity);
-    const wanted = Math.min(isFull ? chunkBytes * 4 : chunkBytes, LARGEST_CHUNK_BYTES);
-    return Math.min(wanted, Math.max(SMALLEST_CHUNK_BYTES, allowed));
+    const maxBytes = Math.floor(this.options.largestChunkBytes?.() ?? Infinity);
+    const requested = Math.min(isFull ? chunkBytes * 4 : chunkBytes, MAX_CHUNK_BYTES);
+    return Math.min(requested, Math.max(MIN_CHUNK_BYTES, maxBytes));
   }
 
   private async readLoop(): Promise<void> {
     const { socket, counters } = this.options;
-    let chunk = new Uint8Array(SMALLEST_CHUNK_BYTES);
-    let used = 0;
+    let chunk = new Uint8Array(MIN_CHUNK_BYTES);
+    let usedBytes = 0;
     try {
       while (!this.socketClosed) {
-        const count = await socket.read(chunk.subarray(used));
-        if (count === null) return this.abort(closed("the other side closed it"));
-        // After the end, reading on only lets the farewell arrive before a reset would.
+        const count = await socket.read(chunk.subarray(usedBytes));
+        if (count === null) return this.abort(connectionClosedError("the other side closed it"));
+        // After closing, reads continue only so that a TCP reset does not discard the close frame.
         if (this.closeReason !== null) continue;
         counters.bytesIn += count;
-        if (this.recognised) this.decoder.push(chunk.subarray(used, used + count));
-        else if (!this.recognise(chunk.subarray(0, used + count))) {
-          used += count;
+        if (this.recognised) this.decoder.push(chunk.subarray(usedBytes, usedBytes + count));
+        else if (!this.recognise(chunk.subarray(0, usedBytes + count))) {
+          usedBytes += count;
           continue;
         }
-        const waiting = this.takeFrames();
-        if (waiting !== undefined) await waiting;
-        used += count;
-        // Frames handed out are views: the part of a chunk that was filled is never written again.
-        if (chunk.length - used < chunk.length / CHUNK_REST_DIVISOR) {
-          const usualBytes = this.nextChunkBytes(chunk.length, used === chunk.length);
-          chunk = new Uint8Array(Math.max(usualBytes, this.decoder.expectedBytes));
-          if (chunk.length > this.chunkBytes) this.options.grown?.(chunk.length - this.chunkBytes);
+        const handling = this.dispatchFrames();
+        if (handling !== undefined) await handling;
+        usedBytes += count;
+        // Delivered frames are views into the chunk, so its filled part is never overwritten.
+        if (chunk.length - usedBytes < chunk.length / CHUNK_FREE_SPACE_DIVISOR) {
+          const defaultBytes = this.nextChunkBytes(chunk.length, usedBytes === chunk.length);
+          chunk = new Uint8Array(Math.max(defaultBytes, this.decoder.expectedBytes));
+          if (chunk.length > this.chunkBytes) {
+            this.options.onBuffersGrown?.(chunk.length - this.chunkBytes);
+          }
           this.chunkBytes = chunk.length;
-          used = this.decoder.moveTo(chunk);
+          usedBytes = this.decoder.moveTo(chunk);
         }
       }
     } catch (thrown) {
@@ -219,7 +242,10 @@ export class Connection {
     }
   }
 
-  /** Looks at all bytes so far; false while they are too few, and where they are not ours. */
+  /**
+   * Detects the protocol from the bytes so far. Returns false if there are too few or they belong
+   * to another protocol.
+   */
   private recognise(firstBytes: Uint8Array): boolean {
     const protocol = protocolOf(firstBytes);
     if (protocol === null) return false;
@@ -232,25 +258,25 @@ export class Connection {
     const { socket, takeOver } = this.options;
     if (protocol === "other" && takeOver!(socket, firstBytes)) {
       this.socketClosed = true;
-      this.closeReason = closed("it speaks another protocol");
-      this.gone.resolve();
+      this.closeReason = connectionClosedError("it speaks another protocol");
+      this.socketEnded.resolve();
       return false;
     }
     this.abort(new TrilogError("bad_handshake", "Cannot admit connection: unknown protocol"));
     return false;
   }
 
-  private takeFrames(): void | Promise<void> {
+  private dispatchFrames(): void | Promise<void> {
     const { clock, counters } = this.options;
-    const endMs = clock.monotonicMs() + STRETCH_MS;
-    for (let taken = 1; this.closeReason === null; taken += 1) {
+    const endMs = clock.monotonicMs() + TIME_SLICE_MS;
+    for (let frameCount = 1; this.closeReason === null; frameCount += 1) {
       const payload = this.decoder.next();
       if (payload === null) return;
       counters.framesIn += 1;
-      const waiting = this.sink.frame(payload);
-      if (waiting !== undefined) return waiting.then(() => this.takeFrames());
-      if (taken % LOOK_EVERY !== 0 || clock.monotonicMs() < endMs) continue;
-      return giveWay(clock).then(() => this.takeFrames());
+      const handling = this.sink.frame(payload);
+      if (handling !== undefined) return handling.then(() => this.dispatchFrames());
+      if (frameCount % CLOCK_CHECK_FRAMES !== 0 || clock.monotonicMs() < endMs) continue;
+      return yieldToEventLoop(clock).then(() => this.dispatchFrames());
     }
   }
 
@@ -283,7 +309,7 @@ export class Connection {
   private async writeOnce(): Promise<void> {
     const { socket, counters } = this.options;
     const bytes = this.encoder.take();
-    this.handedOverPosition = this.sentPosition;
+    this.flushedPosition = this.sentPosition;
     this.writingBytes = bytes.length;
     while (this.writingBytes > 0) {
       counters.writes += 1;
@@ -295,12 +321,15 @@ export class Connection {
     releaseBuffer(bytes);
   }
 
-  /** One that is too long for a frame is left out: nothing may keep a connection from closing. */
-  private sayFarewell(reason: TrilogError): void {
-    const farewell = this.sink.farewell(reason);
-    if (farewell === null) return;
+  /**
+   * Sends the close frame. It is omitted if it is too large, because nothing may prevent a
+   * connection from closing.
+   */
+  private sendCloseFrame(reason: TrilogError): void {
+    const closeFrame = this.sink.closeFrame(reason);
+    if (closeFrame === null) return;
     try {
-      this.send(farewell);
+      this.send(closeFrame);
     } catch (thrown) {
       if (!(thrown instanceof TrilogError)) throw thrown;
     }
@@ -315,31 +344,33 @@ export class Connection {
   }
 
   /**
-   * The other side gets a refusal of ours; a socket that failed is only closed. A broken invariant
-   * in the handler of a frame ends the process.
+   * Closes the connection after an error. A `TrilogError` is reported to the other side, while a
+   * failed socket is only closed. A broken invariant in a frame handler ends the process.
    */
   private fail(thrown: unknown): void {
     if (thrown instanceof TrilogError) return this.close(thrown);
-    if (thrown instanceof InvariantError) throw thrown;
-    this.abort(closed(thrown instanceof Error ? thrown.message : String(thrown), thrown));
+    if (thrown instanceof AssertionError) throw thrown;
+    this.abort(
+      connectionClosedError(thrown instanceof Error ? thrown.message : String(thrown), thrown),
+    );
   }
 
   private end(reason: TrilogError): void {
     if (this.closeReason !== null) return;
     this.closeReason = reason;
     this.wakeWaiters();
-    this.sink.closed(reason);
+    this.sink.connectionClosedError(reason);
   }
 
   private closeSocket(): void {
     if (this.socketClosed) return;
     this.socketClosed = true;
-    this.lingering?.cancel();
+    this.lingerTimer?.cancel();
     this.options.socket.close();
-    this.gone.resolve();
+    this.socketEnded.resolve();
   }
 }
 
-export function closed(state: string, cause?: unknown): TrilogError {
-  return new TrilogError("connection_closed", `Cannot use connection: ${state}`, { cause });
+export function connectionClosedError(reason: string, cause?: unknown): TrilogError {
+  return new TrilogError("connection_closed", `Cannot use connection: ${reason}`, { cause });
 }

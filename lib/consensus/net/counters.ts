@@ -1,21 +1,27 @@
-/** What the network part of a process counts, for metrics. All only ever grow, but `connections`. */
+/**
+ * This module defines the network metrics of a process. All are monotonic counters except
+ * `connections`.
+ */
 export function newCounters() {
   return {
     framesIn: 0,
     framesOut: 0,
     bytesIn: 0,
     bytesOut: 0,
-    /** Socket writes: `framesOut / writes` says how well frames share them. */
+    /** The number of socket writes. `framesOut / writes` shows how well frames are batched. */
     writes: 0,
-    /** Accepted connections that are open now. */
+    /** The number of accepted connections that are currently open. */
     connections: 0,
-    /** Connections refused in the handshake, or for lack of room. */
+    /** The number of connections refused during the handshake or because no slot was free. */
     refused: 0,
-    /** Connections closed because of bytes that make no sense. */
+    /** The number of connections closed because of malformed data. */
     malformed: 0,
-    /** Peer frames dropped because their sender or receiver was not that of the connection. */
+    /**
+     * The number of peer frames dropped because their sender or receiver did not match the
+     * connection.
+     */
     misaddressed: 0,
-    /** Peer frames dropped for lack of a connection or of room in its queue. */
+    /** The number of peer frames dropped because there was no connection or its queue was full. */
     dropped: 0,
   };
 }

@@ -1,19 +1,21 @@
 /**
- * Identities of both sides of a connection, what a process remembers of them, and the frames of the
- * handshake as values. `dial_handshake.ts` and `accept_handshake.ts` are its two sides. Its frames:
+ * This module defines the identities of both sides of a connection and the frames of the handshake.
+ * `dial_handshake.ts` and `accept_handshake.ts` implement the two sides. The frames are:
  *
  *     hello      ["trilog", 4, role, nonce, name, user|null]; role: 0 peer, 1 client
- *     challenge  ["trilog", 4, error|null, nonce, salt|null, rounds]
+ *     challenge  ["trilog", 4, error|null, nonce, salt|null, iterations]
  *     proof      [signed, proof|null]; signed: [clusterId|null, replicaId|null, startCounter, to|null]
  *     answer     [signed, proof|null]; signed: [error|null, clusterId|null, replicaId, name, startCounter]
- *                for a client of level 3 or higher, `signed` ends with [advertised, kafka|null, isOutside]
  *     error      [code, message, retryable, leader|null]
+ *
+ * For a client of feature level 3 or higher, the `signed` part of the answer ends with
+ * `[advertised, kafka|null, isOutside]`.
  */
 
 import { type Codec, flag, nullable, record, token } from "../../base/codec.ts";
 import { type ErrorCode, TrilogError, type WireError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL, type Levelled } from "../../base/levels.ts";
+import { FIRST_LEVEL, type HasFeatureLevel, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
@@ -21,72 +23,92 @@ import type { Principal } from "./credentials.ts";
 import { type Credential, tokenCredential } from "./keys.ts";
 
 export const MAGIC = "trilog";
-/** Raised whenever frames change so that an older process would misread them. */
+/**
+ * The protocol version. Increase it whenever frames change in a way that an older process would
+ * misread.
+ */
 export const PROTOCOL_VERSION = 4;
 
-/** `peer`: a process with a replica of its own, allowed larger frames and Raft's channel. */
+/**
+ * A `peer` is a process with its own replicas. It may send larger frames and use the Raft channel.
+ */
 export type ConnectionRole = "peer" | "client";
 
 /** The identity of this process. */
 export interface LocalIdentity {
-  /** Null: blank, it belongs to no cluster yet (or is a client that does not mind which). */
+  /**
+   * The cluster id. It is null if the node belongs to no cluster yet, or if a client accepts any
+   * cluster.
+   */
   readonly clusterId: string | null;
-  /** Null for clients. */
+  /** The replica id. It is null for clients. */
   readonly replicaId: ReplicaId | null;
-  /** Node name such as `a1`, for people. */
+  /** The human-readable node name, such as `a1`. */
   readonly name: string;
-  /** How often the data directory was started: a lower one than before was rolled back. */
+  /**
+   * The number of starts of the data directory. A value lower than an earlier one reveals a
+   * rollback.
+   */
   readonly startCounter: number;
 }
 
-/** What the other side says it is, and what it has proved. */
-export interface RemoteIdentity extends LocalIdentity, Levelled {
+/** The identity that the other side stated, and the principal that it authenticated as. */
+export interface RemoteIdentity extends LocalIdentity, HasFeatureLevel {
   readonly role: ConnectionRole;
   readonly principal: Principal;
-  /** A client that knows only the forms of the first release. */
+  /** Set for a client that knows only the formats of the first release. */
   readonly isOfFirstRelease?: true;
-  /** What a server tells a client; servers of earlier releases tell nothing. */
-  readonly addresses?: StatedAddresses;
+  /** The addresses that a server reports to a client. Servers of earlier releases report none. */
+  readonly addresses?: ReportedAddresses;
 }
 
-/** What a server tells a client of its addresses. */
-export interface StatedAddresses {
+/** The addresses that a server reports to a client in the handshake. */
+export interface ReportedAddresses {
   /** The address by which metadata and redirects name this server. */
   readonly advertised: string;
-  /** What it would announce to a Kafka client on this connection; null where it serves none. */
+  /**
+   * The address that the server would announce to a Kafka client on this connection, or null if it
+   * serves no Kafka clients.
+   */
   readonly kafka: string | null;
-  /** It takes the connection for one from outside its network. */
+  /** Whether the server considers this connection to come from outside its network. */
   readonly isOutside: boolean;
 }
 
-export const statedAddressesCodec: Codec<StatedAddresses> = record({
+export const reportedAddressesCodec: Codec<ReportedAddresses> = record({
   advertised: token,
   kafka: nullable(token),
   isOutside: flag,
 });
 
-/** What a process says of itself and proves, and which peers it talks to. */
+/** The identity and credential of a process, and its rule for admitting peers. */
 export interface HandshakePolicy {
-  /** Asked again for each handshake and frame: a blank node gets its cluster id while it runs. */
+  /**
+   * Returns the local identity. It is called for each handshake and frame, because a new node gets
+   * its cluster id while it runs.
+   */
   local(): LocalIdentity;
-  /** What it proves where it dials. */
+  /** The credential that the process presents when it dials. */
   readonly credential: Credential;
-  /** An unpredictable text, another one at each call. */
+  /** Returns a new unpredictable string. */
   readonly newNonce: () => string;
-  /** The highest level that this process takes part in; default: that of this build. */
+  /**
+   * The highest feature level that this process supports. The default is the highest level of this
+   * build.
+   */
   readonly level?: number;
   /**
-   * Judges a peer that has proved itself and whose cluster id (where both have one) was right, on
-   * accepting and on dialling: null to let it in, `superseded`, `rolled_back` or, for a blank one
-   * that has no business here, `wrong_cluster` to refuse it. May wait for a disk.
+   * Decides whether to admit an authenticated peer whose cluster id does not conflict. It is called
+   * on both accepting and dialling. Returns null to admit the peer. Refuses it with `superseded`,
+   * `rolled_back`, or `wrong_cluster` for an unexpected node that has no cluster. It may wait for
+   * the disk.
    */
   admitPeer(peer: RemoteIdentity): TrilogError | null | Promise<TrilogError | null>;
 }
 
 /**
- * A client's policy: it takes every server whose cluster fits. `newIdentity` makes an unpredictable
- * text of 16 hexadecimal digits; `clusterId` gives the only cluster whose servers it takes, or null
- * for any.
+ * Returns the handshake policy of a client. `newIdentity` returns 16 unpredictable hexadecimal
+ * digits. `clusterId` returns the only cluster whose servers are accepted, or null to accept any.
  */
 export function clientPolicy(
   name: string,
@@ -102,57 +124,62 @@ export function clientPolicy(
   };
 }
 
-/** What is remembered about one replica id. */
+/** The facts that a process remembers about one replica id. */
 export interface PeerRecord {
-  /** It was removed from the membership, or another identity took its place. */
+  /** Whether the identity was removed from the membership or replaced by another. */
   readonly superseded: boolean;
-  /** Highest start counter ever seen from it; 0 if none was. */
+  /** The highest start counter seen from this identity, or 0 if none was seen. */
   readonly highestStartCounter: number;
 }
 
 /**
- * The usual judgement of a peer by what is remembered of it. `whyFormer`: why it was superseded,
- * where that is known.
+ * Returns the error with which to refuse a peer, or null to admit the peer. A peer is refused if
+ * its identity was superseded (removed or replaced) or its data directory was rolled back.
+ * `supersededReason` explains why the identity was superseded, if that is known.
  */
-export function judgeByRecord(
+export function checkPeerRecord(
   peer: RemoteIdentity,
   record: PeerRecord,
-  whyFormer: string = "it was removed, or another identity took its place",
+  supersededReason: string = "it was removed or replaced by another identity",
 ): TrilogError | null {
-  const who = `${peer.name} (${peer.replicaId})`;
-  if (record.superseded) return new TrilogError("superseded", `Cannot admit ${who}: ${whyFormer}`);
+  const peerLabel = `${peer.name} (${peer.replicaId})`;
+  if (record.superseded) {
+    return new TrilogError("superseded", `Cannot admit ${peerLabel}: ${supersededReason}`);
+  }
   if (peer.startCounter >= record.highestStartCounter) return null;
-  const state = `its data directory was rolled back to start ${peer.startCounter}, ` +
-    `start ${record.highestStartCounter} was seen`;
-  return new TrilogError("rolled_back", `Cannot admit ${who}: ${state}`);
+  const reason = `its data directory was rolled back to start ${peer.startCounter}, but start ` +
+    `${record.highestStartCounter} was seen earlier`;
+  return new TrilogError("rolled_back", `Cannot admit ${peerLabel}: ${reason}`);
 }
 
-/** The fields of either side's first frame; throws `bad_handshake` or `unsupported_version`. */
+/** Decodes either side's first frame. Throws `bad_handshake` or `unsupported_version`. */
 export function readFirstFrame(payload: Uint8Array, fieldCount: number): readonly Packable[] {
   const fields = readFields(payload);
-  if (fields[0] !== MAGIC) throw badHandshake("the magic is wrong");
-  if (fields[1] !== PROTOCOL_VERSION) {
-    const state = `this side speaks protocol version ${PROTOCOL_VERSION} only`;
-    throw notAdmitted("unsupported_version", state);
+  if (fields[0] !== MAGIC) {
+    throw badHandshake("the frame does not start with trilog's magic string");
   }
-  if (fields.length !== fieldCount) throw badHandshake("fields are missing or left over");
+  if (fields[1] !== PROTOCOL_VERSION) {
+    const reason = `this side speaks protocol version ${PROTOCOL_VERSION} only`;
+    throw notAdmitted("unsupported_version", reason);
+  }
+  if (fields.length !== fieldCount) throw badHandshake("the number of fields is wrong");
   return fields;
 }
 
-/** A frame of the handshake that is `[signed part, proof or null]`. */
+/** Decodes a handshake frame of the form `[signed part, proof or null]`. */
 export function readSigned(payload: Uint8Array): { signed: Uint8Array; proof: Uint8Array | null } {
-  const [signed, proof, ...rest] = readFields(payload);
-  const right = signed instanceof Uint8Array && rest.length === 0 &&
+  const [signed, proof, ...extraFields] = readFields(payload);
+  const isValid = signed instanceof Uint8Array && extraFields.length === 0 &&
     (proof === null || proof instanceof Uint8Array);
-  if (!right) throw badHandshake("a proof is malformed");
+  if (!isValid) throw badHandshake("a proof is malformed");
   return { signed, proof };
 }
 
-/** Any payload as an array; throws `bad_handshake`. */
+/** Decodes a payload as an array. Throws `bad_handshake`. */
 export function readFields(payload: Uint8Array): readonly Packable[] {
   let fields: Packable;
   try {
-    fields = unpack(payload, HANDSHAKE_VALUES);
+    fields = unpack(payload, MAX_HANDSHAKE_VALUES);
   } catch {
     throw badHandshake("a frame is not valid MessagePack");
   }
@@ -160,30 +187,30 @@ export function readFields(payload: Uint8Array): readonly Packable[] {
   return fields;
 }
 
-const HANDSHAKE_VALUES = 64;
+const MAX_HANDSHAKE_VALUES = 64;
 
 /**
- * Each side says which level it knows at the end of its nonce, the one free text of the handshake:
- * builds that know no other level than the first take any, and have no mark. What both sides said is
- * signed.
+ * Returns a nonce that ends with the sender's highest feature level. The level is placed there
+ * because the nonce is the only free-form field of the handshake. Builds that know only level 1
+ * therefore accept the suffix, and they send none themselves. The signatures cover both nonces.
  */
 export function nonceOf({ newNonce, level = HIGHEST_LEVEL }: HandshakePolicy): string {
   return level === FIRST_LEVEL ? newNonce() : `${newNonce()}.level${level}`;
 }
 
-/** The highest level that the sender of a nonce takes part in. */
+/** Returns the highest feature level that the sender of a nonce supports. */
 export function levelIn(nonce: string): number {
   return Number(/\.level([1-9][0-9]{0,5})$/.exec(nonce)?.[1] ?? FIRST_LEVEL);
 }
 
-/** An identity as it came, not yet checked, and the level that its nonce names. */
-export type UnreadIdentity =
+/** A received identity that is not validated yet, with the feature level from its nonce. */
+export type UnvalidatedIdentity =
   & { readonly [Field in keyof LocalIdentity]: Packable | undefined }
-  & Required<Levelled>;
+  & Required<HasFeatureLevel>;
 
-/** Checks an identity; throws `bad_handshake`. */
+/** Validates an identity. Throws `bad_handshake`. */
 export function readIdentity(
-  fields: UnreadIdentity,
+  fields: UnvalidatedIdentity,
   role: ConnectionRole,
   principal: Principal,
 ): RemoteIdentity {
@@ -195,8 +222,12 @@ export function readIdentity(
   if (!Number.isSafeInteger(startCounter) || (startCounter as number) < 0) {
     throw badHandshake("the start counter is malformed");
   }
-  if (role === "peer" && replicaId === null) throw badHandshake("a peer names no replica");
-  if (role === "client" && replicaId !== null) throw badHandshake("a client names a replica");
+  if (role === "peer" && replicaId === null) {
+    throw badHandshake("the other side connects as a peer but states no replica id");
+  }
+  if (role === "client" && replicaId !== null) {
+    throw badHandshake("the other side connects as a client but states a replica id");
+  }
   const identity = { clusterId, replicaId, name, startCounter: startCounter as number };
   return { ...identity, level, role, principal };
 }
@@ -208,31 +239,31 @@ export function isIdentityOrNull(value: Packable | undefined): value is string |
 }
 
 /**
- * What a side signs: everything that both have said so far, under a label of its own for each
- * direction and role, so that no proof fits another place.
+ * Returns the bytes that a side signs: all payloads so far, with a separate label for each
+ * direction and role, so that a proof cannot be reused elsewhere.
  */
-export function signedMessage(label: string, said: readonly Uint8Array[]): Uint8Array {
-  return pack([MAGIC, PROTOCOL_VERSION, label, ...said]);
+export function signedMessage(label: string, transcript: readonly Uint8Array[]): Uint8Array {
+  return pack([MAGIC, PROTOCOL_VERSION, label, ...transcript]);
 }
 
-/** Checks the form of an error that came in a frame. */
+/** Validates the format of an error received in a frame. */
 export function readWireError(value: Packable): WireError {
   if (!Array.isArray(value) || value.length !== 4) throw badHandshake("an error is malformed");
   const [code, message, retryable, leader] = value;
-  const right = typeof code === "string" && typeof message === "string" &&
+  const isValid = typeof code === "string" && typeof message === "string" &&
     typeof retryable === "boolean" && (leader === null || typeof leader === "string");
-  if (!right) throw badHandshake("an error is malformed");
+  if (!isValid) throw badHandshake("an error is malformed");
   return [code, message, retryable, leader];
 }
 
 /**
- * Throws `wrong_cluster` where both sides belong to clusters, and to different ones; `wrong_replica`
- * where the `acceptor`, which is one of the two, is not the `wanted` replica.
+ * Throws `wrong_cluster` if the two sides belong to different clusters. Throws `wrong_replica` if
+ * `acceptor`, which is one of the two sides, is not the `requested` replica.
  */
 export function checkSides(
   local: LocalIdentity,
   peer: RemoteIdentity,
-  wanted: ReplicaId | null,
+  requested: ReplicaId | null,
   acceptor: LocalIdentity = local,
 ): void {
   if (local.clusterId !== null && peer.clusterId !== null && local.clusterId !== peer.clusterId) {
@@ -240,15 +271,17 @@ export function checkSides(
       `Cannot connect ${peer.name} and ${local.name}: they belong to different clusters`;
     throw new TrilogError("wrong_cluster", message);
   }
-  if (wanted === null || wanted === acceptor.replicaId) return;
-  const state = `${acceptor.replicaId ?? "no server"} answers at its address`;
-  throw new TrilogError("wrong_replica", `Cannot connect to replica ${wanted}: ${state}`);
+  if (requested === null || requested === acceptor.replicaId) return;
+  const reason = acceptor.replicaId === null
+    ? "its address is now used by a process that is not a server"
+    : `its address is now used by replica ${acceptor.replicaId}`;
+  throw new TrilogError("wrong_replica", `Cannot connect to replica ${requested}: ${reason}`);
 }
 
-export function notAdmitted(code: ErrorCode, state: string): TrilogError {
-  return new TrilogError(code, `Cannot admit connection: ${state}`);
+export function notAdmitted(code: ErrorCode, reason: string): TrilogError {
+  return new TrilogError(code, `Cannot admit connection: ${reason}`);
 }
 
-export function badHandshake(state: string): TrilogError {
-  return notAdmitted("bad_handshake", state);
+export function badHandshake(reason: string): TrilogError {
+  return notAdmitted("bad_handshake", reason);
 }

@@ -1,6 +1,6 @@
 /**
- * The secrets of both sides of a connection: the keys that are derived from a cluster's token, those of
- * users' passwords, and what an accepting process requires.
+ * This module defines the secrets that connections use: the keys derived from a cluster's token,
+ * the keys derived from passwords, and the credentials that an accepting process requires.
  */
 
 import { createHmac } from "node:crypto";
@@ -9,7 +9,7 @@ import type { UserDirectory } from "./credentials.ts";
 import type { LoginAttempts } from "./login_attempts.ts";
 import { passwordForms, PasswordKeys } from "./scram.ts";
 
-/** HMAC-SHA-256. */
+/** Computes HMAC-SHA-256. */
 export function hmac(key: Uint8Array, message: Uint8Array): Uint8Array {
   return new Uint8Array(createHmac("sha256", key).update(message).digest());
 }
@@ -20,75 +20,88 @@ export interface ClusterKeys {
   readonly client: Uint8Array;
 }
 
-/** Before the hexadecimal client key in a client's token. */
+/** The format of a client token: a prefix followed by the client key in hexadecimal. */
 const CLIENT_TOKEN = /^trilog-client-([0-9a-f]{64})$/;
 
-/** The keys that follow from the cluster's token; those of "" are public. */
+/** Derives the keys from the cluster's token. The keys of the empty token are public. */
 export function clusterKeys(token: string): ClusterKeys {
   const secret = utf8(token);
   return { peer: hmac(secret, utf8("trilog peer")), client: hmac(secret, utf8("trilog client")) };
 }
 
-/** The token for clients of a cluster: it opens no method of its servers, and no HTTP secret. */
+/**
+ * Derives the token for clients of a cluster. It grants no access to server-only methods or to HTTP
+ * secrets.
+ */
 export function clientToken(token: string): string {
   return isClientToken(token) ? token : clientTokenOf(clusterKeys(token));
 }
 
-/** The same, where only the keys are known. */
+/** Returns the client token for the given keys. */
 export function clientTokenOf({ client }: ClusterKeys): string {
   return `trilog-client-${hexOf(client)}`;
 }
 
-/** Whether a token is one for clients only. */
+/** Whether a token is a client token rather than a cluster token. */
 export function isClientToken(token: string): boolean {
   return CLIENT_TOKEN.test(token);
 }
 
-/** What a process proves where it dials. */
+/** The credential that a process presents when it dials. */
 export type Credential =
   | { readonly kind: "peer"; readonly key: Uint8Array }
-  /** `demanding`: the server must prove that it has the key, too. */
-  | { readonly kind: "client"; readonly key: Uint8Array; readonly demanding: boolean }
+  /** If `requiresServerProof` is true, the server must also prove that it has the key. */
+  | { readonly kind: "client"; readonly key: Uint8Array; readonly requiresServerProof: boolean }
   | { readonly kind: "user"; readonly name: string; readonly password: LoginPassword }
   | { readonly kind: "anonymous" };
 
-/** A user's password for all connections of a process; the keys of the last salt are kept. */
+/**
+ * A user's password, shared by all connections of a process. The keys for the last salt are cached.
+ */
 export class LoginPassword {
-  private last: PasswordKeys | null = null;
-  /** Which of the password's forms is tried. */
-  private form = 0;
+  private cachedKeys: PasswordKeys | null = null;
+  /**
+   * The index of the password form that is currently tried. A "form" is one way of normalizing the
+   * password's Unicode and whitespace (see `passwordForms`).
+   */
+  private formIndex = 0;
 
   constructor(private readonly text: string) {}
 
   keysFor(salt: Uint8Array, iterations: number): PasswordKeys {
-    if (this.last === null || !this.last.fit(salt, iterations)) {
+    if (this.cachedKeys === null || !this.cachedKeys.matches(salt, iterations)) {
       const forms = passwordForms(this.text, iterations);
-      this.form %= forms.length;
-      this.last = new PasswordKeys("sha-256", forms[this.form], salt, iterations);
+      this.formIndex %= forms.length;
+      this.cachedKeys = new PasswordKeys("sha-256", forms[this.formIndex], salt, iterations);
     }
-    return this.last;
+    return this.cachedKeys;
   }
 
   /**
-   * A server has refused these keys. Says whether another form of the password is worth a try,
-   * which further connections then take, too.
+   * Records that a server refused these keys, and switches all later connections to the next form
+   * of the password. Returns whether that form is still untried.
    */
-  refused(keys: PasswordKeys): boolean {
-    // Another connection has moved on already.
-    if (keys !== this.last) return true;
+  onRefused(keys: PasswordKeys): boolean {
+    // Another connection has already switched to the next form.
+    if (keys !== this.cachedKeys) return true;
     const forms = passwordForms(this.text, keys.verifier.iterations);
-    this.form = (this.form + 1) % forms.length;
-    this.last = null;
-    return this.form !== 0;
+    this.formIndex = (this.formIndex + 1) % forms.length;
+    this.cachedKeys = null;
+    return this.formIndex !== 0;
   }
 }
 
-/** A client's credential by token: the cluster's own or that for clients; "" for none. */
-export function tokenCredential(token: string, demanding: boolean = true): Credential {
+/**
+ * Returns a client's credential for a cluster token or a client token. The empty string gives an
+ * anonymous credential.
+ */
+export function tokenCredential(token: string, requiresServerProof: boolean = true): Credential {
   if (token === "") return { kind: "anonymous" };
-  const own = CLIENT_TOKEN.exec(token)?.[1];
-  const key = own === undefined ? clusterKeys(token).client : Uint8Array.fromHex(own);
-  return { kind: "client", key, demanding };
+  const clientKeyHex = CLIENT_TOKEN.exec(token)?.[1];
+  const key = clientKeyHex === undefined
+    ? clusterKeys(token).client
+    : Uint8Array.fromHex(clientKeyHex);
+  return { kind: "client", key, requiresServerProof };
 }
 
 export function userCredential(name: string, password: string): Credential {
@@ -101,6 +114,6 @@ export interface Admission {
   /** Whether clients without a credential are admitted while no user is required. */
   readonly anonymous: boolean;
   readonly users: UserDirectory;
-  /** Logins as users, of every protocol on the port. */
+  /** The rate limiter for user logins, shared by all protocols on the port. */
   readonly attempts: LoginAttempts;
 }

@@ -1,65 +1,68 @@
 /**
- * Bounds how fast passwords can be guessed. After some wrong ones for a user, an address has one
- * more attempt at that user now and then, whichever way it logs in. Other addresses are not
- * concerned, nor are other users behind the same address.
+ * This module limits the rate at which passwords can be guessed. After several wrong passwords for
+ * a user, an address gets only an occasional further attempt for that user, across all protocols.
+ * Other addresses, and other users at the same address, are not affected.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
-/** Pairs of address and user that are remembered. */
-const REMEMBERED = 16_384;
-/** So many are forgotten at once: to find them takes milliseconds. */
-const FORGOTTEN = 2_048;
+/** The maximum number of tracked pairs of address and user. */
+const MAX_TRACKED = 16_384;
+/** The number of pairs that are evicted at once, because selecting them takes milliseconds. */
+const EVICTION_BATCH = 2_048;
 const { loginAttempts, loginAttemptMs, loginRefusalMs } = limits;
 
 /**
- * Judges one login: `isRight` compares what the client has sent with what is known of the user.
- * Throws `too_many_attempts`, without comparing anything.
+ * Checks one login. `isCorrect` compares the client's credential with the user's. Throws
+ * `too_many_attempts` without calling it if the limit is reached.
  */
-export type LoginJudge = (user: string, isRight: () => boolean) => boolean;
+export type LoginChecker = (user: string, isCorrect: () => boolean) => boolean;
 
 export class LoginAttempts {
-  /** When an address has all its attempts at a user again, in monotonic milliseconds. */
+  /**
+   * For each pair of address and user, the monotonic time at which its full allowance of attempts
+   * is restored.
+   */
   private readonly restoredAt = new Map<string, number>();
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
-  /** For the logins of a client at `address` (`host:port`). */
-  from(address: string): LoginJudge {
+  /** Returns the login checker for a client at `address` (`host:port`). */
+  checkerFor(address: string): LoginChecker {
     const network = networkAt(address);
-    return (user, isRight) => {
-      // No user has such a name, and it would take as much memory as a request may have.
+    return (user, isCorrect) => {
+      // No user has such a long name, and storing it could take as much memory as a whole request.
       if (user.length > limits.nameCharacters) return false;
       const key = `${network} ${user}`;
       const nowMs = this.clock.monotonicMs();
       const restoredAt = Math.max(nowMs, this.restoredAt.get(key) ?? 0);
-      if (restoredAt - nowMs > (loginAttempts - 1) * loginAttemptMs) throw tooMany();
-      const right = isRight();
-      if (!right) this.remember(key, restoredAt + loginAttemptMs);
-      return right;
+      if (restoredAt - nowMs > (loginAttempts - 1) * loginAttemptMs) throw tooManyAttemptsError();
+      const isValid = isCorrect();
+      if (!isValid) this.recordFailure(key, restoredAt + loginAttemptMs);
+      return isValid;
     };
   }
 
   /**
-   * Forgets those that have the least to wait: logins under invented names do not push out the user
-   * whose password is guessed.
+   * Records a failed attempt. Eviction removes the pairs with the shortest wait, so that logins
+   * under made-up names cannot push out the user who is being attacked.
    */
-  private remember(key: string, restoredAt: number): void {
+  private recordFailure(key: string, restoredAt: number): void {
     this.restoredAt.set(key, restoredAt);
-    if (this.restoredAt.size <= REMEMBERED) return;
-    const soonest = [...this.restoredAt].sort(([, one], [, other]) => one - other);
-    for (const [key] of soonest.slice(0, FORGOTTEN)) this.restoredAt.delete(key);
+    if (this.restoredAt.size <= MAX_TRACKED) return;
+    const soonest = [...this.restoredAt].sort(([, left], [, right]) => left - right);
+    for (const [key] of soonest.slice(0, EVICTION_BATCH)) this.restoredAt.delete(key);
   }
 }
 
 /**
- * Runs a login; a refusal comes only after `loginRefusalMs`. To check the password of a user takes
- * milliseconds, and where there is no such user nothing is checked: the time of the answer must not
- * show that.
+ * Runs a login, and delays any refusal until `loginRefusalMs` has passed. Checking a password takes
+ * milliseconds and is skipped for an unknown user, so the response time would otherwise reveal
+ * which users exist.
  */
-export async function refusedLate<T>(clock: Clock, logIn: () => T): Promise<T> {
+export async function withDelayedRefusal<T>(clock: Clock, logIn: () => T): Promise<T> {
   const endMs = clock.monotonicMs() + loginRefusalMs;
   try {
     return logIn();
@@ -69,19 +72,21 @@ export async function refusedLate<T>(clock: Clock, logIn: () => T): Promise<T> {
   }
 }
 
-function tooMany(): TrilogError {
-  const state = `wrong passwords came from this address, wait ${loginAttemptMs / 1_000} s`;
-  return new TrilogError("too_many_attempts", `Cannot log in: ${state}`);
+function tooManyAttemptsError(): TrilogError {
+  const reason = `too many wrong passwords came from this address; wait ${
+    loginAttemptMs / 1_000
+  } s`;
+  return new TrilogError("too_many_attempts", `Cannot log in: ${reason}`);
 }
 
-/** {@link networkOf} an address with a port. */
+/** Returns {@link networkOf} for an address that includes a port. */
 export function networkAt(address: string): string {
   return networkOf(address.replace(/:\d*$/, ""));
 }
 
 /**
- * What one client may hold of the addresses: a single one of IPv4, the first half of one of IPv6,
- * and all that lead back to this machine.
+ * Returns the address range that counts as one client: a single IPv4 address, an IPv6 /64 prefix,
+ * or all loopback addresses.
  */
 export function networkOf(host: string): string {
   const hostname = host.replace(/^\[(.*)\]$/, "$1");

@@ -1,8 +1,9 @@
 /**
- * Remote calls of a client that may be outside the servers' network. Metadata and redirects name
- * servers by their advertised addresses, which lead nowhere behind a port mapping or a tunnel. Every
- * server states its advertised address in the handshake, so this client learns at which address it
- * reaches each one, and sends the calls for that server there.
+ * This module implements RPC for a client that may be outside the servers' network. Metadata and
+ * redirects name servers by their advertised addresses, which are unreachable from outside a port
+ * mapping or a tunnel. Every server reports its advertised address in the handshake. The client
+ * uses these reports to discover the "route" to each server, which is the address at which the
+ * client can reach that server. It sends all calls for the server to that address.
  */
 
 import { unlessAborted } from "../../base/abort.ts";
@@ -17,7 +18,9 @@ import { type Caller, type CallOptions, RpcClient } from "./rpc_client.ts";
 export interface MappedClientOptions extends LinkOptions {
   /** The addresses that the user gave. */
   readonly bootstrap: readonly string[];
-  /** Asks the server at `via` for the public address of another one; null where it has none. */
+  /**
+   * Asks the server at `via` for another server's public address. Resolves to null if it has none.
+   */
   readonly publicAddressOf?: PublicAddressLookup | undefined;
 }
 
@@ -27,17 +30,24 @@ export type PublicAddressLookup = (
   advertised: string,
 ) => Promise<string | null>;
 
-/** An address that drops packets delays the next candidate by no more than this. */
+/**
+ * The delay before the next candidate address is dialled, in case the previous one drops packets.
+ */
 const HEAD_START_MS = 150;
-/** A call waits at most this long for a search. Then it tries the advertised address. */
+/**
+ * The maximum time for which a call waits for a route search before it tries the advertised
+ * address.
+ */
 const SEARCH_MS = 1_000;
 
 export class MappedRpcClient extends RpcClient {
-  /** By advertised address: the address at which that server is dialled. */
+  /** The address to dial for each advertised address. */
   private readonly routes = new Map<string, string>();
-  /** By advertised address: the last search. `running` is null once it has ended. */
+  /**
+   * The last route search for each advertised address. `running` is null once the search has ended.
+   */
   private readonly searches = new Map<string, { startMs: number; running: Promise<void> | null }>();
-  /** Some server has answered at another address than the one it advertises. */
+  /** Whether any server was reached at an address other than its advertised one. */
   private isMapped = false;
 
   constructor(private readonly settings: MappedClientOptions) {
@@ -66,7 +76,9 @@ export class MappedRpcClient extends RpcClient {
     }
     if (advertised === dialled || this.isMapped) return;
     this.isMapped = true;
-    // One server's advertised address may be another one's outer address, which no failure would show.
+    // Connect to all bootstrap addresses now, to find out which server each one leads to. One
+    // server's advertised address may be another server's external address, and calls would then
+    // reach the wrong server without any error.
     for (const address of this.settings.bootstrap) this.connect(address).catch(() => {});
   }
 
@@ -97,12 +109,14 @@ export class MappedRpcClient extends RpcClient {
       : this.leadsTo(route, address);
     if (isReady) return super.call(route, method, params, options);
     // A load balancer or a reused port may lead to another server this time.
-    const judge = (level: number) => {
-      if (route !== address && !this.leadsTo(route, address)) throw this.forget(route, address);
-      options.judge?.(level);
+    const checkLevel = (level: number) => {
+      if (route !== address && !this.leadsTo(route, address)) {
+        throw this.discardRoute(route, address);
+      }
+      options.checkLevel?.(level);
     };
-    return super.call(route, method, params, { ...options, judge }).catch((thrown) => {
-      // No call waits for this search: a server that had a route is most likely just down.
+    return super.call(route, method, params, { ...options, checkLevel }).catch((thrown) => {
+      // No call waits for this search, because a server that had a route is most likely just down.
       const mayHaveMoved = this.isMapped && !this.settings.bootstrap.includes(address);
       if (mayHaveMoved && toTrilogError(thrown).code === "unavailable") void this.search(address);
       throw thrown;
@@ -117,8 +131,10 @@ export class MappedRpcClient extends RpcClient {
     return clusterId === null || server.clusterId === null || server.clusterId === clusterId;
   }
 
-  /** Returns the error for a call that was not sent, since its route leads to another server. */
-  private forget(route: string, address: string): TrilogError {
+  /**
+   * Discards a route that now leads to another server, and returns the error for the unsent call.
+   */
+  private discardRoute(route: string, address: string): TrilogError {
     if (this.routes.get(address) === route) {
       this.routes.delete(address);
       this.searches.delete(address);
@@ -127,7 +143,10 @@ export class MappedRpcClient extends RpcClient {
     return new TrilogError("unavailable", message);
   }
 
-  /** The search that is running, or a new one. Null where one has ended a moment ago. */
+  /**
+   * Returns the running route search or starts a new one. Returns null if a search ended very
+   * recently.
+   */
   private search(address: string): Promise<void> | null {
     const { clock } = this.settings;
     const last = this.searches.get(address);
@@ -139,8 +158,8 @@ export class MappedRpcClient extends RpcClient {
   }
 
   /**
-   * Dials the addresses at which a server may be, the likeliest first; {@link connected} records the
-   * one that leads to it. Resolves when the server is found, or after the last head start.
+   * Dials a server's candidate addresses, most likely first. {@link connected} records the one that
+   * reaches it. Resolves when the server is found or the search times out.
    */
   private async dialCandidates(address: string): Promise<void> {
     const { bootstrap, clock } = this.settings;
@@ -157,17 +176,20 @@ export class MappedRpcClient extends RpcClient {
       () => dial([this.direct(address)]),
       async () => dial(await this.publicAddresses(address)),
     ];
-    const begun: Promise<void>[] = [];
+    const started: Promise<void>[] = [];
     for (const step of steps) {
       const dialling = step();
-      begun.push(dialling);
+      started.push(dialling);
       await resolvesWithin(clock, HEAD_START_MS, Promise.race([found.promise, dialling]));
       if (isFound()) return;
     }
-    await resolvesWithin(clock, SEARCH_MS, Promise.race([found.promise, Promise.all(begun)]));
+    await resolvesWithin(clock, SEARCH_MS, Promise.race([found.promise, Promise.all(started)]));
   }
 
-  /** A wildcard belongs to a single machine, which is the one that this client has reached. */
+  /**
+   * Replaces a wildcard host with the host that this client has reached, because only a
+   * single-machine cluster advertises a wildcard.
+   */
   private direct(address: string): string {
     if (!isWildcard(address)) return address;
     const via = this.settings.bootstrap.find((server) => this.serverAt(server) !== null);

@@ -1,29 +1,29 @@
 /**
- * One listening port per process, for peers and clients alike: accepts, performs the handshake,
- * and routes each frame to the replicas or to the methods of this process. Whatever arrives, the
- * worst it can do is end its own connection.
+ * This module implements the single listening port that a process uses for both peers and clients.
+ * It accepts connections, performs the handshake, and routes each frame to the replicas or the RPC
+ * methods of the process. Invalid input can only close the connection that sent it.
  */
 
-import { InvariantError } from "../../base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
-import { PacedLog } from "../../base/paced_log.ts";
+import { RateLimitedLog } from "../../base/rate_limited_log.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { AcceptHandshake } from "./accept_handshake.ts";
-import { asFrame, asText, Channel, checkFrame, farewellFrame, malformedFrame } from "./channels.ts";
+import { asFrame, asText, Channel, checkFrame, closeFrame, malformedFrame } from "./channels.ts";
 import { type Arrival, type ClientOrigin, originOf } from "./client_origin.ts";
-import { type Client, Clients, endReason } from "./clients.ts";
+import { type Client, Clients, closeError } from "./clients.ts";
 import { Connection, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./counters.ts";
-import { ProvenLogin } from "./credentials.ts";
+import { AuthenticatedLogin } from "./credentials.ts";
 import {
   badHandshake,
   type HandshakePolicy,
   type RemoteIdentity,
-  type StatedAddresses,
+  type ReportedAddresses,
 } from "./handshake.ts";
 import { type Admission, clientTokenOf } from "./keys.ts";
 import { networkAt } from "./login_attempts.ts";
@@ -38,62 +38,65 @@ import { type RpcServer, RpcSession } from "./rpc.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
 
-/** An identity behind the port, which peers name when they dial. */
-export interface Resident {
+/** A server identity on the port. Peers name the identity that they want when they dial. */
+export interface PortIdentity {
   readonly policy: HandshakePolicy;
   readonly peers: TcpPeers;
 }
 
-export interface MuxOptions extends Resident {
-  /** What it requires of clients and peers that connect. */
+export interface MuxOptions extends PortIdentity {
+  /** The credentials that connecting clients and peers must present. */
   readonly admission: Admission;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly counters: NetCounters;
   readonly rpc: RpcServer;
-  /** The machine's network by default. */
+  /** The socket implementation. The default is the operating system's TCP. */
   readonly sockets?: Sockets | undefined;
-  /** Largest number of open connections; `limits.connections` by default. */
+  /** The maximum number of open connections. The default is `limits.connections`. */
   readonly maxConnections?: number;
-  /** The address that the process advertises, which clients are told in the handshake. */
+  /** Returns the process's advertised address, which is sent to clients in the handshake. */
   readonly advertised?: () => string;
-  /** See `Arrival`; there are none by default. */
+  /** See `Arrival`. By default there are no gateways. */
   readonly gateways?: Arrival["gateways"] | undefined;
 }
 
-/** Pause after the system refused to accept a connection (no file descriptors left). */
-const ACCEPT_PAUSE_MS = 50;
-/** A peer's connection without a ping for so long is closed; they come every second. */
-const PEER_SILENCE_MS = 10_000;
-/** In the words of the runtime: the first bytes under TLS are none of it. */
+/** The delay after a failed accept, which usually means that no file descriptors are left. */
+const ACCEPT_RETRY_MS = 50;
+/** A peer's connection is closed after this long without a ping. Peers ping once per second. */
+const PING_TIMEOUT_MS = 10_000;
+/** The runtime's error text when a client connects to a TLS port without TLS. */
 const NO_TLS = /corrupt message/;
-/** Answers queued for one connection beyond this pause the reading of its requests. */
+/** A connection's requests are no longer read while more response bytes than this are queued. */
 const PAUSE_READING_BYTES = limits.connectionQueueBytes / 4;
-/** A client for which more than this waits gets no reason for the end of its connection. */
-const MOST_LINGERING_BYTES = 64 * 1024;
+/** A client with more queued bytes than this is disconnected without a close frame. */
+const MAX_LINGERING_BYTES = 64 * 1024;
 
 export class Mux {
   private readonly listeners: Listener[] = [];
-  /** The one that accepts the clients from outside a port mapping. */
+  /** The listener for clients that connect through a port mapping. */
   private publicListener: Listener | null = null;
   private closing = false;
-  /** Accepted and not yet admitted, oldest first. */
+  /** Connections that are accepted but not admitted yet, oldest first. */
   private readonly unadmitted = new Set<Connection | ForeignConnection>();
   private readonly admitted = new Map<Connection, RemoteIdentity>();
-  /** Ended, oldest first; their sockets are open while the other side may read the reason. */
+  /**
+   * Closed connections, oldest first, whose sockets stay open so that the other side can read the
+   * close frame.
+   */
   private readonly lingering = new Set<Connection>();
   /** Admitted clients that speak another protocol. */
-  private readonly foreign = new Set<ForeignConnection>();
+  private readonly foreignConnection = new Set<ForeignConnection>();
   private readonly otherProtocols: OtherProtocol[] = [];
-  private readonly guests = new Set<Resident>();
-  private readonly notices: PacedLog;
+  private readonly sharedIdentities = new Set<PortIdentity>();
+  private readonly rateLimitedLog: RateLimitedLog;
   private readonly foreignContext: ForeignContext;
   readonly clients: Clients;
   private readonly maxConnections: number;
 
   constructor(readonly options: MuxOptions) {
     this.maxConnections = options.maxConnections ?? limits.connections;
-    this.notices = new PacedLog(options.logger, options.clock);
+    this.rateLimitedLog = new RateLimitedLog(options.logger, options.clock);
     const reserved = Math.min(limits.reservedConnections, Math.floor(this.maxConnections / 2));
     this.clients = new Clients(this.maxConnections - reserved);
     const { clock, admission: { keys, users, anonymous, attempts } } = options;
@@ -111,32 +114,35 @@ export class Mux {
       admitted: (connection) => {
         this.clients.add(connection);
         this.unadmitted.delete(connection);
-        this.foreign.add(connection);
+        this.foreignConnection.add(connection);
       },
-      left: (connection, failure) => this.foreignEnded(connection, failure),
+      onEnded: (connection, failure) => this.foreignEnded(connection, failure),
     };
   }
 
-  /** From now on connections whose first bytes are of `protocol` are served by it. */
+  /** Registers a handler for connections whose first bytes belong to `protocol`. */
   register(protocol: OtherProtocol): void {
     this.otherProtocols.push(protocol);
   }
 
-  /** One more identity is behind the port, beside the port's own, until {@link leave}. */
-  share(guest: Resident): void {
-    this.guests.add(guest);
+  /** Adds another server identity to the port until {@link leave} is called. */
+  share(identity: PortIdentity): void {
+    this.sharedIdentities.add(identity);
   }
 
-  leave(guest: Resident): void {
-    this.guests.delete(guest);
+  leave(identity: PortIdentity): void {
+    this.sharedIdentities.delete(identity);
   }
 
-  /** Binds `host:port` and serves; returns the address really bound. Throws if it is taken. */
+  /**
+   * Binds `host:port`, starts serving, and returns the bound address. Throws if the address is in
+   * use.
+   */
   listen(address: string): string {
     return this.bind(address).address;
   }
 
-  /** The same for a second port, whose clients are outside a port mapping. It serves the same. */
+  /** Like {@link listen}, but for a second port whose clients connect through a port mapping. */
   listenPublicly(address: string): string {
     this.publicListener = this.bind(address);
     return this.publicListener.address;
@@ -150,12 +156,12 @@ export class Mux {
     return listener;
   }
 
-  /** Connections that have been admitted, for status pages. */
+  /** Returns the identities of the admitted connections, for status pages. */
   connections(): readonly RemoteIdentity[] {
     return [...this.admitted.values()];
   }
 
-  /** Ends the connections that a peer opened, such as those of an identity now superseded. */
+  /** Closes the connections that a peer opened, for example because its identity was superseded. */
   disconnect(peer: ReplicaId, reason: TrilogError): void {
     for (const [connection, identity] of [...this.admitted]) {
       if (identity.role === "peer" && identity.replicaId === peer) connection.close(reason);
@@ -163,17 +169,17 @@ export class Mux {
   }
 
   /**
-   * Stops accepting at once, lets running calls end for up to `graceMs` milliseconds, then ends
-   * all connections, saying `shutting_down`.
+   * Stops accepting connections, waits up to `graceMs` milliseconds for running calls, and then
+   * closes all connections with `shutting_down`.
    */
   async close(graceMs: number = 0): Promise<void> {
     this.closing = true;
     for (const listener of this.listeners.splice(0)) listener.close();
     const { clock, rpc } = this.options;
-    const until = clock.monotonicMs() + graceMs;
-    while (rpc.running > 0 && clock.monotonicMs() < until) await sleep(clock, 5);
-    const reason = endReason("shutting_down", "the node stops");
-    const open = [...this.unadmitted, ...this.admitted.keys(), ...this.foreign];
+    const deadlineMs = clock.monotonicMs() + graceMs;
+    while (rpc.running > 0 && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
+    const reason = closeError("shutting_down", "the server is shutting down");
+    const open = [...this.unadmitted, ...this.admitted.keys(), ...this.foreignConnection];
     for (const connection of open) connection.close(reason);
     await Promise.all(open.map((connection) => connection.ended));
   }
@@ -181,35 +187,40 @@ export class Mux {
   private async acceptLoop(listener: Listener): Promise<void> {
     while (!this.closing) {
       try {
-        // Sockets that were closed keep their descriptors until reads that wait on them have ended.
-        const outcome = this.takeIn(await listener.accept(), listener);
+        // At the connection limit, yield to the event loop before the next accept, because closed
+        // sockets keep their descriptors until their pending reads have ended.
+        const outcome = this.handleAccepted(await listener.accept(), listener);
         if (outcome === "full") await sleep(this.options.clock, 0);
       } catch (thrown) {
         if (this.closing) return;
         if (isReset(thrown)) continue;
         this.options.logger.warn("cannot accept connections", { error: String(thrown) });
         this.dropOldest();
-        await sleep(this.options.clock, ACCEPT_PAUSE_MS);
+        await sleep(this.options.clock, ACCEPT_RETRY_MS);
       }
     }
   }
 
-  /** When there is no room, the connection that is needed least makes some. */
-  private takeIn(socket: Socket, listener: Listener): "full" | "taken" {
+  /**
+   * Handles an accepted socket. At the connection limit, the least important connection is closed
+   * first.
+   */
+  private handleAccepted(socket: Socket, listener: Listener): "full" | "below_limit" {
     const { counters } = this.options;
-    this.clients.now += 1;
-    const open = this.unadmitted.size + this.admitted.size + this.foreign.size +
+    this.clients.logicalTime += 1;
+    const open = this.unadmitted.size + this.admitted.size + this.foreignConnection.size +
       this.lingering.size;
     const isFull = open >= this.maxConnections;
-    // Peers may need more places than are reserved for them.
-    if (isFull && !this.dropOldest() && !this.clients.makeRoom(networkAt(socket.remote))) {
+    // Clients are evicted too, because the new connection may be from a peer, and peers may need
+    // more slots than are reserved for them.
+    if (isFull && !this.dropOldest() && !this.clients.evictForNewClient(networkAt(socket.remote))) {
       counters.refused += 1;
       socket.close();
       return "full";
     }
     counters.connections += 1;
-    this.shakeHands(socket, () => this.originOf(socket, listener));
-    return isFull ? "full" : "taken";
+    this.startHandshake(socket, () => this.originOf(socket, listener));
+    return isFull ? "full" : "below_limit";
   }
 
   private originOf(socket: Socket, listener: Listener): ClientOrigin {
@@ -218,40 +229,44 @@ export class Mux {
     return originOf(socket, { onPublicListener, gateways });
   }
 
-  private statedAddresses(advertised: string, origin: ClientOrigin): StatedAddresses {
+  private reportedAddresses(advertised: string, origin: ClientOrigin): ReportedAddresses {
     const announcing = this.otherProtocols.find((protocol) => protocol.announcedAddress);
     const kafka = announcing?.announcedAddress?.(origin) ?? null;
     return { advertised, kafka, isOutside: origin.isOutside };
   }
 
-  /** Reads a new connection until it is admitted, is another protocol's, or takes too long. */
-  private shakeHands(socket: Socket, origin: () => ClientOrigin): void {
+  /**
+   * Reads a new connection until it is admitted, turns out to use another protocol, or times out.
+   */
+  private startHandshake(socket: Socket, origin: () => ClientOrigin): void {
     const { clock, counters, admission, advertised } = this.options;
-    const addresses = advertised && (() => this.statedAddresses(advertised(), origin()));
-    const residents = [this.options, ...this.guests];
-    const [policy, ...others] = residents.map((resident) => resident.policy);
+    const addresses = advertised && (() => this.reportedAddresses(advertised(), origin()));
+    const identities = [this.options, ...this.sharedIdentities];
+    const [policy, ...others] = identities.map((identity) => identity.policy);
     const handshake = new AcceptHandshake(policy, admission, socket.remote, others);
-    const late = () => connection.close(badHandshake("it took too long"));
-    let timer = clock.after(limits.strangerMs, late);
+    const onTimeout = () => connection.close(badHandshake("the handshake timed out"));
+    let timer = clock.after(limits.strangerMs, onTimeout);
     const sink: FrameSink = {
       frame: async (payload) => {
-        const step = await handshake.take(payload);
+        const step = await handshake.receive(payload);
         if (connection.closeReason !== null) return;
         if ("challenge" in step) return void connection.send(step.challenge);
-        const addressed = residents.filter(({ policy }) => handshake.addressed.includes(policy));
-        this.admit(connection, step.identity, addressed);
+        const addressedIdentities = identities.filter(({ policy }) =>
+          handshake.addressedPolicies.includes(policy)
+        );
+        this.admit(connection, step.identity, addressedIdentities);
         timer.cancel();
-        connection.send(handshake.answer(null, addresses));
+        connection.send(handshake.response(null, addresses));
       },
-      farewell: (reason) => handshake.answer(reason),
-      closed: (reason) => {
+      closeFrame: (reason) => handshake.response(reason),
+      connectionClosedError: (reason) => {
         timer.cancel();
         this.unadmittedEnded(connection, reason);
       },
     };
     const connection: Connection = new Connection({
       ...{ socket, clock, counters, sink },
-      grown: (bytes) => this.clients.grown(bytes),
+      onBuffersGrown: (bytes) => this.clients.onBuffersGrown(bytes),
       largestChunkBytes: () =>
         this.admitted.get(connection)?.role === "peer" ? Infinity : this.clients.chunkBytes,
       takeOver: (socket, firstBytes) => {
@@ -260,14 +275,14 @@ export class Mux {
       },
       recognised: () => {
         timer.cancel();
-        timer = clock.after(limits.handshakeMs, late);
+        timer = clock.after(limits.handshakeMs, onTimeout);
       },
     });
     this.unadmitted.add(connection);
     connection.start();
   }
 
-  /** Hands a socket to the handler of its protocol; false where there is none. */
+  /** Passes a socket to the handler of its protocol. Returns false if there is none. */
   private takeOver(
     connection: Connection,
     socket: Socket,
@@ -276,23 +291,35 @@ export class Mux {
   ): boolean {
     const protocol = this.otherProtocols.find((protocol) => protocol.accepts(firstBytes));
     if (protocol === undefined) {
-      if (isTls(firstBytes)) this.notices.write("refused TLS: there is no --tls-cert", () => ({}));
+      if (isTls(firstBytes)) {
+        this.rateLimitedLog.write("refused TLS: there is no --tls-cert", () => ({}));
+      }
       return false;
     }
     this.unadmitted.delete(connection);
-    const foreign = new ForeignConnection(socket, firstBytes, origin, this.foreignContext);
-    this.unadmitted.add(foreign);
-    void foreign.run(protocol);
+    const foreignConnection = new ForeignConnection(
+      socket,
+      firstBytes,
+      origin,
+      this.foreignContext,
+    );
+    this.unadmitted.add(foreignConnection);
+    void foreignConnection.run(protocol);
     return true;
   }
 
-  /** Closes one that has ended or, if there is none, the unadmitted one that is silent longest. */
+  /** Closes the oldest lingering connection or, if there is none, the oldest unadmitted one. */
   private dropOldest(): boolean {
     for (const connections of [this.lingering, this.unadmitted]) {
       for (const oldest of connections) {
-        // The handler of another protocol may take a while to end.
+        // It is removed now because the handler of another protocol may take a while to finish.
         connections.delete(oldest);
-        oldest.abort(endReason("overloaded", "newer connections need its place"));
+        oldest.abort(
+          closeError(
+            "overloaded",
+            "the server is at its connection limit and needs this slot for a newer connection",
+          ),
+        );
         return true;
       }
     }
@@ -305,31 +332,38 @@ export class Mux {
     void connection.ended.then(() => this.lingering.delete(connection));
   }
 
-  /** The handshake was right: what follows is routed. Throws `overloaded`. */
+  /**
+   * Starts routing the frames of a connection after a successful handshake. Throws `overloaded`.
+   */
   private admit(
     connection: Connection,
     identity: RemoteIdentity,
-    addressed: readonly Resident[],
+    addressedIdentities: readonly PortIdentity[],
   ): void {
     const isPeer = identity.role === "peer";
-    const router = new Router(this, connection, identity, addressed);
+    const router = new Router(this, connection, identity, addressedIdentities);
     if (!isPeer) this.clients.add(router);
     this.unadmitted.delete(connection);
     this.admitted.set(connection, identity);
     const bytesIn = isPeer ? limits.peerFrameBytes : limits.clientFrameBytes;
     connection.admit(bytesIn, limits.peerFrameBytes, router);
     if (!isPeer) return;
-    for (const { peers } of addressed) peers.countInbound(identity.replicaId!, 1);
+    for (const { peers } of addressedIdentities) peers.countInbound(identity.replicaId!, 1);
     this.dropEarlierStarts(identity);
   }
 
-  /** A later start of a process proves that all connections of its earlier ones are dead. */
+  /**
+   * Closes the connections from a peer's earlier starts. A newer start proves that they are dead.
+   */
   private dropEarlierStarts(latest: RemoteIdentity): void {
-    const reason = endReason("connection_closed", "its process was started again");
+    const reason = closeError(
+      "connection_closed",
+      "the process that opened the connection has restarted",
+    );
     for (const [connection, { role, replicaId, startCounter }] of [...this.admitted]) {
-      const earlier = role === "peer" && replicaId === latest.replicaId &&
+      const isFromEarlierStart = role === "peer" && replicaId === latest.replicaId &&
         startCounter < latest.startCounter;
-      if (earlier) connection.abort(reason);
+      if (isFromEarlierStart) connection.abort(reason);
     }
   }
 
@@ -340,7 +374,10 @@ export class Mux {
     counters.refused += 1;
     logger.debug("connection refused", { code: reason.code, reason: reason.message });
     if (NO_TLS.test(reason.message)) {
-      this.notices.write("refused a client without TLS: --tls-cert asks for it", () => ({}));
+      this.rateLimitedLog.write(
+        "refused a client without TLS, which --tls-cert requires",
+        () => ({}),
+      );
     }
   }
 
@@ -348,7 +385,7 @@ export class Mux {
     const { counters, logger } = this.options;
     counters.connections -= 1;
     this.clients.delete(connection);
-    if (!this.foreign.delete(connection)) {
+    if (!this.foreignConnection.delete(connection)) {
       this.unadmitted.delete(connection);
       counters.refused += 1;
     }
@@ -367,54 +404,58 @@ export class Mux {
       logger.warn("connection closed", { name: identity.name, reason: reason.message });
     }
     const isClient = identity.role === "client";
-    if (isClient && connection.queuedBytes > MOST_LINGERING_BYTES && !this.closing) {
-      // It no longer counts as a client, and may never read that.
+    if (isClient && connection.queuedBytes > MAX_LINGERING_BYTES && !this.closing) {
+      // The connection is aborted because the client may never read the queued data, and that
+      // memory no longer counts towards the clients' limit.
       connection.abort(reason);
     }
   }
 }
 
-/** A connection after its handshake: sends each frame where its channel says. */
+/** Routes each frame of an admitted connection according to its channel. */
 class Router implements FrameSink, Client {
   readonly network: string;
-  readonly farewell = farewellFrame;
-  heardAt: number;
+  readonly closeFrame = closeFrame;
+  lastActivityAt: number;
   private readonly session: RpcSession;
-  private readonly login: ProvenLogin;
+  private readonly login: AuthenticatedLogin;
   private readonly maxValues: number;
-  /** Runs out when the other side, having pinged before, no longer does. */
-  private silence: Timer | null = null;
+  /** The timer that closes the connection if the other side stops sending pings. */
+  private pingTimer: Timer | null = null;
 
   constructor(
     private readonly mux: Mux,
     private readonly connection: Connection,
     private readonly identity: RemoteIdentity,
-    private readonly addressed: readonly Resident[],
+    private readonly addressedIdentities: readonly PortIdentity[],
   ) {
-    this.login = new ProvenLogin(mux.options.admission.users, identity.principal);
+    this.login = new AuthenticatedLogin(mux.options.admission.users, identity.principal);
     this.session = new RpcSession(mux.options.rpc, connection, identity, this.login);
     this.network = networkAt(connection.remote);
-    this.heardAt = mux.clients.now;
+    this.lastActivityAt = mux.clients.logicalTime;
     const isClient = identity.role === "client";
     this.maxValues = isClient ? limits.clientFrameValues : limits.peerFrameValues;
   }
 
   get isIdle(): boolean {
-    return this.session.isIdle && this.connection.heldBytes === 0;
+    return this.session.isIdle && this.connection.bufferedBytes === 0;
   }
 
-  get heldBytes(): number {
-    return this.connection.heldBytes + this.connection.chunkBytes;
+  get bufferedBytes(): number {
+    return this.connection.bufferedBytes + this.connection.chunkBytes;
   }
 
-  /** What waits for a client that does not read must not wait on for its farewell. */
+  /**
+   * Drops the client. If it has buffered data, it is aborted so that the memory is freed
+   * immediately.
+   */
   drop(reason: TrilogError): void {
-    if (this.connection.heldBytes > 0) this.connection.abort(reason);
+    if (this.connection.bufferedBytes > 0) this.connection.abort(reason);
     else this.connection.close(reason);
   }
 
   frame(payload: Uint8Array): void | Promise<void> {
-    this.heardAt = this.mux.clients.now;
+    this.lastActivityAt = this.mux.clients.logicalTime;
     const frame = asFrame(unpack(payload, this.maxValues));
     switch (frame[0]) {
       case Channel.peer:
@@ -422,7 +463,11 @@ class Router implements FrameSink, Client {
         break;
       case Channel.request:
         if (!this.login.isValid) {
-          throw endReason("unauthorized", "the client has to log in again, its user has changed");
+          throw closeError(
+            "unauthorized",
+            "the user's credentials have changed or are no longer valid, so the client must " +
+              "log in again",
+          );
         }
         this.session.request(frame);
         break;
@@ -435,58 +480,65 @@ class Router implements FrameSink, Client {
       case Channel.farewell:
         break;
       default:
-        throw malformedFrame("no handler listens on its channel");
+        throw malformedFrame("its channel is unknown");
     }
     if (this.connection.queuedBytes > PAUSE_READING_BYTES) {
       return this.connection.drained(PAUSE_READING_BYTES);
     }
   }
 
-  closed(reason: TrilogError): void {
-    this.silence?.cancel();
+  connectionClosedError(reason: TrilogError): void {
+    this.pingTimer?.cancel();
     this.session.closed(reason);
     this.mux.clients.delete(this);
     const { role, replicaId } = this.identity;
     if (role === "peer") {
-      for (const { peers } of this.addressed) peers.countInbound(replicaId!, -1);
+      for (const { peers } of this.addressedIdentities) peers.countInbound(replicaId!, -1);
     }
     this.mux.admittedEnded(this.connection, this.identity, reason);
   }
 
-  /** A peer that lost its power sends no last frame: its connection must end here, too. */
+  /**
+   * Answers a ping and restarts the timeout. The timeout is needed because a peer that loses power
+   * sends no close frame.
+   */
   private ping(): void {
     this.connection.send([Channel.pong]);
-    this.silence?.cancel();
-    this.silence = this.mux.options.clock.after(PEER_SILENCE_MS, () => {
-      this.connection.abort(endReason("connection_closed", "the peer is silent"));
+    this.pingTimer?.cancel();
+    this.pingTimer = this.mux.options.clock.after(PING_TIMEOUT_MS, () => {
+      this.connection.abort(closeError("connection_closed", "the peer stopped sending pings"));
     });
   }
 
   /**
-   * Admitted by identity alone, never by the present membership, which a lagging replica does not
-   * have yet: both sides are of the same cluster, and the frame names the replica of the handshake
-   * as its sender.
+   * Delivers a peer frame if both sides belong to the same cluster and its sender is the replica
+   * from the handshake. The membership is deliberately not checked, because a lagging replica does
+   * not have the current one.
    */
   private peerFrame(frame: readonly Packable[]): void {
     const [, group, from, body] = checkFrame(frame, 4);
-    const [{ policy, peers }] = this.addressed;
+    const [{ policy, peers }] = this.addressedIdentities;
     const { role, replicaId, clusterId } = this.identity;
     const local = policy.local();
-    // A process calls itself now and then; its replicas have nothing to say to each other.
-    const right = role === "peer" && from === replicaId && from !== local.replicaId &&
+    // A process sometimes calls itself, but its replicas never send frames to each other.
+    const isValid = role === "peer" && from === replicaId && from !== local.replicaId &&
       clusterId !== null && clusterId === local.clusterId;
-    if (right) this.deliver(peers, replicaId!, asText(group), body);
+    if (isValid) this.deliver(peers, replicaId!, asText(group), body);
     else this.mux.options.counters.misaddressed += 1;
   }
 
-  /** A body that its taker stumbles over costs the connection, and never goes unnoticed. */
+  /** Passes a frame to the replicas. An unexpected error is logged and closes the connection. */
   private deliver(peers: TcpPeers, from: ReplicaId, group: string, body: Packable): void {
     try {
       peers.frame(from, group, body);
     } catch (thrown) {
-      if (thrown instanceof InvariantError || thrown instanceof TrilogError) throw thrown;
+      if (thrown instanceof AssertionError || thrown instanceof TrilogError) throw thrown;
       const error = thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown);
-      this.mux.options.logger.error("a peer's frame failed unexpectedly", { from, group, error });
+      this.mux.options.logger.error("handling a peer's frame failed unexpectedly", {
+        from,
+        group,
+        error,
+      });
       throw malformedFrame("its body cannot be handled");
     }
   }

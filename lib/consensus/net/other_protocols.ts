@@ -1,12 +1,12 @@
 /**
- * Other protocols on the same port. A connection shows in its first five bytes what it speaks. HTTP
- * begins with a letter, TLS with 0x16. All others begin with a length of 4 bytes, of which the first is
- * 0 since no frame has 16 MiB; then comes in our protocol the beginning of a MessagePack array (0x90 to
- * 0x9f), in Kafka's a 0.
+ * This module lets other protocols share trilog's port. The first five bytes of a connection
+ * identify its protocol. HTTP starts with a letter and TLS with 0x16. All other protocols start
+ * with a 4-byte length whose first byte is 0, because no frame reaches 16 MiB. The fifth byte
+ * starts a MessagePack array (0x90 to 0x9f) in trilog's protocol and is 0 in Kafka's.
  *
- * HTTP and Kafka get the socket if they are registered (`Mux.register`); other connections are
- * closed. A connection that has sent less than five bytes may belong to a slow client, so it has a
- * minute.
+ * The HTTP and Kafka handlers get the socket if they are registered (`Mux.register`). Other
+ * connections are closed. A connection that has sent fewer than five bytes may belong to a slow
+ * client, so it is given a minute.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -20,7 +20,7 @@ import { FRAME_HEADER_BYTES } from "./frame.ts";
 import { type LoginAttempts, networkAt } from "./login_attempts.ts";
 import { type Socket, wrappedSocket } from "./socket.ts";
 
-/** Bytes that decide which protocol a connection speaks. */
+/** The number of bytes that identify a connection's protocol. */
 const FIRST_BYTES = 5;
 
 const TLS_HANDSHAKE = 0x16;
@@ -29,14 +29,16 @@ export function isTls([first]: Uint8Array): boolean {
   return first === TLS_HANDSHAKE;
 }
 
-/** Whether a connection begins with a word, such as the method of an HTTP request. */
-export function isWord([first]: Uint8Array): boolean {
+/** Whether a connection starts with a letter, as the method of an HTTP request does. */
+export function startsWithLetter([first]: Uint8Array): boolean {
   return (first >= 0x41 && first <= 0x5a) || (first >= 0x61 && first <= 0x7a);
 }
 
-/** What a connection speaks that begins with `bytes`; null: more bytes are needed. */
+/**
+ * Returns the protocol of a connection that starts with `bytes`, or null if more bytes are needed.
+ */
 export function protocolOf(bytes: Uint8Array): "trilog" | "other" | "none" | null {
-  if (isWord(bytes) || isTls(bytes)) return "other";
+  if (startsWithLetter(bytes) || isTls(bytes)) return "other";
   if (bytes.length > 0 && bytes[0] !== 0) return "none";
   if (bytes.length < FIRST_BYTES) {
     return bytes.length === FRAME_HEADER_BYTES && bytes.every((byte) => byte === 0) ? "none" : null;
@@ -44,50 +46,55 @@ export function protocolOf(bytes: Uint8Array): "trilog" | "other" | "none" | nul
   return (bytes[4] & 0xf0) === 0x90 ? "trilog" : "other";
 }
 
-/** What a server requires of clients, for protocols with a log-in of their own. */
+/** The data that a protocol with its own login needs to authenticate clients. */
 export interface ClientAccess {
   readonly users: UserDirectory;
   readonly attempts: LoginAttempts;
-  /** The token for clients: it gives all rights that clients can have. */
+  /** The client token. It grants all permissions that a client can have. */
   readonly token: string;
-  /** Whether a client may go on without proving anything. */
+  /** Whether a client may continue without authenticating. */
   readonly anonymous: boolean;
 }
 
-/** A connection of another protocol, as its handler gets it. */
+/** A connection of another protocol, as its handler sees it. */
 export interface OtherConnection {
-  /** The handler alone reads and writes it. It is closed when `serve` settles. */
+  /** The socket, which only the handler reads and writes. It is closed when `serve` settles. */
   readonly socket: Socket;
-  /** All that was read from the socket so far: at least {@link FIRST_BYTES}, or one letter. */
+  /** The bytes read from the socket so far: at least {@link FIRST_BYTES}, or one letter. */
   readonly firstBytes: Uint8Array;
   readonly access: ClientAccess;
   readonly origin: ClientOrigin;
-  /** Aborted when the socket is closed by this side: also where other clients need its memory. */
+  /**
+   * Aborted when this side closes the socket, including when the client is dropped to free memory.
+   */
   readonly signal: AbortSignal;
   /**
-   * Says what the other side has proved, or `anonymous`. It must be called within
-   * `limits.strangerMs`; the connection counts as a client's from then on. A later call replaces
-   * the principal. Throws `overloaded` where there is no room for another client.
+   * Reports the client's principal, which may be `anonymous`. It must be called within
+   * `limits.strangerMs`, and the connection then counts as a client. A later call replaces the
+   * principal. Throws `overloaded` if no client slot is free.
    */
   admit(principal: Principal): void;
   /**
-   * Says how many bytes its handler holds now for the client: of unfinished requests, and of answers
-   * that it has not read. The clients that hold most are dropped where all hold too much.
+   * Reports how many bytes the handler now holds for the client, in incomplete requests and unread
+   * responses. If the total is too large, the clients that hold the most are dropped.
    */
-  hold(bytes: number): void;
+  reportBufferedBytes(bytes: number): void;
   /**
-   * For a handler that reads while requests run: it says itself whether any does. Otherwise a client is
-   * idle while it is read from.
+   * Sets the idle test, for a handler that keeps reading while requests run. By default a client
+   * counts as idle while a read is pending.
    */
-  judgeIdle(isIdle: () => boolean): void;
+  setIdleCheck(isIdle: () => boolean): void;
 }
 
 export interface OtherProtocol {
-  /** For a protocol that announces addresses: that of this server, for a client of this origin. */
+  /**
+   * Returns this server's address for a client of the given origin. Only protocols that announce
+   * addresses implement this.
+   */
   announcedAddress?(origin: ClientOrigin): string;
-  /** Whether a connection that begins so is this protocol's. It must decide by these bytes. */
+  /** Whether a connection belongs to this protocol. The decision must use only these bytes. */
   accepts(firstBytes: Uint8Array): boolean;
-  /** Serves until the connection ends; what is thrown or rejected closes it and is logged. */
+  /** Serves the connection until it ends. An error closes the connection and is logged. */
   serve(connection: OtherConnection): Promise<void>;
 }
 
@@ -96,25 +103,25 @@ export interface ForeignContext {
   readonly clock: Clock;
   readonly access: ClientAccess;
   readonly clients: Clients;
-  /** Throws `overloaded`. */
+  /** Counts the connection as a client. Throws `overloaded` if too many clients are connected. */
   admitted(connection: ForeignConnection): void;
-  left(connection: ForeignConnection, failure: unknown): void;
+  onEnded(connection: ForeignConnection, failure: unknown): void;
 }
 
 /** One connection of another protocol, from its first bytes to its end. */
 export class ForeignConnection implements OtherConnection, Client {
   principal: Principal | null = null;
   readonly network: string;
-  heardAt = 0;
-  private isRead = false;
-  private idleJudge = (): boolean => this.isRead;
-  heldBytes = 0;
+  lastActivityAt = 0;
+  private isReading = false;
+  private idleCheck = (): boolean => this.isReading;
+  bufferedBytes = 0;
   readonly socket: Socket;
   readonly access: ClientAccess;
   private readonly timer: Timer;
-  private readonly gone = deferred<void>();
-  /** Resolves when its handler is done with it. */
-  readonly ended = this.gone.promise;
+  private readonly handlerFinished = deferred<void>();
+  /** Resolves when the handler has finished. */
+  readonly ended = this.handlerFinished.promise;
   private readonly closing = new AbortController();
   readonly signal = this.closing.signal;
 
@@ -132,7 +139,7 @@ export class ForeignConnection implements OtherConnection, Client {
 
   admit(principal: Principal): void {
     if (this.signal.aborted) {
-      throw new TrilogError("connection_closed", "Cannot admit client: it left");
+      throw new TrilogError("connection_closed", "Cannot admit client: it has disconnected");
     }
     if (this.principal === null) this.context.admitted(this);
     this.principal = principal;
@@ -140,17 +147,17 @@ export class ForeignConnection implements OtherConnection, Client {
   }
 
   get isIdle(): boolean {
-    return this.idleJudge();
+    return this.idleCheck();
   }
 
-  judgeIdle(isIdle: () => boolean): void {
-    this.idleJudge = isIdle;
+  setIdleCheck(isIdle: () => boolean): void {
+    this.idleCheck = isIdle;
   }
 
-  hold(bytes: number): void {
-    const grown = bytes - this.heldBytes;
-    this.heldBytes = bytes;
-    if (grown > 0) this.context.clients.grown(grown);
+  reportBufferedBytes(bytes: number): void {
+    const addedBytes = bytes - this.bufferedBytes;
+    this.bufferedBytes = bytes;
+    if (addedBytes > 0) this.context.clients.onBuffersGrown(addedBytes);
   }
 
   /** Runs the handler until it is done. */
@@ -162,26 +169,26 @@ export class ForeignConnection implements OtherConnection, Client {
       failure = thrown;
     }
     this.abort();
-    this.context.left(this, failure);
-    this.gone.resolve();
+    this.context.onEnded(this, failure);
+    this.handlerFinished.resolve();
   }
 
   drop(): void {
     this.abort();
   }
 
-  /** Reads show when the other side was heard. */
+  /** Reads from the socket and records the activity. */
   private async read(socket: Socket, into: Uint8Array): Promise<number | null> {
-    this.heardAt = this.context.clients.now;
-    this.isRead = true;
+    this.lastActivityAt = this.context.clients.logicalTime;
+    this.isReading = true;
     try {
       return await socket.read(into);
     } finally {
-      this.isRead = false;
+      this.isReading = false;
     }
   }
 
-  /** Closes the socket: the handler's reads and writes fail. */
+  /** Closes the socket, which makes the handler's reads and writes fail. */
   abort(): void {
     if (this.signal.aborted) return;
     this.closing.abort();
@@ -189,7 +196,7 @@ export class ForeignConnection implements OtherConnection, Client {
     this.socket.close();
   }
 
-  /** As {@link abort}: a farewell in another protocol is its handler's matter. */
+  /** Behaves like {@link abort}, because only the handler can close its protocol gracefully. */
   close(): void {
     this.abort();
   }

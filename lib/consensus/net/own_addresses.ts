@@ -1,12 +1,15 @@
 /**
- * Lets a server reach itself. Its advertised address may be the outer side of a port mapping, which
- * leads nowhere from the inside, so it connects to the address on which it listens instead.
+ * This module lets a server connect to itself. Its advertised address may be the external side of a
+ * port mapping, which is unreachable from inside, so it connects to its bound address instead.
  */
 
 import { isWildcard, withHost } from "./address.ts";
 import type { Sockets } from "./socket.ts";
 
-/** `boundOf` gives the listening address for an advertised one of this machine, else undefined. */
+/**
+ * Wraps `sockets`. `boundOf` returns the bound address for one of this server's advertised
+ * addresses, and undefined for any other address.
+ */
 export function bypassingOwnAddresses(
   sockets: Sockets,
   boundOf: (advertised: string) => string | undefined,

@@ -1,12 +1,12 @@
 /**
- * The replicas' transport over TCP. Each process dials each of its peers once and sends on that
- * connection; what it receives comes in on the connections that the peers dialled.
+ * This module implements the TCP transport between replicas. Each process dials each peer once and
+ * sends on that connection. It receives on the connections that the peers dialled.
  *
- * A link dials a peer's candidates in turn until the right identity answers: the address of
- * `--peers`, that of the membership, and the one that the peer itself sent when it connected. The
- * membership's comes first for members that `--peers` does not name, or that have moved. So a test
- * can put a proxy on every link, all nodes may move at once, and a replica that lags can answer a
- * leader that its log does not name yet.
+ * A link tries a peer's candidate addresses in order until the expected identity responds: the
+ * address from `--peers`, the address in the membership, and the address that the peer sent when it
+ * connected. The membership's address comes first for members that have moved or are not in
+ * `--peers`. This lets a test put a proxy on every link, lets all nodes move at once, and lets a
+ * lagging replica respond to a leader that is not in its log yet.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -17,36 +17,42 @@ import type { Packable } from "../../base/msgpack.ts";
 import { every } from "../../base/periodic.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { Channel, malformedFrame, type PeerFrame } from "./channels.ts";
-import { endReason } from "./clients.ts";
-import { closed, type Connection } from "./connection.ts";
-import { Link, type LinkOptions, type Refuser } from "./link.ts";
+import { closeError } from "./clients.ts";
+import { type Connection, connectionClosedError } from "./connection.ts";
+import { Link, type LinkOptions, type RefusalSource } from "./link.ts";
 import type { PeerHandler, PeerTransport } from "./transport.ts";
 
 export interface PeersOptions extends LinkOptions {
   /** This process's own replica id. */
   readonly self: ReplicaId;
   readonly logger: Logger;
-  /** A peer refuses this process, for example as `superseded` or `rolled_back`. */
+  /** Called when a peer refuses this process, for example with `superseded` or `rolled_back`. */
   readonly onRefused: (error: TrilogError) => void;
 }
 
-/** Shorter than a lost first packet's second repeat: after a cut, a fresh dial is quicker. */
-const DIAL_MS = 2_000;
-/** A connection that ended sooner is redialled after a pause, lest two sides spin. */
+/**
+ * The dial timeout. It is shorter than TCP's second SYN retransmission, because a new dial recovers
+ * faster after a partition.
+ */
+const DIAL_TIMEOUT_MS = 2_000;
+/** A connection that lasted less than this is redialled with backoff, to avoid a busy loop. */
 const STABLE_MS = 1_000;
-/** Milliseconds between two pings. */
+/** The interval between pings, in milliseconds. */
 export const PROBE_INTERVAL_MS = 1_000;
-/** Pings without an answer, one after the other, after which the connection is given up. */
+/** The number of consecutive unanswered pings after which the connection is closed. */
 const MAX_UNANSWERED = 3;
 
 export class TcpPeers implements PeerTransport {
   readonly self: ReplicaId;
   private handler: PeerHandler | null = null;
-  /** Of the peers that are wanted, or have a connection to here. */
+  /** The links to peers that have a configured address or an inbound connection. */
   private readonly links = new Map<ReplicaId, PeerLink>();
 
-  /** The last frame, which may be for the next peer as well: it is encoded once then. */
-  private latest: PeerFrame | null = null;
+  /**
+   * The last frame sent. It is reused for the next peer if possible, so that it is encoded only
+   * once.
+   */
+  private lastFrame: PeerFrame | null = null;
 
   constructor(private readonly options: PeersOptions) {
     this.self = options.self;
@@ -59,31 +65,31 @@ export class TcpPeers implements PeerTransport {
 
   setAddress(peer: ReplicaId, address: string, others: readonly string[] = []): void {
     const link = this.linkTo(peer);
-    link.isWanted = true;
+    link.isConfigured = true;
     link.setAddresses([address, ...others]);
   }
 
   /**
-   * A peer says where it listens. It has moved, or the addresses that are set were never right, or
-   * none is set: a replica that lags may have a leader that its log does not name yet. Without this
-   * such a peer would hear no answers.
+   * Adds the address that a peer reported for itself. The peer may have moved, its configured
+   * addresses may be wrong, or it may be a leader that is not in a lagging replica's log yet.
+   * Without this address, the peer would receive no responses.
    */
-  noteAddress(peer: ReplicaId, address: string): void {
+  addReportedAddress(peer: ReplicaId, address: string): void {
     this.linkTo(peer).addAddress(address);
   }
 
   forget(peer: ReplicaId): void {
     const link = this.links.get(peer);
-    link?.drop("the peer is no longer wanted");
+    link?.drop("the peer is no longer needed");
     this.links.delete(peer);
-    if (link !== undefined && link.inbound > 0) this.countInbound(peer, link.inbound);
+    if (link !== undefined && link.inboundCount > 0) this.countInbound(peer, link.inboundCount);
   }
 
   send(to: ReplicaId, group: string, body: Packable): void {
-    const { latest } = this;
-    const isSame = latest !== null && latest[1] === group && latest[3] === body;
-    const frame = isSame ? latest : [Channel.peer, group, this.self, body] as const;
-    this.latest = frame;
+    const { lastFrame } = this;
+    const isSame = lastFrame !== null && lastFrame[1] === group && lastFrame[3] === body;
+    const frame = isSame ? lastFrame : [Channel.peer, group, this.self, body] as const;
+    this.lastFrame = frame;
     const sent = this.links.get(to)?.send(frame) ?? false;
     if (!sent) this.options.counters.dropped += 1;
   }
@@ -92,31 +98,33 @@ export class TcpPeers implements PeerTransport {
     return this.links.get(to)?.connection?.queuedBytes ?? 0;
   }
 
-  /** Whether frames to a peer leave now. */
+  /** Whether frames can be sent to a peer now. */
   isConnected(peer: ReplicaId): boolean {
     return Boolean(this.links.get(peer)?.connection);
   }
 
-  /** Whether there is a connection to a peer or from it; without one its process has likely ended. */
+  /**
+   * Whether there is a connection to or from a peer. Without one, its process has probably exited.
+   */
   hasConnection(peer: ReplicaId): boolean {
-    return this.isConnected(peer) || (this.links.get(peer)?.inbound ?? 0) > 0;
+    return this.isConnected(peer) || (this.links.get(peer)?.inboundCount ?? 0) > 0;
   }
 
-  /** Closes all connections from here and dials no more. */
+  /** Closes all outgoing connections and stops dialling. */
   close(): void {
     for (const peer of [...this.links.keys()]) this.forget(peer);
   }
 
-  /** A frame addressed to this process, from the peer of its connection. */
+  /** Delivers a frame that a peer sent to this process. */
   frame(from: ReplicaId, group: string, body: Packable): void {
     this.handler?.frame(from, group, body);
   }
 
-  /** A peer has opened so many more connections to here; -1: one of them has ended. */
+  /** Adjusts the number of a peer's inbound connections by `change`. */
   countInbound(peer: ReplicaId, change: number): void {
     const link = this.linkTo(peer);
-    link.inbound += change;
-    if (link.inbound === 0 && !link.isWanted) this.forget(peer);
+    link.inboundCount += change;
+    if (link.inboundCount === 0 && !link.isConfigured) this.forget(peer);
     else link.inboundChanged();
   }
 
@@ -128,30 +136,45 @@ export class TcpPeers implements PeerTransport {
 }
 
 /**
- * The connection from here to one peer: dialled at once, redialled with growing pauses. It also
- * decides when the peer's process is most likely dead.
+ * The outgoing connection to one peer. It is dialled immediately and redialled with exponential
+ * backoff. It also decides when the peer's process has most likely exited.
  */
 class PeerLink extends Link<PeersOptions> {
-  /** False: it is known from itself alone, and is dialled only while it is connected to here. */
-  isWanted = false;
-  /** Connections that the peer has to here: while it has any, its process lives. */
-  inbound = 0;
-  /** Where the peer may be, the likeliest first. */
+  /**
+   * Whether an address was configured for the peer. If not, the peer is dialled only while it has
+   * an inbound connection.
+   */
+  isConfigured = false;
+  /**
+   * The number of inbound connections from the peer. The peer's process is alive while there are
+   * any.
+   */
+  inboundCount = 0;
+  /** The peer's candidate addresses, most likely first. */
   private addresses: readonly string[] = [];
-  /** Where it says that it listens: tried where the addresses that are set fail. */
-  private announced: string | null = null;
-  /** Position of the address that is dialled. */
-  private at = 0;
-  /** Of the last dial; `clusterId` is what this side told: the other one checks frames by it. */
+  /** The address that the peer reported. It is tried if the configured addresses fail. */
+  private reportedAddress: string | null = null;
+  /** The index of the address that is being dialled. */
+  private addressIndex = 0;
+  /**
+   * The address of the last dial and the cluster id that this side sent. The peer validates frames
+   * against that id.
+   */
   private dialled = { address: "", clusterId: null as string | null };
-  /** Address of the present or last connection: a refusal there says that the process ended. */
+  /**
+   * The address of the current or last connection. A refused dial to it shows that the process has
+   * exited.
+   */
   private connectedTo: string | null = null;
   private connectedAt = 0;
-  private pause: Timer | null = null;
-  private probe: Timer | null = null;
-  /** Pings are counted, not the time: a process that was itself stopped must not blame the others. */
-  private unanswered = 0;
-  /** There was a connection since the peer was last reported as unreachable. */
+  private redialTimer: Timer | null = null;
+  private pingTimer: Timer | null = null;
+  /**
+   * The number of unanswered pings. Pings are counted instead of time, so that a process that was
+   * paused does not wrongly time out its peers.
+   */
+  private unansweredPings = 0;
+  /** Whether there has been a connection since the peer was last reported as unreachable. */
   private wasConnected = false;
 
   constructor(
@@ -159,39 +182,44 @@ class PeerLink extends Link<PeersOptions> {
     private readonly peer: ReplicaId,
     private readonly handler: () => PeerHandler | null,
   ) {
-    super(options, peer, DIAL_MS);
+    super(options, peer, DIAL_TIMEOUT_MS);
   }
 
-  /** `addresses`: the likeliest first. Another first one ends the present connection. */
+  /**
+   * Sets the candidate addresses, most likely first. A different first address closes the current
+   * connection.
+   */
   setAddresses(addresses: readonly string[]): void {
     assert(this.peer !== this.options.self, "a process does not dial itself");
-    const former = this.addresses;
-    this.addresses = [...new Set([...addresses, this.announced ?? addresses[0]])];
-    const isSame = addresses[0] === former[0];
-    this.at = isSame ? Math.max(0, this.addresses.indexOf(former[this.at])) : 0;
+    const previousAddresses = this.addresses;
+    this.addresses = [...new Set([...addresses, this.reportedAddress ?? addresses[0]])];
+    const isSame = addresses[0] === previousAddresses[0];
+    this.addressIndex = isSame
+      ? Math.max(0, this.addresses.indexOf(previousAddresses[this.addressIndex]))
+      : 0;
     if (isSame) return;
     this.connectedTo = null;
-    this.pauses.reset();
+    this.backoff.reset();
     this.drop("its address has changed");
     this.dialNow();
   }
 
-  /** One more address to try; the present connection stays. */
+  /** Adds a candidate address without closing the current connection. */
   addAddress(address: string): void {
-    this.announced = address;
+    this.reportedAddress = address;
     this.setAddresses([...this.addresses, address]);
   }
 
   inboundChanged(): void {
-    if (this.inbound > 0) this.wasConnected = true;
+    if (this.inboundCount > 0) this.wasConnected = true;
     else if (this.isDown) this.dialNow();
   }
 
-  /** Whether the frame was queued. */
+  /** Sends a frame. Returns whether it was queued. */
   send(frame: PeerFrame): boolean {
     if (this.connection === null) return false;
     if (this.options.policy.local().clusterId !== this.dialled.clusterId) {
-      this.drop("this node has joined a cluster since");
+      this.drop("this node has joined a cluster since it connected");
       this.dialNow();
       return false;
     }
@@ -200,74 +228,80 @@ class PeerLink extends Link<PeersOptions> {
 
   protected opened(connection: Connection): void {
     this.connectedTo = this.dialled.address;
-    this.probe = this.startProbe(connection);
+    this.pingTimer = this.startPings(connection);
     this.connectedAt = this.options.clock.monotonicMs();
     this.wasConnected = true;
     this.handler()?.connected(this.peer);
   }
 
-  protected failed(error: TrilogError, refuser: Refuser): void {
+  protected failed(error: TrilogError, refuser: RefusalSource): void {
     const { peer, dialled: { address } } = this;
-    const ended = refuser === "system" && address === (this.connectedTo ?? this.addresses[0]);
-    this.at = (this.at + 1) % this.addresses.length;
+    const hasExited = refuser === "system" && address === (this.connectedTo ?? this.addresses[0]);
+    this.addressIndex = (this.addressIndex + 1) % this.addresses.length;
     this.redialLater();
     this.options.logger.debug("cannot dial peer", { peer, address, reason: error.message });
     if (refuser === "peer") this.options.onRefused(error);
-    if (!ended || !this.wasConnected || this.inbound > 0) return;
+    if (!hasExited || !this.wasConnected || this.inboundCount > 0) return;
     this.wasConnected = false;
     this.handler()?.unreachable(peer);
   }
 
-  /** Nothing returns on a connection from here but pongs and a farewell. */
-  protected take([channel]: readonly Packable[]): void {
-    if (channel === Channel.pong) this.unanswered = 0;
-    else if (channel !== Channel.farewell) throw malformedFrame("peers answer on their own");
+  /**
+   * Handles a frame from the peer. Only pongs and a close frame are valid on an outgoing
+   * connection.
+   */
+  protected onFrame([channel]: readonly Packable[]): void {
+    if (channel === Channel.pong) this.unansweredPings = 0;
+    else if (channel !== Channel.farewell) {
+      throw malformedFrame("a peer must respond on its own connection");
+    }
   }
 
-  protected lost(): void {
-    this.probe?.cancel();
+  protected onDisconnected(): void {
+    this.pingTimer?.cancel();
     if (this.options.clock.monotonicMs() - this.connectedAt < STABLE_MS) return this.redialLater();
-    this.pauses.reset();
+    this.backoff.reset();
     this.dialNow();
   }
 
   /**
-   * Pings notice an end that can no longer be reached. TCP alone would go on for many minutes, and
-   * after a cut has healed it repeats the lost bytes only after pauses that grow to minutes too; a
-   * fresh dial is there at once. TCP keep-alive defaults to hours and cannot be set from Deno.
+   * Starts sending pings to detect an unreachable peer. TCP alone would keep trying for many
+   * minutes, and after a partition heals its retransmission delay can be minutes too, while a new
+   * dial succeeds at once. TCP keep-alive defaults to hours and cannot be configured in Deno.
    */
-  private startProbe(connection: Connection): Timer {
-    this.unanswered = 0;
-    // Bytes that waited, and those the socket had taken, at the last ping.
+  private startPings(connection: Connection): Timer {
+    this.unansweredPings = 0;
+    // The numbers of queued and written bytes at the last ping.
     let last = { queued: 0, taken: 0 };
     return every(this.options.clock, PROBE_INTERVAL_MS, () => {
       const queued = connection.queuedBytes;
-      const taken = connection.sentPosition - queued;
-      // On a slow line a ping waits behind bulk data; a full socket that takes more is alive.
-      if (last.queued > 0 && taken > last.taken) this.unanswered = 0;
-      if (this.unanswered >= MAX_UNANSWERED) {
-        return connection.abort(closed("the other side does not answer"));
+      const written = connection.sentPosition - queued;
+      // On a slow network a ping waits behind bulk data. If the socket has accepted some of the
+      // queued data since the last ping, the peer is alive.
+      if (last.queued > 0 && written > last.taken) this.unansweredPings = 0;
+      if (this.unansweredPings >= MAX_UNANSWERED) {
+        return connection.abort(connectionClosedError("the other side does not answer"));
       }
-      this.unanswered += 1;
-      last = { queued, taken };
+      this.unansweredPings += 1;
+      last = { queued, taken: written };
       connection.send([Channel.ping]);
     });
   }
 
-  drop(state: string): void {
-    this.pause?.cancel();
-    this.probe?.cancel();
-    this.hangUp(endReason("connection_closed", state));
+  drop(reason: string): void {
+    this.redialTimer?.cancel();
+    this.pingTimer?.cancel();
+    this.disconnect(closeError("connection_closed", reason));
   }
 
   private dialNow(): void {
-    this.pause?.cancel();
+    this.redialTimer?.cancel();
     const { clusterId } = this.options.policy.local();
-    this.dialled = { address: this.addresses[this.at], clusterId };
+    this.dialled = { address: this.addresses[this.addressIndex], clusterId };
     this.dial(this.dialled.address);
   }
 
   private redialLater(): void {
-    this.pause = this.options.clock.after(this.pauses.next(), () => this.dialNow());
+    this.redialTimer = this.options.clock.after(this.backoff.next(), () => this.dialNow());
   }
 }

@@ -1,86 +1,97 @@
 /**
- * Remote calls, serving side. Many calls run on one connection at a time and are answered in any
- * order. A handler that answers at once costs no promise, no timer and no entry in a table.
+ * This module implements the server side of RPC. Many calls can run on one connection at a time,
+ * and responses may be sent in any order. A handler that responds synchronously needs no promise,
+ * timer or table entry.
  */
 
-import { InvariantError } from "../../base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { type ErrorCode, errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
-import { endReason } from "./clients.ts";
+import { closeError } from "./clients.ts";
 import type { Connection } from "./connection.ts";
-import type { Principal, ProvenLogin } from "./credentials.ts";
+import type { AuthenticatedLogin, Principal } from "./credentials.ts";
 import type { RemoteIdentity } from "./handshake.ts";
 
-/** What a handler gets beside the parameters of a call. */
+/** The context that a handler receives with the parameters of a call. */
 export interface Call {
   readonly method: string;
-  /** Identity that the other side of the connection gave; `principal` says what it has proved. */
+  /** The identity that the caller stated. Only `principal` is authenticated. */
   readonly caller: RemoteIdentity;
-  /** What the caller may be trusted with: rights are judged by it alone. */
+  /** The authenticated principal, which alone determines the caller's permissions. */
   readonly principal: Principal;
-  /** The login of the connection, which may end while a call waits. A delegated call has none. */
-  readonly login?: Pick<ProvenLogin, "isValid">;
-  /** Address (`host:port`) that the call came from, for audit logs. */
+  /**
+   * The connection's login, which may become invalid while a call waits. A call that a server makes
+   * on behalf of a client has no login.
+   */
+  readonly login?: Pick<AuthenticatedLogin, "isValid">;
+  /** The `host:port` that the call came from, for audit logs. */
   readonly from: string;
-  /** Milliseconds until the caller gives up; 0 when it has. */
+  /** The milliseconds left until the caller's deadline, or 0 if it has passed. */
   readonly deadlineMs: number;
   /** Aborted when the caller cancels, its deadline passes or the connection ends. */
   readonly signal: AbortSignal;
-  /** The caller's connection, for bulk answers that watch its queue. */
+  /** The caller's connection, so that handlers with large responses can watch its queue. */
   readonly connection: Connection;
 }
 
 /**
- * Answers a call, at once or later. A `TrilogError` thrown reaches the caller as it is, anything
- * else as `internal`; an `InvariantError` stops the process. Binary parts of `params` keep the
- * chunk they arrived in alive.
+ * Handles a call, synchronously or asynchronously. A thrown `TrilogError` reaches the caller
+ * unchanged, an `AssertionError` stops the process, and any other error is reported as `internal`.
+ * Binary values in `params` keep their whole read buffer alive.
  */
 export type Handler = (params: Packable, call: Call) => Packable | Promise<Packable>;
 
-/** First words of methods that only one kind of server has. */
+/** The method prefixes that only one kind of server serves. */
 const SERVER_KINDS = ["manager", "broker"];
 
-/** Which connections reach a method: those of peers only, or those of clients too. */
-export type Reach = "peers" | "clients";
+/** Who may call a method: only peers, or clients as well. */
+export type AllowedCallers = "peers" | "clients";
 
 export class RpcServer {
-  private readonly methods = new Map<string, { handler: Handler; reach: Reach }>();
-  /** Calls that run now, on all connections. */
+  private readonly methods = new Map<string, { handler: Handler; reach: AllowedCallers }>();
+  /** The number of running calls on all connections. */
   running = 0;
-  /** Serves what this one does not, where two kinds of server share a port. */
+  /**
+   * The server that handles the methods unknown to this one, if two kinds of server share a port.
+   */
   neighbour: RpcServer | null = null;
-  /** Its process is ending: whatever is unavailable here now may be had of another server. */
+  /**
+   * Whether the process is shutting down. An unavailable call may then succeed on another server.
+   */
   isStopping = false;
 
   constructor(readonly options: { readonly clock: Clock; readonly logger: Logger }) {}
 
   /**
-   * Names the handler of a method; one that is there already is replaced. Callers that `reach`
-   * leaves out get `unauthorized`.
+   * Registers or replaces the handler of a method. Callers that `reach` excludes get
+   * `unauthorized`.
    */
-  handle(method: string, handler: Handler, reach: Reach = "clients"): void {
+  handle(method: string, handler: Handler, reach: AllowedCallers = "clients"): void {
     this.methods.set(method, { handler, reach });
   }
 
-  /** What a caller of an unknown method has reached, such as `it is a broker`. */
+  /** The explanation for a caller of an unknown method, such as `it is a broker`. */
   get kind(): string {
     const kinds = [...this.methods.keys()].map((method) => method.split(".")[0]);
-    const known = SERVER_KINDS.find((kind) => kinds.includes(kind));
-    return known === undefined ? "there is no such method" : `it is a ${known}`;
+    const serverKind = SERVER_KINDS.find((kind) => kinds.includes(kind));
+    return serverKind === undefined ? "there is no such method" : `it is a ${serverKind}`;
   }
 
-  /** Throws `unknown_method`, or `unauthorized` for a method of peers and another principal. */
+  /**
+   * Returns a method's handler. Throws `unknown_method`, or `unauthorized` if a client calls a
+   * method for peers.
+   */
   handler(method: string, principal: Principal): Handler {
-    const served = this.methods.get(method) ?? this.neighbour?.methods.get(method);
-    if (served === undefined) throw refusal("unknown_method", method, this.kind);
-    if (served.reach === "peers" && principal.kind !== "peer") {
+    const registration = this.methods.get(method) ?? this.neighbour?.methods.get(method);
+    if (registration === undefined) throw refusal("unknown_method", method, this.kind);
+    if (registration.reach === "peers" && principal.kind !== "peer") {
       throw refusal("unauthorized", method, "it is for servers of the cluster only");
     }
-    return served.handler;
+    return registration.handler;
   }
 }
 
@@ -92,23 +103,23 @@ export class RpcSession {
     private readonly server: RpcServer,
     private readonly connection: Connection,
     private readonly caller: RemoteIdentity,
-    private readonly login: ProvenLogin,
+    private readonly login: AuthenticatedLogin,
   ) {}
 
-  /** Whether no call of the connection runs. */
+  /** Whether the connection has no running calls. */
   get isIdle(): boolean {
     return this.calls.size === 0;
   }
 
-  /** Takes `[1, id, method, deadlineMs, params]`; throws `malformed`. */
+  /** Handles the request frame `[1, id, method, deadlineMs, params]`. Throws `malformed`. */
   request(frame: readonly Packable[]): void {
     checkFrame(frame, 5);
     const id = asCount(frame[1]);
     const method = asText(frame[2]);
     const deadlineMs = asCount(frame[3]);
-    if (this.calls.has(id)) throw malformedFrame("a call has the id of one that still runs");
+    if (this.calls.has(id)) throw malformedFrame("a call reuses the id of a running call");
     if (this.calls.size >= limits.connectionCalls) {
-      return this.answer(id, refusal("overloaded", method, "too many calls on one connection"));
+      return this.respond(id, refusal("overloaded", method, "too many calls on one connection"));
     }
     const { clock } = this.server.options;
     const deadlineAt = clock.monotonicMs() + deadlineMs;
@@ -117,16 +128,16 @@ export class RpcSession {
     this.run(id, frame[4], call);
   }
 
-  /** Takes `[3, id]`; a call that is answered already is nothing to cancel. */
+  /** Handles the cancel frame `[3, id]`. It has no effect if the call has finished. */
   cancel(frame: readonly Packable[]): void {
     const id = asCount(checkFrame(frame, 2)[1]);
     const call = this.calls.get(id);
     if (call === undefined) return;
     this.finish(id);
-    call.abort(refusal("cancelled", call.method, "the caller no longer waits"));
+    call.abort(refusal("cancelled", call.method, "the caller cancelled the call"));
   }
 
-  /** The connection has ended: its calls need no answers any more. */
+  /** Aborts all running calls because the connection has ended. */
   closed(reason: TrilogError): void {
     for (const [id, call] of [...this.calls]) {
       this.finish(id);
@@ -135,30 +146,33 @@ export class RpcSession {
   }
 
   private run(id: number, params: Packable, call: RunningCall): void {
-    let answer: Packable | Promise<Packable>;
+    let response: Packable | Promise<Packable>;
     try {
-      answer = this.server.handler(call.method, call.principal)(params, call);
+      response = this.server.handler(call.method, call.principal)(params, call);
     } catch (thrown) {
       call.finished();
-      return this.failThrown(id, call.method, thrown);
+      return this.respondWithError(id, call.method, thrown);
     }
-    if (!(answer instanceof Promise)) {
+    if (!(response instanceof Promise)) {
       call.finished();
-      return this.answer(id, null, answer);
+      return this.respond(id, null, response);
     }
     this.calls.set(id, call);
     this.server.running += 1;
-    answer.then(
+    response.then(
       (result) => {
-        if (this.finish(id, call)) this.answer(id, null, result);
+        if (this.finish(id, call)) this.respond(id, null, result);
       },
       (thrown) => {
-        if (this.finish(id, call)) this.failThrown(id, call.method, thrown);
+        if (this.finish(id, call)) this.respondWithError(id, call.method, thrown);
       },
     );
   }
 
-  /** Whether the call was still running, and still the one of that id. */
+  /**
+   * Removes a running call. Returns false if it has already finished or its id now belongs to
+   * another call.
+   */
   private finish(id: number, expected?: RunningCall): boolean {
     const call = this.calls.get(id);
     if (call === undefined || (expected !== undefined && call !== expected)) return false;
@@ -168,8 +182,8 @@ export class RpcSession {
     return true;
   }
 
-  private failThrown(id: number, method: string, thrown: unknown): void {
-    if (thrown instanceof InvariantError) throw thrown;
+  private respondWithError(id: number, method: string, thrown: unknown): void {
+    if (thrown instanceof AssertionError) throw thrown;
     if (!(thrown instanceof TrilogError)) {
       this.server.options.logger.error("a call failed unexpectedly", {
         method,
@@ -178,35 +192,37 @@ export class RpcSession {
     }
     const error = toTrilogError(thrown);
     const { isStopping, neighbour } = this.server;
-    // The server's own clients give up when they are closed; those that it serves must not.
-    const mayPass = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
+    // During shutdown, the clients that this server itself uses are closed and throw a
+    // non-retryable `unavailable`. That error is made retryable here, so that the caller can try
+    // another server.
+    const isTemporary = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
     const { code, message, leader } = error;
-    this.answer(id, mayPass ? new TrilogError(code, message, { leader }) : error);
+    this.respond(id, isTemporary ? new TrilogError(code, message, { leader }) : error);
   }
 
-  private answer(id: number, error: TrilogError | null, result: Packable = null): void {
+  private respond(id: number, error: TrilogError | null, result: Packable = null): void {
     const wire = error === null ? null : errorToWire(error);
     try {
       if (this.connection.send([Channel.response, id, wire, result])) return;
     } catch (thrown) {
       if (error !== null) throw thrown;
-      return this.answer(id, toTrilogError(thrown));
+      return this.respond(id, toTrilogError(thrown));
     }
     if (this.connection.closeReason !== null) return;
-    this.connection.close(endReason("overloaded", "the caller does not read its answers"));
+    this.connection.close(closeError("overloaded", "the caller is not reading its responses"));
   }
 }
 
 class RunningCall implements Call {
   private controller: AbortController | null = null;
   private timer: Timer | null = null;
-  /** Why the caller no longer waits; null: it does. */
-  private ended: TrilogError | null = null;
+  /** The reason why the caller stopped waiting, or null while it still waits. */
+  private abortReason: TrilogError | null = null;
 
   constructor(
     readonly method: string,
     readonly caller: RemoteIdentity,
-    readonly login: ProvenLogin,
+    readonly login: AuthenticatedLogin,
     readonly connection: Connection,
     private readonly clock: Clock,
     private readonly deadlineAt: number,
@@ -224,23 +240,25 @@ class RunningCall implements Call {
     return Math.max(0, this.deadlineAt - this.clock.monotonicMs());
   }
 
-  /** Created only when a handler reads it: most calls are answered long before they time out. */
+  /**
+   * The abort signal. It is created lazily, because most calls finish long before their deadline.
+   */
   get signal(): AbortSignal {
     if (this.controller === null) {
       this.controller = new AbortController();
-      if (this.ended !== null) this.controller.abort(this.ended);
-      else this.timer = this.clock.after(this.deadlineMs, () => this.abort(this.tooLate()));
+      if (this.abortReason !== null) this.controller.abort(this.abortReason);
+      else this.timer = this.clock.after(this.deadlineMs, () => this.abort(this.deadlineError()));
     }
     return this.controller.signal;
   }
 
   abort(reason: TrilogError): void {
-    this.ended = reason;
+    this.abortReason = reason;
     this.controller?.abort(reason);
   }
 
-  private tooLate(): TrilogError {
-    return refusal("deadline_exceeded", this.method, "the caller no longer waits");
+  private deadlineError(): TrilogError {
+    return refusal("deadline_exceeded", this.method, "the caller's deadline has passed");
   }
 
   finished(): void {
@@ -248,6 +266,6 @@ class RunningCall implements Call {
   }
 }
 
-function refusal(code: ErrorCode, method: string, state: string): TrilogError {
-  return new TrilogError(code, `Cannot call ${JSON.stringify(method.slice(0, 100))}: ${state}`);
+function refusal(code: ErrorCode, method: string, reason: string): TrilogError {
+  return new TrilogError(code, `Cannot call ${JSON.stringify(method.slice(0, 100))}: ${reason}`);
 }

@@ -1,15 +1,18 @@
 /**
- * Remote calls, asking side: one kept connection per address, any number of calls on it at a time.
- * The code of a failure says whether the call may have taken effect: `unavailable` means that the
- * request never left this process; `connection_closed` and `deadline_exceeded` leave it unknown.
+ * This module implements the client side of RPC. It keeps one connection per address, which carries
+ * any number of concurrent calls.
  *
- * `overloaded` is as certain as `unavailable`, `cancelled` as unknown as `deadline_exceeded`. After
- * a failed dial, calls fail until a pause is over (20 ms, doubling to 1 s, half of it random).
+ * The error code shows whether a failed call may have taken effect. With `unavailable` and
+ * `overloaded`, the request never left this process. With `connection_closed`, `deadline_exceeded`
+ * and `cancelled`, the outcome is unknown.
+ *
+ * After a failed dial, calls fail immediately during a backoff that starts at 20 ms and doubles up
+ * to 1 s. Half of the backoff is random.
  */
 
 import type { Timer } from "../../base/clock.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -19,102 +22,116 @@ import { readWireError, type RemoteIdentity } from "./handshake.ts";
 import { Link, type LinkOptions } from "./link.ts";
 
 export interface CallOptions {
-  /** Milliseconds after which the caller gives up; a whole number above 0. */
+  /** The timeout of the call in milliseconds, a positive integer. */
   readonly deadlineMs: number;
-  /** Gives the call up early: it fails with `cancelled`. */
+  /** Cancels the call, which then fails with `cancelled`. */
   readonly signal?: AbortSignal | undefined;
-  /** Gets the server's level, and throws where it does not know what is asked: nothing is sent. */
-  readonly judge?: ((level: number) => void) | undefined;
+  /**
+   * Called with the server's feature level before the request is sent. If it throws, nothing is
+   * sent.
+   */
+  readonly checkLevel?: ((level: number) => void) | undefined;
 }
 
-/** What callers need of {@link RpcClient}; tests put their own in its place. */
+/** The part of {@link RpcClient} that callers use. Tests substitute their own implementation. */
 export interface Caller {
-  /** The method's answer, or rejects with a `TrilogError` of either side. */
+  /**
+   * Calls a method. Resolves with its response, or rejects with a `TrilogError` from either side.
+   */
   call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable>;
 }
 
 /**
- * A call that waited this long in vain, while the connection brought nothing else either, ends the
- * connection: after a cut of the network a fresh one is there sooner than TCP's next attempt.
+ * The connection is closed if a call times out after at least this long and no frame arrived
+ * meanwhile. After a network partition, a new connection recovers faster than TCP's
+ * retransmissions.
  */
-const SILENCE_MS = 1_000;
-/** Deadlines that are looked at so much too late are given as much again to read what waits. */
+const UNRESPONSIVE_MS = 1_000;
+/**
+ * If the deadline timer fires more than this long after it was due, the check is postponed by this
+ * long, so that pending responses can be read first.
+ */
 const LATE_MS = 30;
 
 export class RpcClient implements Caller {
-  private readonly lines = new Map<string, Line>();
+  private readonly links = new Map<string, RpcLink>();
   private closed = false;
 
   constructor(private readonly options: LinkOptions) {}
 
   call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable> {
     if (this.closed) return Promise.reject(new ClientClosedError(address));
-    return this.lineTo(address).call(method, params, options);
+    return this.linkTo(address).call(method, params, options);
   }
 
-  /** Connects without a call; resolves with the server's identity, or rejects as a call would. */
+  /**
+   * Connects without making a call. Resolves with the server's identity, or rejects as a call
+   * would.
+   */
   connect(address: string): Promise<RemoteIdentity> {
     if (this.closed) return Promise.reject(new ClientClosedError(address));
-    return this.lineTo(address).connect();
+    return this.linkTo(address).connect();
   }
 
-  /** The server at the other end of the connection to an address; null while there is none. */
+  /**
+   * Returns the identity of the server connected at an address, or null if there is no connection.
+   */
   serverAt(address: string): RemoteIdentity | null {
-    return this.lines.get(address)?.server ?? null;
+    return this.links.get(address)?.server ?? null;
   }
 
-  /** A handshake has ended. The calls that waited for it are sent next. */
+  /** Called after a successful handshake, before the waiting calls are sent. */
   protected connected(_address: string, _server: RemoteIdentity): void {}
 
-  private lineTo(address: string): Line {
-    let line = this.lines.get(address);
-    if (line === undefined) {
-      line = new Line(address, this.options, (server) => this.connected(address, server));
-      this.lines.set(address, line);
+  private linkTo(address: string): RpcLink {
+    let link = this.links.get(address);
+    if (link === undefined) {
+      link = new RpcLink(address, this.options, (server) => this.connected(address, server));
+      this.links.set(address, link);
     }
-    return line;
+    return link;
   }
 
   /** Ends all calls and connections, so that the process may exit. */
   close(): void {
     this.closed = true;
-    for (const [address, line] of this.lines) line.close(new ClientClosedError(address));
-    this.lines.clear();
+    for (const [address, link] of this.links) link.close(new ClientClosedError(address));
+    this.links.clear();
   }
 }
 
-/** A call that is not answered yet. */
-interface Pending {
+/** A call that has no response yet. */
+interface PendingCall {
   readonly id: number;
   readonly method: string;
   readonly params: Packable;
   readonly deadlineAt: number;
-  /** When it was called, in monotonic milliseconds. */
+  /** The monotonic time at which the call was made, in milliseconds. */
   readonly calledAt: number;
-  /** Where its frame begins in the connection's stream; -1: not even queued there. */
+  /** The position of its frame in the connection's stream, or -1 if it is not queued yet. */
   position: number;
-  readonly judge: CallOptions["judge"];
+  readonly checkLevel: CallOptions["checkLevel"];
   resolve(result: Packable): void;
   reject(error: TrilogError): void;
   /** Stops listening to the caller's signal. */
-  release(): void;
+  removeAbortListener(): void;
 }
 
-/** All calls to one address, and the connection to it while there is one. */
-class Line extends Link {
-  private readonly pending = new Map<number, Pending>();
-  /** The server of the present or last connection. */
+/** The connection to one address and all calls on it. */
+class RpcLink extends Link {
+  private readonly pending = new Map<number, PendingCall>();
+  /** The identity of the server of the current or last connection. */
   private identity: RemoteIdentity | null = null;
-  /** Settles when the present dial ends; null where nobody waits for that. */
+  /** Settles when the current dial ends. It is null if nobody waits for the dial. */
   private connecting: PromiseWithResolvers<RemoteIdentity> | null = null;
   private lastId = 0;
-  /** After the last dial that failed. */
-  private pause: { readonly untilMs: number; readonly error: TrilogError } | null = null;
-  /** When the connection last brought a frame, in monotonic milliseconds. */
-  private heardAt = 0;
+  /** The backoff after the last failed dial, and that dial's error. */
+  private dialBackoff: { readonly untilMs: number; readonly error: TrilogError } | null = null;
+  /** The monotonic time of the last received frame, in milliseconds. */
+  private lastActivityAt = 0;
   private sweepTimer: Timer | null = null;
   private sweepAt = Infinity;
-  /** The sweep came late, and is made a moment later. */
+  /** Whether the deadline sweep was late and has been postponed once. */
   private postponed = false;
 
   constructor(
@@ -132,7 +149,9 @@ class Line extends Link {
   connect(): Promise<RemoteIdentity> {
     if (this.server !== null) return Promise.resolve(this.server);
     const now = this.options.clock.monotonicMs();
-    if (this.pause !== null && now < this.pause.untilMs) return Promise.reject(this.pause.error);
+    if (this.dialBackoff !== null && now < this.dialBackoff.untilMs) {
+      return Promise.reject(this.dialBackoff.error);
+    }
     const { promise } = this.connecting ??= Promise.withResolvers();
     if (this.isDown) this.dial(this.address);
     return promise;
@@ -142,12 +161,14 @@ class Line extends Link {
     const { signal } = options;
     if (signal?.aborted) return Promise.reject(this.cancelled(method));
     const now = this.options.clock.monotonicMs();
-    if (this.pause !== null && now < this.pause.untilMs) return Promise.reject(this.pause.error);
+    if (this.dialBackoff !== null && now < this.dialBackoff.untilMs) {
+      return Promise.reject(this.dialBackoff.error);
+    }
     return new Promise((resolve, reject) => {
       const id = ++this.lastId;
-      const cancel = () => this.giveUp(id, this.cancelled(method));
+      const cancel = () => this.abandon(id, this.cancelled(method));
       signal?.addEventListener("abort", cancel, { once: true });
-      const release = () => signal?.removeEventListener("abort", cancel);
+      const removeAbortListener = () => signal?.removeEventListener("abort", cancel);
       const deadlineAt = now + options.deadlineMs;
       this.pending.set(id, {
         id,
@@ -156,12 +177,12 @@ class Line extends Link {
         deadlineAt,
         calledAt: now,
         position: -1,
-        judge: options.judge,
+        checkLevel: options.checkLevel,
         resolve,
         reject,
-        release,
+        removeAbortListener,
       });
-      this.sweepBy(deadlineAt);
+      this.scheduleSweep(deadlineAt);
       if (this.connection !== null) this.transmit(this.connection, this.pending.get(id)!);
       else if (this.isDown) this.dial(this.address);
     });
@@ -170,12 +191,12 @@ class Line extends Link {
   close(reason: TrilogError): void {
     this.sweepTimer?.cancel();
     if (this.connection !== null) return this.connection.close(reason);
-    this.hangUp(reason);
+    this.disconnect(reason);
     this.failAll(reason);
   }
 
   protected opened(connection: Connection, identity: RemoteIdentity): void {
-    this.pauses.reset();
+    this.backoff.reset();
     this.identity = identity;
     connection.unref();
     this.onConnected(identity);
@@ -185,83 +206,89 @@ class Line extends Link {
   }
 
   protected failed(error: TrilogError): void {
-    this.pause = { untilMs: this.options.clock.monotonicMs() + this.pauses.next(), error };
+    this.dialBackoff = { untilMs: this.options.clock.monotonicMs() + this.backoff.next(), error };
     this.failAll(error);
   }
 
-  protected take(frame: readonly Packable[]): void {
-    this.heardAt = this.options.clock.monotonicMs();
+  protected onFrame(frame: readonly Packable[]): void {
+    this.lastActivityAt = this.options.clock.monotonicMs();
     if (frame[0] === Channel.farewell) throw errorFromWire(readWireError(checkFrame(frame, 2)[1]));
-    if (frame[0] !== Channel.response) throw malformedFrame("it is not an answer");
+    if (frame[0] !== Channel.response) throw malformedFrame("it is not a response");
     checkFrame(frame, 4);
-    const call = this.settle(asCount(frame[1]));
+    const call = this.removeCall(asCount(frame[1]));
     if (call === null) return;
     if (frame[2] === null) call.resolve(frame[3]);
     else call.reject(errorFromWire(readWireError(frame[2])));
   }
 
-  protected lost(reason: TrilogError, connection: Connection): void {
-    this.failAll(unavailable(this.address, stateOf(reason), reason), connection.handedOverPosition);
+  protected onDisconnected(reason: TrilogError, connection: Connection): void {
+    this.failAll(
+      unavailable(this.address, errorReason(reason), reason),
+      connection.flushedPosition,
+    );
   }
 
-  /** Calls fail with `reason`; the outcome of those that begin before position `left` is unknown. */
-  private failAll(reason: TrilogError, left = 0): void {
+  /**
+   * Fails all calls with `reason`. Calls whose frames start before stream position `sentPosition` fail with
+   * an unknown outcome.
+   */
+  private failAll(reason: TrilogError, sentPosition = 0): void {
     this.connecting?.reject(reason);
     this.connecting = null;
     for (const call of [...this.pending.values()]) {
-      const hasLeft = call.position >= 0 && call.position < left;
-      this.refuse(call, hasLeft ? this.unknown(call, reason) : reason);
+      const wasSent = call.position >= 0 && call.position < sentPosition;
+      this.rejectCall(call, wasSent ? this.outcomeUnknownError(call, reason) : reason);
     }
   }
 
-  private unknown(call: Pending, reason: TrilogError): TrilogError {
+  private outcomeUnknownError(call: PendingCall, reason: TrilogError): TrilogError {
     const text =
       `Cannot determine the outcome of ${call.method} at ${this.address}: ${reason.message}`;
     return new TrilogError("connection_closed", text, { cause: reason });
   }
 
-  private transmit(connection: Connection, call: Pending): void {
+  private transmit(connection: Connection, call: PendingCall): void {
     const remainingMs = Math.max(1, Math.ceil(call.deadlineAt - this.options.clock.monotonicMs()));
     const position = connection.sentPosition;
     try {
-      call.judge?.(levelOf(this.identity!));
+      call.checkLevel?.(levelOf(this.identity!));
       const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
       if (connection.send(frame)) call.position = position;
       else {
-        const text = `Cannot call ${this.address}: too many bytes wait for it already`;
-        this.refuse(call, new TrilogError("overloaded", text));
+        const text = `Cannot call ${this.address}: its send queue is full`;
+        this.rejectCall(call, new TrilogError("overloaded", text));
       }
     } catch (thrown) {
-      this.refuse(call, toTrilogError(thrown));
+      this.rejectCall(call, toTrilogError(thrown));
     }
   }
 
-  private refuse(call: Pending, error: TrilogError): void {
-    this.settle(call.id);
+  private rejectCall(call: PendingCall, error: TrilogError): void {
+    this.removeCall(call.id);
     call.reject(error);
   }
 
-  /** The caller no longer waits; the server need not go on either. */
-  private giveUp(id: number, error: TrilogError): void {
-    const call = this.settle(id);
+  /** Fails a call and asks the server to cancel it. */
+  private abandon(id: number, error: TrilogError): void {
+    const call = this.removeCall(id);
     if (call === null) return;
     if (call.position >= 0) this.connection?.send([Channel.cancel, id]);
     call.reject(error);
   }
 
-  private settle(id: number): Pending | null {
+  private removeCall(id: number): PendingCall | null {
     const call = this.pending.get(id);
     if (call === undefined) return null;
     this.pending.delete(id);
-    call.release();
+    call.removeAbortListener();
     return call;
   }
 
   /**
-   * One timer serves all deadlines. It is set for the earliest one, and stays set when that call is
-   * answered, so that a call costs no timer of its own.
+   * Schedules the deadline sweep. One timer serves all calls. It is set for the earliest deadline
+   * and stays set when that call finishes, so that a call needs no timer of its own.
    */
-  private sweepBy(deadlineAt: number): void {
+  private scheduleSweep(deadlineAt: number): void {
     if (deadlineAt >= this.sweepAt) return;
     this.sweepTimer?.cancel();
     this.sweepAt = deadlineAt;
@@ -273,7 +300,7 @@ class Line extends Link {
   private sweep(): void {
     const { clock } = this.options;
     const now = clock.monotonicMs();
-    // This process did not run for a while: the answers may wait unread.
+    // This process was stalled, so responses may be waiting unread.
     const late = now - this.sweepAt > LATE_MS;
     if (late && !this.postponed) {
       this.postponed = true;
@@ -283,31 +310,34 @@ class Line extends Link {
     this.postponed = false;
     this.sweepAt = Infinity;
     let earliest = Infinity;
-    let silent = false;
+    let isUnresponsive = false;
     for (const call of [...this.pending.values()]) {
       if (call.deadlineAt > now) {
         earliest = Math.min(earliest, call.deadlineAt);
         continue;
       }
-      silent ||= this.heardAt < call.calledAt && now - call.calledAt >= SILENCE_MS;
-      this.giveUp(call.id, this.tooLate(call));
+      isUnresponsive ||= this.lastActivityAt < call.calledAt &&
+        now - call.calledAt >= UNRESPONSIVE_MS;
+      this.abandon(call.id, this.deadlineError(call));
     }
-    if (silent) this.connection?.abort(unavailable(this.address, "it has fallen silent"));
-    if (earliest < Infinity) this.sweepBy(earliest);
+    if (isUnresponsive) {
+      this.connection?.abort(unavailable(this.address, "it has stopped responding"));
+    }
+    if (earliest < Infinity) this.scheduleSweep(earliest);
   }
 
-  private tooLate(call: Pending): TrilogError {
+  private deadlineError(call: PendingCall): TrilogError {
     if (call.position < 0) return unavailable(this.address, "it did not answer in time");
     const text = `Cannot call ${call.method} at ${this.address}: no answer in time`;
     return new TrilogError("deadline_exceeded", text);
   }
 
   private cancelled(method: string): TrilogError {
-    const text = `Cannot call ${method} at ${this.address}: the caller gave up`;
+    const text = `Cannot call ${method} at ${this.address}: the call was cancelled`;
     return new TrilogError("cancelled", text);
   }
 }
 
-function unavailable(address: string, state: string, cause?: unknown): TrilogError {
-  return new TrilogError("unavailable", `Cannot reach ${address}: ${state}`, { cause });
+function unavailable(address: string, reason: string, cause?: unknown): TrilogError {
+  return new TrilogError("unavailable", `Cannot reach ${address}: ${reason}`, { cause });
 }

@@ -1,14 +1,14 @@
 /**
- * Passwords by SCRAM (RFC 5802; SHA-256: RFC 7677): a server stores a {@link Verifier}, and neither
- * side ever sends what the other could log in with elsewhere. The functions take the message that
- * both sides sign (`AuthMessage`) as bytes: our handshake and Kafka's SASL put it together
- * differently.
+ * This module implements password authentication with SCRAM (RFC 5802, and RFC 7677 for SHA-256). A
+ * server stores a {@link Verifier}, and neither side sends anything that the other could use to log
+ * in elsewhere. The functions take the signed `AuthMessage` as bytes, because trilog's handshake
+ * and Kafka's SASL build it differently.
  */
 
 import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from "node:crypto";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import {
-  LEAST_ITERATIONS,
+  MIN_ITERATIONS,
   type UserDirectory,
   type UserVerifiers,
   type Verifier,
@@ -16,23 +16,22 @@ import {
 
 export type ScramHash = keyof UserVerifiers;
 
-/** Rounds for new passwords: the most that Kafka's own tools take. */
-const USUAL_ITERATIONS = 16_384;
-/** A client takes no more. */
-export const MOST_ITERATIONS = 100_000;
-/** Bytes of a salt. */
+/** The number of iterations for new passwords. It is the maximum that Kafka's tools accept. */
+const DEFAULT_ITERATIONS = 16_384;
+/** The maximum number of iterations that a client accepts. */
+export const MAX_ITERATIONS = 100_000;
 export const SALT_BYTES = 16;
 
-const NODE_NAMES = { "sha-256": "sha256", "sha-512": "sha512" } as const;
+const NODE_CRYPTO_NAMES = { "sha-256": "sha256", "sha-512": "sha512" } as const;
 const HASH_BYTES = { "sha-256": 32, "sha-512": 64 } as const;
 
-/** HMAC of a text or of bytes. */
+/** Computes the HMAC of a string or of bytes. */
 function hmac(hash: ScramHash, key: Uint8Array, message: string | Uint8Array): Uint8Array {
-  return new Uint8Array(createHmac(NODE_NAMES[hash], key).update(message).digest());
+  return new Uint8Array(createHmac(NODE_CRYPTO_NAMES[hash], key).update(message).digest());
 }
 
 function digest(hash: ScramHash, bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(createHash(NODE_NAMES[hash]).update(bytes).digest());
+  return new Uint8Array(createHash(NODE_CRYPTO_NAMES[hash]).update(bytes).digest());
 }
 
 /** Whether two values are equal, in a time that does not depend on where they differ. */
@@ -45,25 +44,26 @@ function xor(left: Uint8Array, right: Uint8Array): Uint8Array {
 }
 
 /**
- * What a verifier may have been made of, where `password` is what its owner types or has in a file;
- * the likeliest comes first, and there is rarely another. Blanks at the end are dropped, and letters
- * are taken as keyboards make them, which is what Kafka's clients send. Older releases changed more
- * of them (NFKC), kept blanks where a password was set, and dropped them where it was used.
+ * Returns the normalized forms of `password` from which a verifier may have been made, most likely
+ * first. There is rarely more than one. This release removes trailing whitespace and otherwise uses
+ * the characters as typed, as Kafka's clients do. Older releases, which are recognized by their
+ * iteration count, applied NFKC normalization. They kept surrounding whitespace when a password was
+ * set, but removed it at login.
  */
 export function passwordForms(password: string, iterations: number): readonly string[] {
-  const forms = iterations === LEAST_ITERATIONS
+  const forms = iterations === MIN_ITERATIONS
     ? [password.trim(), password].map((form) => form.normalize("NFKC"))
     : [password.trimEnd(), password.trimEnd().normalize("NFC")];
   return [...new Set(forms)];
 }
 
 /**
- * What the owner of a password computes from it, for one salt. It takes milliseconds: keep it for
- * further connections.
+ * The keys that a client derives from a password and one salt. Deriving them takes milliseconds, so
+ * reuse them for later connections.
  */
 export class PasswordKeys {
   private readonly clientKey: Uint8Array;
-  /** What a server stores. */
+  /** The verifier that a server stores. */
   readonly verifier: Verifier;
 
   constructor(
@@ -72,28 +72,34 @@ export class PasswordKeys {
     salt: Uint8Array,
     iterations: number,
   ) {
-    const salted = pbkdf2Sync(password, salt, iterations, HASH_BYTES[hash], NODE_NAMES[hash]);
+    const salted = pbkdf2Sync(
+      password,
+      salt,
+      iterations,
+      HASH_BYTES[hash],
+      NODE_CRYPTO_NAMES[hash],
+    );
     this.clientKey = hmac(hash, salted, "Client Key");
     this.verifier = saltedVerifier(hash, salted, salt, iterations);
   }
 
-  /** Whether these keys are for that salt. */
-  fit(salt: Uint8Array, iterations: number): boolean {
+  /** Whether these keys were derived with the given salt and iterations. */
+  matches(salt: Uint8Array, iterations: number): boolean {
     return iterations === this.verifier.iterations && equalInConstantTime(salt, this.verifier.salt);
   }
 
-  /** `ClientProof` over a message. */
+  /** Computes the `ClientProof` of a message. */
   proof(message: Uint8Array): Uint8Array {
     return xor(this.clientKey, hmac(this.hash, this.verifier.storedKey, message));
   }
 
-  /** Whether a `ServerSignature` over a message is of a server that has the verifier. */
+  /** Whether a `ServerSignature` of a message comes from a server that has the verifier. */
   isSignature(message: Uint8Array, signature: Uint8Array): boolean {
     return equalInConstantTime(serverSignature(this.hash, this.verifier, message), signature);
   }
 }
 
-/** The verifier of a password that came salted, as Kafka's tools send it. */
+/** Returns the verifier of an already salted password, as Kafka's tools send it. */
 export function saltedVerifier(
   hash: ScramHash,
   salted: Uint8Array,
@@ -104,24 +110,24 @@ export function saltedVerifier(
   return { salt, iterations, storedKey, serverKey: hmac(hash, salted, "Server Key") };
 }
 
-/** A verifier that no password has: its user cannot log in by that hash function. */
-export function closedVerifier(hash: ScramHash, salt: Uint8Array): Verifier {
+/** Returns a verifier that matches no password, which disables logins with that hash function. */
+export function disabledVerifier(hash: ScramHash, salt: Uint8Array): Verifier {
   const key = new Uint8Array(HASH_BYTES[hash]);
-  return { salt, iterations: USUAL_ITERATIONS, storedKey: key, serverKey: key };
+  return { salt, iterations: DEFAULT_ITERATIONS, storedKey: key, serverKey: key };
 }
 
-export function isClosed({ storedKey }: Verifier): boolean {
+export function isDisabledVerifier({ storedKey }: Verifier): boolean {
   return storedKey.every((byte) => byte === 0);
 }
 
 /**
- * Verifiers of a new password. `newSalt` gives {@link SALT_BYTES} unpredictable bytes. A secret that
- * cannot be guessed needs no more than the least rounds.
+ * Returns the verifiers of a new password. `newSalt` must return {@link SALT_BYTES} unpredictable
+ * bytes. An unguessable secret needs only the minimum number of iterations.
  */
 export function verifiersOf(
   password: string,
   newSalt: () => Uint8Array,
-  iterations: number = USUAL_ITERATIONS,
+  iterations: number = DEFAULT_ITERATIONS,
 ): UserVerifiers {
   const [text] = passwordForms(password, iterations);
   const verifier = (hash: ScramHash) =>
@@ -130,21 +136,21 @@ export function verifiersOf(
 }
 
 /**
- * The salt and the rounds that a stranger is told for a name that no user has, made from 32 secret
- * bytes for this name. They stay the same, and as many names get few rounds as users have them.
+ * Returns a fake salt and iteration count for an unknown user, derived from 32 secret bytes for
+ * that name. The result is stable, and the low iteration count is as frequent as among real users.
  */
-export function inventedChallenge(
+export function fakeChallenge(
   secret: Uint8Array,
-  { olderShare = 0 }: Pick<UserDirectory, "olderShare">,
+  { legacyFraction = 0 }: Pick<UserDirectory, "legacyFraction">,
 ): Pick<Verifier, "salt" | "iterations"> {
-  const isOlder = secret[SALT_BYTES] < olderShare * 256;
+  const isLegacy = secret[SALT_BYTES] < legacyFraction * 256;
   return {
     salt: secret.slice(0, SALT_BYTES),
-    iterations: isOlder ? LEAST_ITERATIONS : USUAL_ITERATIONS,
+    iterations: isLegacy ? MIN_ITERATIONS : DEFAULT_ITERATIONS,
   };
 }
 
-/** Whether a `ClientProof` over a message is of the verifier's password. */
+/** Whether a `ClientProof` of a message was made with the verifier's password. */
 export function isClientProof(
   hash: ScramHash,
   { storedKey }: Verifier,
@@ -156,7 +162,7 @@ export function isClientProof(
   return equalInConstantTime(digest(hash, clientKey), storedKey);
 }
 
-/** `ServerSignature` over a message. */
+/** Computes the `ServerSignature` of a message. */
 export function serverSignature(
   hash: ScramHash,
   { serverKey }: Verifier,
@@ -165,18 +171,23 @@ export function serverSignature(
   return hmac(hash, serverKey, message);
 }
 
-/** Digests of the passwords that were found to be right: the next check takes no time. */
-const known = new WeakMap<Verifier, Uint8Array>();
+/** Digests of passwords that were already verified, so that later checks are fast. */
+const verifiedDigests = new WeakMap<Verifier, Uint8Array>();
 
-/** Whether a password itself, as PLAIN and HTTP send it, is the verifier's. It takes milliseconds. */
+/**
+ * Whether a plain-text password, as PLAIN and HTTP send it, matches the verifier. The first check
+ * takes milliseconds.
+ */
 export function isPassword(verifier: Verifier, password: string): boolean {
   const { salt, iterations, storedKey } = verifier;
-  const own = hmac("sha-256", storedKey, password);
-  if (equalInConstantTime(known.get(verifier) ?? EMPTY_BYTES, own)) return true;
-  const isRight = passwordForms(password, iterations).some((form) => {
+  const passwordDigest = hmac("sha-256", storedKey, password);
+  if (equalInConstantTime(verifiedDigests.get(verifier) ?? EMPTY_BYTES, passwordDigest)) {
+    return true;
+  }
+  const isCorrect = passwordForms(password, iterations).some((form) => {
     const keys = new PasswordKeys("sha-256", form, salt, iterations);
     return equalInConstantTime(keys.verifier.storedKey, storedKey);
   });
-  if (isRight) known.set(verifier, own);
-  return isRight;
+  if (isCorrect) verifiedDigests.set(verifier, passwordDigest);
+  return isCorrect;
 }

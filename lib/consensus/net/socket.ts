@@ -1,25 +1,31 @@
-/** Byte streams between processes, as everything above the operating system sees them. */
+/**
+ * This module defines the socket interfaces, which hide the operating system from the rest of the
+ * network code.
+ */
 
-/** One established stream of bytes. */
+/** An established byte stream. */
 export interface Socket {
-  /** Address of the other side, `host:port`; "" where it is not known. */
+  /** The `host:port` of the other side, or "" if it is unknown. */
   readonly remote: string;
-  /** Address of this side; absent or "" where it is not known. */
+  /** The address of this side. It is absent or "" if it is unknown. */
   readonly local?: string | undefined;
-  /** The stream is under TLS. */
+  /** Whether the stream uses TLS. */
   readonly encrypted: boolean;
-  /** Bytes read into `into`, or null at the end of the stream. */
+  /** Reads into `into`. Resolves with the number of bytes, or null at the end of the stream. */
   read(into: Uint8Array): Promise<number | null>;
-  /** Bytes written, possibly fewer than given. `bytes` must not change until it resolves. */
+  /**
+   * Writes bytes and resolves with the number written, which may be fewer than given. `bytes` must
+   * not change until then.
+   */
   write(bytes: Uint8Array): Promise<number>;
-  /** Ends the written half of the stream. */
+  /** Closes the sending half of the stream. */
   closeWrite(): Promise<void>;
   close(): void;
-  /** The open socket alone no longer keeps the process running. */
+  /** Lets the process exit even though the socket is open. */
   unref(): void;
 }
 
-/** A socket that does what `socket` does, but for `changes`. */
+/** Returns a socket that delegates to `socket`, except for the members in `changes`. */
 export function wrappedSocket(socket: Socket, changes: Partial<Socket>): Socket {
   return {
     remote: socket.remote,
@@ -35,20 +41,20 @@ export function wrappedSocket(socket: Socket, changes: Partial<Socket>): Socket 
 }
 
 export interface Listener {
-  /** The address really bound: with the port that was picked for `:0`. */
+  /** The bound address, including the port that was selected for `:0`. */
   readonly address: string;
   accept(): Promise<Socket>;
   close(): void;
 }
 
-/** Where connections come from: {@link tcpSockets}, or the simulator's. */
+/** A source of connections: {@link tcpSockets}, or the simulator's network. */
 export interface Sockets {
   /**
-   * Connects to `host:port`. Rejects with what the system says; see {@link isRefusal}. An attempt at a
-   * machine that does not answer holds a descriptor for minutes, unless `signal` gives it up. Under
-   * TLS the certificate must name the host of `certifiedAs`, which is `address` by default.
+   * Connects to `host:port`, or rejects with the system's error (see {@link isRefusal}). An attempt
+   * to reach an unresponsive machine holds a descriptor for minutes unless `signal` aborts it. With
+   * TLS, the certificate must name the host of `certifiedAs`, which defaults to `address`.
    */
   connect(address: string, signal?: AbortSignal, certifiedAs?: string): Promise<Socket>;
-  /** Binds `host:port`; throws `address_in_use` or `invalid_argument` where that cannot be had. */
+  /** Binds `host:port`. Throws `address_in_use` or `invalid_argument` if that fails. */
   listen(address: string): Listener;
 }

@@ -1,4 +1,7 @@
-/** Outgoing TCP connections under Node.js, for programs that use the client library there. */
+/**
+ * This module makes outgoing TCP connections under Node.js, for programs that use the client
+ * library there.
+ */
 
 import { connect, isIP, type Socket as NodeSocket } from "node:net";
 import { checkServerIdentity, connect as connectTls, type PeerCertificate } from "node:tls";
@@ -6,17 +9,17 @@ import { type Address, formatAddress } from "./address.ts";
 import type { Socket } from "./socket.ts";
 
 interface ConnectNodeOptions {
-  /** Under TLS, with these authorities, or the system's where they are null. */
+  /** Enables TLS with these certificate authorities, or with the system's if they are null. */
   readonly tls?: {
-    readonly authorities: readonly string[] | null;
-    /** The host that the certificate must name; the dialled one by default. */
+    readonly certificateAuthorities: readonly string[] | null;
+    /** The host that the certificate must name. The default is the dialled host. */
     readonly hostname?: string;
   };
-  /** Gives the attempt up. */
+  /** Aborts the attempt. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Connects; rejects with what the system says. */
+/** Connects to an address, or rejects with the system's error. */
 export function connectNode(
   { hostname, port }: Address,
   { tls, signal }: ConnectNodeOptions = {},
@@ -27,14 +30,14 @@ export function connectNode(
       socket.removeListener("error", reject);
       resolve(new NodeStream(socket));
     };
-    const ca = tls?.authorities ?? null;
-    // Node.js names the server for HTTPS only; one behind a proxy is found by its name.
-    const certified = tls?.hostname ?? hostname;
+    const ca = tls?.certificateAuthorities ?? null;
+    // Node.js sends the server name (SNI) only for HTTPS, but a proxy needs it to find the server.
+    const certificateHost = tls?.hostname ?? hostname;
     const name = {
-      ...isIP(certified) === 0 && { servername: certified },
-      ...certified !== hostname && {
+      ...isIP(certificateHost) === 0 && { servername: certificateHost },
+      ...certificateHost !== hostname && {
         checkServerIdentity: (_: string, cert: PeerCertificate) =>
-          checkServerIdentity(certified, cert),
+          checkServerIdentity(certificateHost, cert),
       },
     };
     const socket: NodeSocket = tls === undefined
@@ -45,38 +48,42 @@ export function connectNode(
   });
 }
 
-/** Both parts are missing where the other side has closed the connection already. */
+/**
+ * Formats an address. Both parts are undefined if the other side has already closed the connection.
+ */
 function addressOf(hostname: string | undefined, port: number | undefined): string {
   return hostname === undefined || port === undefined ? "" : formatAddress({ hostname, port });
 }
 
-/** A stream that is read when the reader asks: what it does not ask for waits in the system. */
+/**
+ * Adapts a Node.js socket. It reads only on demand, so unread data stays in the system's buffers.
+ */
 export class NodeStream implements Socket {
   readonly remote: string;
   readonly local: string;
   readonly encrypted: boolean;
   private readonly chunks: AsyncIterator<Uint8Array>;
-  /** Received and not read yet. */
-  private rest: Uint8Array = new Uint8Array(0);
+  /** The bytes that were received but not read yet. */
+  private unread: Uint8Array = new Uint8Array(0);
 
   constructor(private readonly socket: NodeSocket) {
     this.remote = addressOf(socket.remoteAddress, socket.remotePort);
     this.local = addressOf(socket.localAddress, socket.localPort);
     this.encrypted = "encrypted" in socket;
     this.chunks = socket[Symbol.asyncIterator]();
-    // A failure shows in the read or write that meets it.
+    // Errors are reported by the read or write that encounters them.
     socket.on("error", () => {});
   }
 
   async read(into: Uint8Array): Promise<number | null> {
-    if (this.rest.length === 0) {
+    if (this.unread.length === 0) {
       const { done, value } = await this.chunks.next();
       if (done) return null;
-      this.rest = value;
+      this.unread = value;
     }
-    const part = this.rest.subarray(0, into.length);
+    const part = this.unread.subarray(0, into.length);
     into.set(part);
-    this.rest = this.rest.subarray(part.length);
+    this.unread = this.unread.subarray(part.length);
     return part.length;
   }
 

@@ -1,6 +1,6 @@
 /**
- * The machine's network under TLS: the same frames inside of it. Certificates are read again while
- * the process runs; connections that are open keep what they began with.
+ * This module implements the socket interfaces over TLS. The certificate can be replaced while the
+ * process runs. Open connections keep the certificate with which they started.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -8,31 +8,38 @@ import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { type Address, formatAddress, parseAddress } from "./address.ts";
 import { type Listener, type Socket, type Sockets, wrappedSocket } from "./socket.ts";
-import { bound, systemSocket } from "./tcp.ts";
+import { bindOrThrow, systemSocket } from "./tcp.ts";
 import type { GuardedTlsListener } from "./tls_handshakes.ts";
 
-/** A server's certificate, with those that lead to its authority, and its key: PEM texts. */
+/** A server's certificate chain and private key, in PEM format. */
 export interface Certificate {
   readonly cert: string;
   readonly key: string;
 }
 
 export interface TlsOptions {
-  /** PEM texts of the authorities that sign servers' certificates; null: those of the system. */
-  readonly authorities: readonly string[] | null;
-  /** What this process shows to clients and peers that connect; null for a client. */
+  /**
+   * The certificate authorities that sign server certificates, in PEM format, or null to use the
+   * system's.
+   */
+  readonly certificateAuthorities: readonly string[] | null;
+  /**
+   * The certificate that this process presents to connecting clients and peers. It is null for a
+   * client.
+   */
   readonly certificate: Certificate | null;
 }
 
 /**
- * Dials whose handshake has not ended, such as those of a process that is stopped: the runtime cannot
- * close them. Where there are more, the Node.js interface dials, which can, and is slower.
+ * The limit on dials whose TLS handshake is unfinished, as happens when the other process is
+ * stopped. Deno's API cannot close such a connection. Further dials use the Node.js API, which can
+ * close them but is slower.
  */
-const MOST_UNANSWERED = 128;
+const MAX_PENDING_DIALS = 128;
 
 export class TlsSockets implements Sockets {
   private readonly listeners = new Set<TlsListener>();
-  private unanswered = 0;
+  private pendingDials = 0;
   private certificate: Certificate | null;
 
   constructor(private readonly options: TlsOptions) {
@@ -41,24 +48,27 @@ export class TlsSockets implements Sockets {
 
   /** See {@link Sockets.connect}. */
   async connect(address: string, signal?: AbortSignal, certifiedAs = address): Promise<Socket> {
-    const where = parseAddress(address);
-    const { authorities } = this.options;
-    const tls = { authorities, hostname: parseAddress(certifiedAs).hostname };
-    if (typeof Deno === "undefined" || this.unanswered >= MOST_UNANSWERED) {
-      return await (await import("./tcp_node.ts")).connectNode(where, { tls, signal });
+    const endpoint = parseAddress(address);
+    const { certificateAuthorities } = this.options;
+    const tls = { certificateAuthorities, hostname: parseAddress(certifiedAs).hostname };
+    if (typeof Deno === "undefined" || this.pendingDials >= MAX_PENDING_DIALS) {
+      return await (await import("./tcp_node.ts")).connectNode(endpoint, { tls, signal });
     }
-    // Counted from the start: many dials may begin before one of them is connected.
-    this.unanswered += 1;
+    // The dial is counted before it connects, because many may start before any connects.
+    this.pendingDials += 1;
     try {
-      return systemSocket(await shakenHands(where, tls, signal));
+      return systemSocket(await connectTls(endpoint, tls, signal));
     } finally {
-      this.unanswered -= 1;
+      this.pendingDials -= 1;
     }
   }
 
   listen(address: string): Listener {
     if (this.certificate === null) {
-      throw new TrilogError("invalid_argument", `Cannot listen on ${address}: no certificate`);
+      throw new TrilogError(
+        "invalid_argument",
+        `Cannot listen on ${address}: no TLS certificate is configured`,
+      );
     }
     const listener = new TlsListener(address, this.certificate, () => {
       this.listeners.delete(listener);
@@ -67,7 +77,7 @@ export class TlsSockets implements Sockets {
     return listener;
   }
 
-  /** Shows another certificate from now on. Throws `usage` for one that cannot be used. */
+  /** Replaces the certificate for new connections. Throws `usage` if it is invalid. */
   async renew(certificate: Certificate): Promise<void> {
     checkCertificate(certificate);
     this.certificate = certificate;
@@ -75,18 +85,22 @@ export class TlsSockets implements Sockets {
   }
 }
 
-/** A connection whose other side has shown a certificate for its name. */
-async function shakenHands(
-  where: Address,
-  { authorities, hostname }: Pick<TlsOptions, "authorities"> & Pick<Address, "hostname">,
+/** Connects and completes the TLS handshake, which verifies the server's certificate. */
+async function connectTls(
+  endpoint: Address,
+  { certificateAuthorities, hostname }:
+    & Pick<TlsOptions, "certificateAuthorities">
+    & Pick<Address, "hostname">,
   signal?: AbortSignal,
 ): Promise<Deno.TlsConn> {
-  const trusted = authorities === null ? {} : { caCerts: [...authorities] };
-  const plain = await Deno.connect({ ...where, ...(signal && { signal }) });
-  // Under TLS it cannot be set any more; small frames would wait for acknowledgements.
+  const trusted = certificateAuthorities === null ? {} : { caCerts: [...certificateAuthorities] };
+  const plain = await Deno.connect({ ...endpoint, ...(signal && { signal }) });
+  // This cannot be set once TLS has started. Without it, small frames would wait for TCP
+  // acknowledgements.
   plain.setNoDelay(true);
   const secured = Deno.startTls(plain, { hostname, ...trusted });
-  // It is still open where no certificate can have that name.
+  // The plain socket must be closed here, because it stays open if the host name is invalid for
+  // TLS.
   const connection = await secured.finally(() => plain[Symbol.dispose]());
   try {
     await connection.handshake();
@@ -97,7 +111,7 @@ async function shakenHands(
   return connection;
 }
 
-/** Throws `usage` where a certificate and its key cannot be read or do not fit. */
+/** Throws `usage` if a certificate or its key is unreadable, or if they do not match. */
 export function checkCertificate(certificate: Certificate): void {
   try {
     Deno.listenTls({ hostname: "127.0.0.1", port: 0, ...certificate }).close();
@@ -107,41 +121,47 @@ export function checkCertificate(certificate: Certificate): void {
   }
 }
 
-/** Pause before a port is bound again that the system has not given back yet; it doubles. */
+/**
+ * The initial delay before rebinding a port that the system has not released yet. It doubles with
+ * each attempt.
+ */
 const REBIND_MS = 1;
-const LONGEST_REBIND_MS = 128;
+const MAX_REBIND_MS = 128;
 
 /**
- * Codes of the system for what ends by itself: the port is still in use, all descriptors are, or the
- * machine does not have the address just now.
+ * The system's codes for temporary errors: the port is still in use, no descriptors are free, or
+ * the machine does not have the address at the moment.
  */
-const PASSING: readonly unknown[] = ["EADDRINUSE", "EMFILE", "ENFILE", "EADDRNOTAVAIL"];
+const TRANSIENT_CODES: readonly unknown[] = ["EADDRINUSE", "EMFILE", "ENFILE", "EADDRNOTAVAIL"];
 
 /**
- * Connections whose handshake has not ended: the runtime cannot close them. Where there are more,
- * a listener accepts that can, and that costs nearly twice the processor time.
+ * The limit on accepted connections with an unfinished handshake, which Deno cannot close. Beyond
+ * it, the port switches to a listener that can close them but needs nearly twice the CPU time.
  */
-const MOST_SILENT = 512;
+const MAX_PENDING_HANDSHAKES = 512;
 
 class TlsListener implements Listener {
   readonly address: string;
-  private readonly where: Address;
+  private readonly endpoint: Address;
   private listener: Deno.TlsListener | GuardedTlsListener;
   private renewing: Promise<void> | null = null;
-  private silent = 0;
+  private pendingHandshakes = 0;
   private closed = false;
-  /** False while the port waits to be bound again. */
+  /** Whether the port is bound. It is false while the port is being rebound. */
   private isBound = true;
 
   constructor(
-    wanted: string,
+    requested: string,
     private certificate: Certificate,
     private readonly onClosed: () => void,
   ) {
-    const { hostname, port } = parseAddress(wanted);
-    this.listener = bound(wanted, () => Deno.listenTls({ hostname, port, ...certificate }));
-    this.where = { hostname, port: this.listener.addr.port };
-    this.address = formatAddress(this.where);
+    const { hostname, port } = parseAddress(requested);
+    this.listener = bindOrThrow(
+      requested,
+      () => Deno.listenTls({ hostname, port, ...certificate }),
+    );
+    this.endpoint = { hostname, port: this.listener.addr.port };
+    this.address = formatAddress(this.endpoint);
   }
 
   async accept(): Promise<Socket> {
@@ -150,9 +170,9 @@ class TlsListener implements Listener {
       try {
         const accepted = await listener.accept();
         if (!("handshake" in accepted)) return accepted;
-        this.silent += 1;
-        if (this.silent === MOST_SILENT) void this.renew(this.certificate);
-        return whenHeard(systemSocket(accepted), () => this.silent -= 1);
+        this.pendingHandshakes += 1;
+        if (this.pendingHandshakes === MAX_PENDING_HANDSHAKES) void this.renew(this.certificate);
+        return withFirstReadCallback(systemSocket(accepted), () => this.pendingHandshakes -= 1);
       } catch (thrown) {
         if (this.closed || (this.renewing === null && this.listener === listener)) throw thrown;
         await this.renewing;
@@ -166,13 +186,16 @@ class TlsListener implements Listener {
     this.unbind();
   }
 
-  /** The runtime throws where a listener is closed twice. */
+  /** Closes the listener if it is bound. The runtime throws if a listener is closed twice. */
   private unbind(): void {
     if (this.isBound) this.listener.close();
     this.isBound = false;
   }
 
-  /** The port is closed for about a millisecond; clients that meet that dial again. */
+  /**
+   * Rebinds the port with a new certificate. The port is closed for about a millisecond, and
+   * affected clients redial.
+   */
   async renew(certificate: Certificate): Promise<void> {
     this.certificate = certificate;
     while (this.renewing !== null) await this.renewing;
@@ -183,44 +206,44 @@ class TlsListener implements Listener {
 
   private async rebind(): Promise<void> {
     this.unbind();
-    let pauseMs = REBIND_MS;
+    let delayMs = REBIND_MS;
     while (!this.closed) {
-      await sleep(systemClock, pauseMs);
-      pauseMs = Math.min(pauseMs * 2, LONGEST_REBIND_MS);
+      await sleep(systemClock, delayMs);
+      delayMs = Math.min(delayMs * 2, MAX_REBIND_MS);
       try {
-        this.listener = this.silent < MOST_SILENT
-          ? Deno.listenTls({ ...this.where, ...this.certificate })
-          : await guardedListener(this.where, this.certificate);
+        this.listener = this.pendingHandshakes < MAX_PENDING_HANDSHAKES
+          ? Deno.listenTls({ ...this.endpoint, ...this.certificate })
+          : await guardedListener(this.endpoint, this.certificate);
         this.isBound = true;
         if (this.closed) this.unbind();
         return;
       } catch (thrown) {
         const { name, code } = thrown as { name?: string; code?: string };
-        if (name !== "AddrInUse" && !PASSING.includes(code)) throw thrown;
+        if (name !== "AddrInUse" && !TRANSIENT_CODES.includes(code)) throw thrown;
       }
     }
   }
 }
 
-/** Loaded when it is needed: few processes ever do. */
+/** Creates the fallback listener. Its module is loaded lazily, because few processes need it. */
 async function guardedListener(
-  where: Address,
+  endpoint: Address,
   certificate: Certificate,
 ): Promise<GuardedTlsListener> {
   const { GuardedTlsListener } = await import("./tls_handshakes.ts");
-  return await GuardedTlsListener.listen(where, certificate);
+  return await GuardedTlsListener.listen(endpoint, certificate);
 }
 
-/** Says when its other side is heard for the first time, or has gone; not if it is closed before. */
-function whenHeard(socket: Socket, onHeard: () => void): Socket {
-  let isSilent = true;
+/** Calls `onFirstRead` when the first read finishes, unless this side has closed the socket before. */
+function withFirstReadCallback(socket: Socket, onFirstRead: () => void): Socket {
+  let isFirstRead = true;
   let isClosed = false;
   return wrappedSocket(socket, {
     read(into) {
-      if (!isSilent) return socket.read(into);
-      isSilent = false;
+      if (!isFirstRead) return socket.read(into);
+      isFirstRead = false;
       return socket.read(into).finally(() => {
-        if (!isClosed) onHeard();
+        if (!isClosed) onFirstRead();
       });
     },
     close() {

@@ -1,6 +1,6 @@
 /**
- * TLS connections that are accepted by the runtime's Node.js interface. It can close a connection
- * whose handshake has not ended; `Deno.listenTls` leaves such a connection open until the other
+ * This module accepts TLS connections through the runtime's Node.js API. That API can close a
+ * connection whose handshake is unfinished, whereas `Deno.listenTls` leaves it open until the other
  * side closes it.
  */
 
@@ -12,20 +12,25 @@ import type { Socket } from "./socket.ts";
 import { NodeStream } from "./tcp_node.ts";
 
 /**
- * Closes the oldest connections whose handshake is under way where there are more than `most`, or
- * half as many of one address: silent ones must not keep others out.
+ * Limits unfinished handshakes to `maxHandshakes` in total and half as many per address, by closing the
+ * oldest. Stalled handshakes thus cannot keep other clients out.
  */
-export function boundHandshakes(server: Server, most: number): void {
-  // A connection has one object before its handshake, and another one from then on.
+export function limitHandshakes(server: Server, maxHandshakes: number): void {
+  // Connections are keyed by address, because the socket object changes when the handshake
+  // completes.
   const open = new Map<string, NodeSocket>();
   const keyOf = ({ remoteAddress, remotePort }: NodeSocket) => `${remoteAddress} ${remotePort}`;
   server.on("connection", (socket: NodeSocket) => {
     const all = [...open.values()];
-    const ownAddress = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
-    const crowded = ownAddress.length >= most / 2 ? ownAddress : all.length >= most ? all : [];
-    if (crowded.length > 0) {
-      open.delete(keyOf(crowded[0]));
-      crowded[0].destroy();
+    const sameAddress = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
+    const overLimit = sameAddress.length >= maxHandshakes / 2
+      ? sameAddress
+      : all.length >= maxHandshakes
+      ? all
+      : [];
+    if (overLimit.length > 0) {
+      open.delete(keyOf(overLimit[0]));
+      overLimit[0].destroy();
     }
     const key = keyOf(socket);
     open.set(key, socket);
@@ -35,10 +40,10 @@ export function boundHandshakes(server: Server, most: number): void {
   server.on("tlsClientError", (_, socket: NodeSocket) => socket.destroy());
 }
 
-/** Handshakes under way at the same time, and connections that wait to be accepted. */
-const MOST_HANDSHAKES = 256;
+/** The limit on unfinished handshakes, and on connections that wait to be accepted. */
+const MAX_HANDSHAKES = 256;
 
-/** A port whose connections are given out when their handshake is done. */
+/** A listener that returns connections only after their TLS handshake has completed. */
 export class GuardedTlsListener {
   private readonly server: Server;
   private readonly accepted: Socket[] = [];
@@ -49,21 +54,21 @@ export class GuardedTlsListener {
     const options = { handshakeTimeout: limits.handshakeMs, allowHalfOpen: true, noDelay: true };
     this.server = createServer({ ...certificate, ...options }, (socket) => {
       const stream = new NodeStream(socket);
-      // The listener was closed meanwhile, or many wait already: the client dials again.
-      if (this.isClosed || this.accepted.length >= MOST_HANDSHAKES) return stream.close();
+      // The listener was closed or its backlog is full. The client will redial.
+      if (this.isClosed || this.accepted.length >= MAX_HANDSHAKES) return stream.close();
       if (this.waiting === null) this.accepted.push(stream);
       else this.waiting.resolve(stream);
       this.waiting = null;
     });
-    boundHandshakes(this.server, MOST_HANDSHAKES);
+    limitHandshakes(this.server, MAX_HANDSHAKES);
   }
 
-  /** Rejects with what the system says. */
-  static async listen(where: Address, certificate: TlsOptions): Promise<GuardedTlsListener> {
+  /** Binds the port, or rejects with the system's error. */
+  static async listen(endpoint: Address, certificate: TlsOptions): Promise<GuardedTlsListener> {
     const listener = new GuardedTlsListener(certificate);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     listener.server.once("error", reject);
-    listener.server.listen(where.port, where.hostname, () => resolve());
+    listener.server.listen(endpoint.port, endpoint.hostname, () => resolve());
     await promise;
     return listener;
   }

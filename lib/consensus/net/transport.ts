@@ -1,44 +1,50 @@
 /**
- * The interface between the replicas of a process and the network. `peers.ts` implements it over TCP,
- * `lib/tools/sim/network.ts` over a virtual network that loses, delays, reorders and repeats.
+ * This module defines the interface between the replicas of a process and the network. `peers.ts`
+ * implements it over TCP. `lib/verify/sim/network.ts` implements it over a virtual network that
+ * loses, delays, reorders and duplicates frames.
  */
 
 import type { Packable } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 
-/** Takes what arrives. Handlers must not throw: a malformed body is theirs to refuse. */
+/**
+ * Receives network events. Handlers must not throw, and must reject malformed bodies themselves.
+ */
 export interface PeerHandler {
   /**
-   * A frame of a peer whose handshake was right (token, cluster id) and that is not superseded,
-   * addressed to this process's replica id. The handler looks up `group` and refuses an unknown one.
+   * Handles a frame for this process. The sender is an authenticated peer of the same cluster, and
+   * its identity was not removed or replaced. The handler must look up `group` and ignore an
+   * unknown group.
    */
   frame(from: ReplicaId, group: string, body: Packable): void;
-  /** This process has a connection to the peer, again or for the first time. */
+  /** Called whenever this process has established a connection to the peer. */
   connected(peer: ReplicaId): void;
   /**
-   * The last connection is gone and a redial was refused or closed at once: the process is most
-   * likely dead. Called once; a peer that merely does not answer is never called unreachable.
+   * Called once when the last connection has closed and a redial was refused or closed immediately,
+   * so that the peer has most likely exited. It is never called for a peer that merely does not
+   * respond.
    */
   unreachable(peer: ReplicaId): void;
 }
 
 export interface PeerTransport {
-  /** This process's own replica id: the `from` of all it sends. */
+  /** This process's replica id, which is the sender of all its frames. */
   readonly self: ReplicaId;
-  /** Where frames go and arrive; set once, before the first frame. */
+  /** Sets the receiver of incoming frames. Call it once, before the first frame. */
   setHandler(handler: PeerHandler): void;
   /**
-   * Names the address (`host:port`) to dial for a peer; a new address replaces the old one.
-   * `others` are dialled in turn when that fails: a peer may have moved.
+   * Sets or replaces the `host:port` to dial for a peer. If that address fails, `others` are tried
+   * in order, because the peer may have moved.
    */
   setAddress(peer: ReplicaId, address: string, others?: readonly string[]): void;
   /** Closes the connections to a peer and stops redialling. */
   forget(peer: ReplicaId): void;
   /**
-   * Queues a frame; all frames of one turn leave in one write. Lost without notice when there is
-   * no connection or the peer's bounded queue is full: Raft repeats what matters.
+   * Queues a frame. All frames of one event-loop turn are sent in one write. The frame is silently
+   * dropped if there is no connection or the peer's queue is full, because Raft retries what it
+   * needs.
    */
   send(to: ReplicaId, group: string, body: Packable): void;
-  /** Bytes queued for a peer and not yet taken by its socket: bulk senders wait on it. */
+  /** Returns the number of bytes queued for a peer. Bulk senders use it for backpressure. */
   queuedBytes(to: ReplicaId): number;
 }

@@ -1,71 +1,83 @@
 /**
- * The attempts at a client's request. It is repeated while that is safe and useful, and several
- * requests that serve one purpose share a deadline and what is known of the outcome.
+ * This module retries a client's request while that is safe and useful. Several requests of one
+ * operation can share a deadline and the knowledge of whether any attempt may have taken effect.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import type { TrilogError } from "../../base/errors.ts";
 import { Retry } from "../../base/retry.ts";
 
-/** An attempt with less time than this is not made: its outcome would most likely be unknown. */
-const SHORTEST_ATTEMPT_MS = 500;
-/** Of the time that is left, an attempt leaves so much for a backend that answers a little late. */
+/**
+ * No attempt is made with less time than this, because its outcome would most likely be unknown.
+ */
+const MIN_ATTEMPT_MS = 500;
+/**
+ * The part of the remaining time that is reserved in case the backend (the local or remote node
+ * that runs the request) responds slightly late.
+ */
 const GRACE_MS = 250;
 
-/** A request with less time than this might not be tried at all. */
-export const SHORTEST_CALL_MS = SHORTEST_ATTEMPT_MS + GRACE_MS;
+/** A request with a shorter timeout than this might not be attempted at all. */
+export const MIN_CALL_MS = MIN_ATTEMPT_MS + GRACE_MS;
 
-const FIRST_PAUSE_MS = 10;
-const LONGEST_PAUSE_MS = 200;
+const FIRST_DELAY_MS = 10;
+const MAX_DELAY_MS = 200;
 
-/** The time for the first attempt at a request that has so long in all; null: too little. */
+/**
+ * Returns the timeout of the first attempt of a request with this total timeout, or null if there
+ * is too little time.
+ */
 export function firstAttemptMs(timeoutMs: number): number | null {
-  return timeoutMs < SHORTEST_ATTEMPT_MS ? null : timeoutMs - GRACE_MS;
+  return timeoutMs < MIN_ATTEMPT_MS ? null : timeoutMs - GRACE_MS;
 }
 
 export class Attempts {
-  /** The last attempt's failure; null: none was made. */
+  /** The error of the last attempt, or null if none has failed. */
   error: TrilogError | null = null;
   private readonly retry: Retry;
-  private pauseMs = FIRST_PAUSE_MS;
+  private delayMs = FIRST_DELAY_MS;
 
   /** `deadlineMs` is monotonic time. */
   constructor(clock: Clock, deadlineMs: number) {
-    this.retry = new Retry(clock, deadlineMs, SHORTEST_ATTEMPT_MS);
+    this.retry = new Retry(clock, deadlineMs, MIN_ATTEMPT_MS);
   }
 
-  /** Whether no attempt so far can have had an effect. */
-  get certain(): boolean {
+  /** Whether it is certain that no attempt so far has taken effect. */
+  get certainlyHadNoEffect(): boolean {
     return !this.retry.mayHaveHappened;
   }
 
   /**
-   * The first answer, or null. `attempt` must settle within the time that it is given. `made`: the
-   * first attempt, where it was made already; see {@link firstAttemptMs}.
+   * Retries `attempt` and returns its first result, or null on failure. `attempt` must settle
+   * within the timeout that it is given. `firstAttempt` is the first attempt, if it was already started
+   * (see {@link firstAttemptMs}).
    */
-  async run<T>(attempt: (timeoutMs: number) => Promise<T>, made?: Promise<T>): Promise<T | null> {
-    const ending = await this.retry.run(
-      (leftMs) => attempt(leftMs - GRACE_MS),
+  async run<T>(
+    attempt: (timeoutMs: number) => Promise<T>,
+    firstAttempt?: Promise<T>,
+  ): Promise<T | null> {
+    const result = await this.retry.run(
+      (remainingMs) => attempt(remainingMs - GRACE_MS),
       (error) => {
         if (!error.retryable) return null;
-        const { pauseMs } = this;
-        this.pauseMs = Math.min(pauseMs * 2, LONGEST_PAUSE_MS);
-        return pauseMs;
+        const { delayMs } = this;
+        this.delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
+        return delayMs;
       },
-      made,
+      firstAttempt,
     );
-    if (ending.kind === "answered") return ending.answer;
-    this.error = ending.error ?? this.error;
+    if (result.kind === "answered") return result.response;
+    this.error = result.error ?? this.error;
     return null;
   }
 
-  /** Why the last attempt failed. */
+  /** The reason why the last attempt failed. */
   get reason(): string {
-    return this.error?.message ?? "the time was up";
+    return this.error?.message ?? "the deadline passed";
   }
 
-  /** The attempts so far asked a question: they cannot have changed anything. */
-  forgetDoubt(): void {
+  /** Records that the attempts so far were only reads and cannot have taken effect. */
+  markReadOnly(): void {
     this.retry.mayHaveHappened = false;
   }
 }

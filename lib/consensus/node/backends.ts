@@ -1,6 +1,6 @@
 /**
- * The two ways to a replicated machine: the node of this process, and a connection to one of
- * several others.
+ * This module provides two ways to use a replicated state machine: through the node in this
+ * process, or over a connection to one of several remote nodes.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -8,7 +8,7 @@ import type { Codec } from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { Failures } from "../../base/failures.ts";
+import { ServerFailures } from "../../base/failures.ts";
 import type { Caller } from "../net/rpc_client.ts";
 import type { GroupService } from "./group_service.ts";
 import type { MemberService } from "./member_service.ts";
@@ -16,30 +16,32 @@ import * as protocol from "./protocol.ts";
 import { type Outcome, TurnBatches } from "./turn_batches.ts";
 
 /**
- * One way to a replicated machine. All calls reject with `TrilogError`s, whose `outcomeUnknown`
- * must be true unless the call certainly had no effect and never will have one. `timeoutMs` is the
- * time until then. Only the backend can find out whether the call may have had an effect, so it
- * should use that time and answer before it is over.
+ * Access to a replicated state machine. All calls reject with a `TrilogError`, whose
+ * `outcomeUnknown` must be true unless the call certainly has no effect, now or later. Only the
+ * backend can determine that, so it should use the time in `timeoutMs` and settle before it
+ * expires.
  */
 export interface Backend {
   /**
-   * Requests that the machine had remembered when it was last heard, for the ids of new ones; null
-   * before the first answer.
+   * The total number of requests that the state machine had recorded for deduplication as of the
+   * last response. The number is part of new request ids, and is null before the first response.
    */
   readonly requests: number | null;
-  /** Has a command replicated and applied; resolves with the machine's answer. */
+  /** Replicates and applies a command. Resolves with the state machine's response. */
   command(command: Uint8Array, timeoutMs: number): Promise<Packable>;
-  /** Asks the machine, as its nodes read; with `stale` any replica in its present state. */
-  query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable>;
-  /** The state of the node that this leads to. */
+  /**
+   * Runs a query in the nodes' read mode. With `stale`, any replica answers from its current state.
+   */
+  query(query: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable>;
+  /** Returns the status of the node that this backend uses. */
   status(timeoutMs: number): Promise<protocol.NodeStatus>;
-  /** The state of the node at an address, and of no other. */
+  /** Returns the status of the node at exactly this address. */
   statusAt(address: string, timeoutMs: number): Promise<protocol.NodeStatus>;
   /** Adds or removes a member. */
   changeMember(change: protocol.MemberChange, timeoutMs: number): Promise<protocol.MemberState>;
 }
 
-/** What is needed of the node of this process; `node.ts` is one. */
+/** The part of the local node that a backend uses. `Node` implements it. */
 export interface BackendNode {
   readonly requests: number;
   readonly service: Pick<GroupService, "command" | "query">;
@@ -48,7 +50,7 @@ export interface BackendNode {
   status(): protocol.NodeStatus;
 }
 
-/** The machine as this process replicates it. */
+/** A backend that uses the node in this process. */
 export class LocalBackend implements Backend {
   constructor(private readonly node: BackendNode) {}
 
@@ -60,8 +62,8 @@ export class LocalBackend implements Backend {
     return this.node.service.command(command, timeoutMs);
   }
 
-  query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
-    return this.node.service.query(question, stale, timeoutMs);
+  query(query: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
+    return this.node.service.query(query, stale, timeoutMs);
   }
 
   status(): Promise<protocol.NodeStatus> {
@@ -69,7 +71,7 @@ export class LocalBackend implements Backend {
   }
 
   statusAt(address: string, timeoutMs: number): Promise<protocol.NodeStatus> {
-    return askStatus(this.node.process.caller, address, timeoutMs);
+    return fetchStatus(this.node.process.caller, address, timeoutMs);
   }
 
   changeMember(change: protocol.MemberChange, timeoutMs: number): Promise<protocol.MemberState> {
@@ -77,162 +79,173 @@ export class LocalBackend implements Backend {
   }
 }
 
-/** Longest wait for one of several nodes before the next one is asked. */
-const ONE_OF_SEVERAL_MS = 1_500;
-/** Content of one frame: half of what a client's frame may hold. */
+/** The maximum wait for one of several nodes before the next is tried. */
+const FAILOVER_TIMEOUT_MS = 1_500;
+/** The limits of one batch. It may fill half of a client frame. */
 const FRAME_LIMITS = { bytes: limits.clientFrameBytes / 2, count: limits.batchedCommands };
-/** Commands are not halved: a second entry and its syncs cost what that gains. */
-const QUESTION_LIMITS = { ...FRAME_LIMITS, halvedCallers: 128 };
-/** Of the time that a call may take, this much is left for the way there and back. */
-const WAY_MS = 100;
+/**
+ * The limits of a query batch. With at least `minCallersToSplit` callers, the responses are delivered
+ * in two halves, so that client and node work in parallel (see `BatchLimits`). Command batches are
+ * not halved, because a second log entry and its syncs would cancel the gain.
+ */
+const QUERY_LIMITS = { ...FRAME_LIMITS, minCallersToSplit: 128 };
+/** The part of a call's timeout that is reserved for the network round trip. */
+const ROUND_TRIP_MS = 100;
 
 /**
- * The machine over a connection to one of several nodes: the one that answered last, then the
- * next; and the leader, wherever it is, when a node names it.
+ * A backend that connects to one of several nodes. It uses the node that responded last, moves to
+ * the next after a failure, and follows redirects to the leader.
  */
 export class RemoteBackend implements Backend {
   requests: number | null = null;
-  private current = 0;
-  /** Address of the leader as a node named it last; null: there is no better place to ask. */
+  private currentNodeIndex = 0;
+  /** The leader's address from the last redirect, or null if there is none. */
   private leader: string | null = null;
-  /** What the nodes answered since one of them last gave an answer that counts. */
-  private readonly failures = new Failures();
+  /** The failures since the last successful response. */
+  private readonly failures = new ServerFailures();
 
   private readonly commands: TurnBatches;
-  private readonly questions: TurnBatches;
-  private readonly staleQuestions: TurnBatches;
+  private readonly queries: TurnBatches;
+  private readonly staleQueryBatches: TurnBatches;
 
-  /** `addresses`: `host:port` of one or more nodes. */
+  /** `addresses` holds the `host:port` of one or more nodes. */
   constructor(
     private readonly caller: Caller,
     private readonly addresses: readonly string[],
     private readonly clock: Clock,
   ) {
-    const ask = (stale: boolean) =>
-      new TurnBatches(clock, QUESTION_LIMITS, (questions, endMs) => {
-        return this.askTogether(questions, stale, endMs);
+    const queryBatches = (stale: boolean) =>
+      new TurnBatches(clock, QUERY_LIMITS, (queries, endMs) => {
+        return this.queryBatch(queries, stale, endMs);
       });
     this.commands = new TurnBatches(clock, FRAME_LIMITS, (commands, endMs) => {
-      const deadlineMs = this.timeThere(endMs - clock.monotonicMs());
+      const deadlineMs = this.remoteTimeoutMs(endMs - clock.monotonicMs());
       const params = protocol.commandsCodec.encode({ commands, deadlineMs });
-      return this.callTogether(protocol.COMMANDS_METHOD, params, deadlineMs, commands.length);
+      return this.callBatch(protocol.COMMANDS_METHOD, params, deadlineMs, commands.length);
     });
-    this.questions = ask(false);
-    this.staleQuestions = ask(true);
+    this.queries = queryBatches(false);
+    this.staleQueryBatches = queryBatches(true);
   }
 
   command(command: Uint8Array, timeoutMs: number): Promise<Packable> {
     return this.commands.addOne(command, this.clock.monotonicMs() + timeoutMs);
   }
 
-  query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
-    const batches = stale ? this.staleQuestions : this.questions;
-    return batches.addOne(question, this.clock.monotonicMs() + timeoutMs);
+  query(query: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
+    const batches = stale ? this.staleQueryBatches : this.queries;
+    return batches.addOne(query, this.clock.monotonicMs() + timeoutMs);
   }
 
   async status(timeoutMs: number): Promise<protocol.NodeStatus> {
-    const deadlineMs = this.timeThere(timeoutMs);
+    const deadlineMs = this.remoteTimeoutMs(timeoutMs);
     return await this.call(protocol.STATUS_METHOD, null, deadlineMs, readStatus);
   }
 
   statusAt(address: string, timeoutMs: number): Promise<protocol.NodeStatus> {
-    return askStatus(this.caller, address, timeoutMs);
+    return fetchStatus(this.caller, address, timeoutMs);
   }
 
   async changeMember(
     change: protocol.MemberChange,
     timeoutMs: number,
   ): Promise<protocol.MemberState> {
-    const deadlineMs = this.timeThere(timeoutMs);
+    const deadlineMs = this.remoteTimeoutMs(timeoutMs);
     const params = protocol.memberChangeCodec.encode({ ...change, deadlineMs });
     return await this.call(protocol.MEMBER_METHOD, params, deadlineMs, readMemberState);
   }
 
-  /** How long the node that is asked may take, in whole milliseconds. */
-  protected timeThere(timeoutMs: number): number {
-    const ownMs = this.addresses.length > 1 ? Math.min(timeoutMs, ONE_OF_SEVERAL_MS) : timeoutMs;
-    return Math.max(1, Math.floor(ownMs - WAY_MS));
+  /** Returns the time that the remote node may take, in whole milliseconds. */
+  protected remoteTimeoutMs(timeoutMs: number): number {
+    const nodeTimeoutMs = this.addresses.length > 1
+      ? Math.min(timeoutMs, FAILOVER_TIMEOUT_MS)
+      : timeoutMs;
+    return Math.max(1, Math.floor(nodeTimeoutMs - ROUND_TRIP_MS));
   }
 
-  /** One call for all questions, or several where the answers do not fit into one frame. */
-  private async askTogether(
-    questions: readonly Uint8Array[],
+  /** Sends all queries in one call, and splits them if the responses do not fit into one frame. */
+  private async queryBatch(
+    queries: readonly Uint8Array[],
     stale: boolean,
     endMs: number,
   ): Promise<readonly Outcome[]> {
-    const { length } = questions;
-    const deadlineMs = this.timeThere(endMs - this.clock.monotonicMs());
-    const params = protocol.queriesCodec.encode({ questions, stale, deadlineMs });
+    const { length } = queries;
+    const deadlineMs = this.remoteTimeoutMs(endMs - this.clock.monotonicMs());
+    const params = protocol.queriesCodec.encode({ queries, stale, deadlineMs });
     try {
-      return await this.callTogether(protocol.QUERIES_METHOD, params, deadlineMs, length);
+      return await this.callBatch(protocol.QUERIES_METHOD, params, deadlineMs, length);
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "frame_too_large" || length === 1) throw thrown;
     }
     const middle = length >>> 1;
-    const first = await this.askTogether(questions.slice(0, middle), stale, endMs);
-    return [...first, ...await this.askTogether(questions.slice(middle), stale, endMs)];
+    const first = await this.queryBatch(queries.slice(0, middle), stale, endMs);
+    return [...first, ...await this.queryBatch(queries.slice(middle), stale, endMs)];
   }
 
-  /** One call for several requests. */
-  private async callTogether(
+  /** Sends several requests in one call. */
+  private async callBatch(
     method: string,
     params: Packable,
-    timeThereMs: number,
+    remoteTimeoutMs: number,
     count: number,
   ): Promise<readonly Outcome[]> {
-    const { outcomes, requests } = await this.call(method, params, timeThereMs, (result) => {
-      const answer = readOutcomes(result);
-      if (answer.outcomes.length === count) return answer;
-      throw new TrilogError("internal", "Cannot use answer: it is not one for each request");
+    const { outcomes, requests } = await this.call(method, params, remoteTimeoutMs, (result) => {
+      const response = readOutcomes(result);
+      if (response.outcomes.length === count) return response;
+      throw new TrilogError(
+        "internal",
+        "Cannot use response: it does not have one outcome for each request",
+      );
     });
     this.requests = requests;
     return outcomes;
   }
 
-  /** Asks the current node; a failure makes the next one current for the next try. */
+  /** Calls the current node. After a failure, the next attempt uses the next node. */
   protected async call<T>(
     method: string,
     params: Packable,
-    timeThereMs: number,
+    remoteTimeoutMs: number,
     read: (result: Packable) => T,
   ): Promise<T> {
-    const asked = this.current;
-    const address = this.leader ?? this.addresses[asked];
-    const deadlineMs = timeThereMs + WAY_MS;
+    const nodeIndex = this.currentNodeIndex;
+    const address = this.leader ?? this.addresses[nodeIndex];
+    const deadlineMs = remoteTimeoutMs + ROUND_TRIP_MS;
     try {
-      const answer = read(await this.caller.call(address, method, params, { deadlineMs }));
+      const response = read(await this.caller.call(address, method, params, { deadlineMs }));
       this.failures.clear();
-      return answer;
+      return response;
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      this.leaveFor(error, address, asked);
-      this.failures.note(address, undefined, error);
-      throw this.explained(error);
+      this.chooseNextNode(error, address, nodeIndex);
+      this.failures.record(address, undefined, error);
+      throw this.withOtherFailures(error);
     }
   }
 
-  /** A node that does not answer is named together with what the others answered, or did not. */
-  private explained(error: TrilogError): TrilogError {
-    const { silent, silentCount, answer, reason } = this.failures;
+  /** Adds the other nodes' failures to the error of a node that did not respond. */
+  private withOtherFailures(error: TrilogError): TrilogError {
+    const { unresponsive, unresponsiveCount, lastResponse, reason } = this.failures;
     if (error.answered) return error;
-    const verb = silentCount === 1 ? "does" : "do";
-    const state = answer === null
-      ? `no node answers at ${silent} (${reason})`
-      : silent === null
-      ? answer
-      : `${answer}; ${silent} ${verb} not answer`;
+    const verb = unresponsiveCount === 1 ? "does" : "do";
+    const state = lastResponse === null
+      ? `no node answers at ${unresponsive} (${reason})`
+      : unresponsive === null
+      ? lastResponse
+      : `${lastResponse}; ${unresponsive} ${verb} not answer`;
     const { code, retryable } = error;
     return new TrilogError(code, `Cannot reach the nodes: ${state}`, { retryable, cause: error });
   }
 
-  /** The node to ask next after `address` failed. */
-  private leaveFor({ code, leader }: TrilogError, address: string, asked: number): void {
-    // This node has the answers: it is asked again for fewer.
+  /** Chooses the node to try after `address` has failed. */
+  private chooseNextNode({ code, leader }: TrilogError, address: string, nodeIndex: number): void {
+    // The node works, so it is asked again with a smaller batch.
     if (code === "frame_too_large") return;
     if (code === "not_leader" && leader !== undefined && leader !== address) {
       this.leader = leader;
     } else if (this.leader === address) this.leader = null;
-    else if (this.current === asked) this.current = (asked + 1) % this.addresses.length;
+    else if (this.currentNodeIndex === nodeIndex) {
+      this.currentNodeIndex = (nodeIndex + 1) % this.addresses.length;
+    }
   }
 }
 
@@ -240,15 +253,18 @@ const readMemberState = readerOf(protocol.memberStateCodec, "member state");
 const readStatus = readerOf(protocol.nodeStatusCodec, "status");
 const readOutcomes = readerOf(protocol.outcomesCodec, "outcomes");
 
-async function askStatus(caller: Caller, address: string, deadlineMs: number) {
+async function fetchStatus(caller: Caller, address: string, deadlineMs: number) {
   return readStatus(await caller.call(address, protocol.STATUS_METHOD, null, { deadlineMs }));
 }
 
-/** An answer that cannot be read says nothing about what was done: that is not `malformed`. */
-function readerOf<T>(codec: Codec<T>, thing: string): (result: Packable) => T {
+/**
+ * Returns a decoder for responses. A failure is `internal` rather than `malformed`, because the
+ * request may have taken effect.
+ */
+function readerOf<T>(codec: Codec<T>, description: string): (result: Packable) => T {
   return (result) => {
     try {
-      return codec.decode(result, thing);
+      return codec.decode(result, description);
     } catch (thrown) {
       throw new TrilogError("internal", toTrilogError(thrown).message, { cause: thrown });
     }

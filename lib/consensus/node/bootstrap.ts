@@ -1,128 +1,144 @@
 /**
- * How a blank node founds a cluster or joins one.
+ * This module makes an empty node bootstrap a new cluster or join an existing one.
  *
- * *Founding*: only when every node of `--peers` is reachable and none belongs to a cluster. The
- * one with the lowest name fixes the cluster id and the first membership and has all nodes store
- * them (`prepare`); when all have, it becomes a member, and so does every node that learns that
- * another did: a member exists only if all are prepared, so there can be no second founding.
+ * Bootstrapping happens only if every node in `--peers` is reachable and none belongs to a cluster.
+ * The node with the lowest name chooses the cluster id and the first membership (the "bootstrap
+ * record") and has all nodes store it (`prepare`). It then becomes a member, and so does every node
+ * that sees another member. A member exists only after all nodes are prepared, so a second
+ * bootstrap is impossible.
  *
- * *Joining*: a blank node that meets a member never founds. It asks until the cluster's leader
- * has taken it in (`member_plan.ts`), as a learner first, with an empty membership of its own,
- * so that it cannot campaign before it has received the cluster's log.
+ * An empty node that finds a member always joins instead. It retries until the leader has admitted
+ * it as a learner (see `member_plan.ts`). It starts with an empty membership, so it cannot campaign
+ * before it has received the cluster's log.
  *
- * *Equal servers* (`growth`) know their peers by addresses alone. One founds alone where it was given no
- * peers; else only where its own address is among them. Of two founders one votes.
+ * With the `growth` option, the nodes are "interchangeable servers" that know their peers only by
+ * address, and the leader chooses the voters. Such a server bootstraps alone if it was given no
+ * peers. Otherwise it bootstraps only if its own address is among the peers. If two servers
+ * bootstrap together, only one votes.
  */
 
 import { binary, type Decoded, list, nullable, record, token, word } from "../../base/codec.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { atLevel, decodeMembership, encodeMembership, NO_MEMBERS } from "../raft/membership.ts";
+import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
 import type { RemoteIdentity } from "../net/handshake.ts";
 import type { NodeContext } from "./context.ts";
 import { type Growth, identitiesOf, votersAmong } from "./member_plan.ts";
-import { JOIN_METHOD, joinAnswerCodec, joinCodec, type JoinRequest } from "./protocol.ts";
+import { JOIN_METHOD, joinCodec, type JoinRequest, joinResponseCodec } from "./protocol.ts";
 
 export const HELLO_METHOD = "node.hello";
 export const PREPARE_METHOD = "node.prepare";
 
 const helloCodec = record({
-  /** `blank`: belongs to nothing; `prepared`: has stored a founding and waits; `member`: takes part. */
+  /**
+   * The node's state: `blank` if it belongs to no cluster, `prepared` if it has stored a bootstrap
+   * record, and `member` once it has joined.
+   */
   state: word("blank", "prepared", "member"),
   name: token,
   replicaId: token,
   address: token,
   cluster: nullable(token),
-  /** What the node replicates, such as `kv`. */
+  /** The application that the node replicates, such as `kv`. */
   role: token,
-  /** Names in the node's `--peers`, sorted: founders must agree on them. */
+  /** The sorted names in the node's `--peers`. All bootstrapping nodes must agree on them. */
   peers: list(token),
 });
 export type NodeHello = Decoded<typeof helloCodec>;
 
-/** A peer's answer, and the address of `--peers` at which it was reached from here. */
+/** A peer's response, and the address from `--peers` at which it was reached. */
 type Reached = NodeHello & { readonly reachedAt: string };
 
-/** A peer that gave no answer, and why. */
+/** A peer that did not respond. `missing` names the peer and gives the reason. */
 interface Unreached {
   readonly missing: string;
 }
 
-/** The first membership of a cluster and its permanent name. */
-export interface Founding {
+/** The bootstrap record: the permanent id of a cluster and its first membership. */
+export interface BootstrapRecord {
   readonly cluster: string;
   readonly membership: Membership;
 }
 
-const foundingCodec = record({ cluster: token, membership: binary });
+const bootstrapRecordCodec = record({ cluster: token, membership: binary });
 
-/** What a node keeps durably of its way into a cluster. */
+/** The durable bootstrap state of a node. */
 export interface BootstrapStore {
   readonly replicaId: ReplicaId;
-  /** Cluster that this node is a member of, by founding or by joining; null: blank. */
+  /** The cluster that this node is a member of, or null if it belongs to none. */
   readonly cluster: string | null;
-  /** The founding stored by `prepare`, or null. */
-  founding(): Founding | null;
-  /** Stores a founding durably; replaces an older one that never became effective. */
-  prepare(founding: Founding): void;
-  /** The prepared founding, or membership by joining `cluster`, becomes effective, durably. */
+  /** Returns the bootstrap record stored by `prepare`, or null. */
+  bootstrapRecord(): BootstrapRecord | null;
+  /** Stores a bootstrap record durably, replacing an older one that never took effect. */
+  prepare(bootstrapRecord: BootstrapRecord): void;
+  /** Durably records that this node is a member of `cluster`, through bootstrapping or joining. */
   becomeMember(cluster: string): void;
   isMember(): boolean;
 }
 
 export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" | "caller"> {
-  /** What this node replicates: nodes of another role are no peers. */
+  /**
+   * The application that this node replicates. Nodes with another role are not accepted as peers.
+   */
   readonly role: string;
   readonly store: BootstrapStore;
   readonly self: () => NodeInfo;
-  /** All nodes of `--peers`, this node included; addresses as seen from here. */
+  /**
+   * All nodes in `--peers`, including this one, with the addresses at which this node reaches them.
+   */
   readonly peers: readonly NodeInfo[];
   /** See `NodeOptions`. */
   readonly growth?: Growth | undefined;
   readonly newClusterId: () => string;
-  /** The highest level that a node takes part in; null: it has not said yet. */
+  /** Returns the highest feature level that a node supports, or null if it is not known yet. */
   readonly levelOf: (replicaId: ReplicaId) => number | null;
-  /** The node stops: give up. */
+  /** Whether the node is stopping, which ends the bootstrap. */
   readonly stopped: () => boolean;
-  /** The leader took a request and named the members. */
+  /** Called with the members when the leader has accepted a join request. */
   readonly onMembers: (nodes: Membership["nodes"]) => void;
-  /** A peer sent its identity and was reached at `address`. */
+  /** Called when a peer with this identity was reached at `address`. */
   readonly onPeer: (replicaId: ReplicaId, address: string) => void;
-  /** The node is not in a cluster, and why; each reason at most once a minute. */
+  /**
+   * Called with the reason why the node is not in a cluster yet, at most once per minute for each
+   * reason.
+   */
   readonly onWaiting?: ((reason: string) => void) | undefined;
 }
 
 const RETRY_MS = 100;
-const CALL_MS = 1_000;
-const ANNOUNCE_MS = 500;
-/** Longer than an ordinary election takes. */
-const LOCATE_MS = 2_000;
-/** What keeps a node from its cluster is repeated in the log after this long. */
-const REPEAT_MS = 60_000;
-const MOST_STATES = 64;
+const CALL_TIMEOUT_MS = 1_000;
+const ANNOUNCE_INTERVAL_MS = 500;
+/**
+ * The time without a leader after which members are searched for. It is longer than an ordinary
+ * election.
+ */
+const LOCATE_MEMBERS_AFTER_MS = 2_000;
+/** The interval at which the same reason for waiting is logged again. */
+const LOG_INTERVAL_MS = 60_000;
+const MAX_LOGGED_REASONS = 64;
 
 export class Bootstrap {
-  /** When each state was written to the log last. */
+  /** The time at which each reason was last logged. */
   private readonly loggedMs = new Map<string, number>();
   private announcedMs = -Infinity;
   private locateAtMs: number | null = null;
-  /** Why the node is not in a cluster, as far as it was seen last. */
-  waitingFor = "it asks its peers";
+  /** The latest reason why the node is not in a cluster. */
+  waitingFor = "it is contacting its peers";
 
   constructor(private readonly options: BootstrapOptions) {}
 
   /** Serves {@link HELLO_METHOD}. */
   hello(caller?: Pick<RemoteIdentity, "name" | "role">): Packable {
     const { store } = this.options;
-    if (caller?.role === "peer" && this.state() !== "member") this.noticeStranger(caller.name);
+    if (caller?.role === "peer" && this.state() !== "member") this.reportUnlistedPeer(caller.name);
     return helloCodec.encode({
       state: this.state(),
       ...this.request(),
-      cluster: store.cluster ?? store.founding()?.cluster ?? null,
+      cluster: store.cluster ?? store.bootstrapRecord()?.cluster ?? null,
       role: this.options.role,
       peers: this.peerNames(),
     });
@@ -132,27 +148,35 @@ export class Bootstrap {
     return this.options.peers.map(({ name }) => name).sort();
   }
 
-  private noticeStranger(name: string): void {
+  private reportUnlistedPeer(name: string): void {
     if (this.options.growth !== undefined || this.peerNames().includes(name)) return;
-    this.report(`${name} names this node in its --peers, and --peers here does not name ${name}`);
+    this.report(
+      `${name} lists this node in its --peers, but this node's --peers does not list ${name}`,
+    );
   }
 
-  /** Serves {@link PREPARE_METHOD}: refuses unless this node is still free. */
+  /** Serves {@link PREPARE_METHOD}. Refuses if this node already belongs to a cluster. */
   prepare(params: Packable): Packable {
-    const { cluster, membership } = foundingCodec.decode(params, "founding");
+    const { cluster, membership } = bootstrapRecordCodec.decode(params, "founding");
     const { store } = this.options;
     if (store.isMember()) {
-      throw new TrilogError("wrong_cluster", "Cannot prepare node: it belongs to a cluster");
+      throw new TrilogError(
+        "wrong_cluster",
+        "Cannot prepare node: it already belongs to a cluster",
+      );
     }
     const decoded = decodeMembership(membership);
     if (!decoded.voters.includes(store.replicaId)) {
-      throw new TrilogError("invalid_membership", "Cannot prepare node: it is not in the founding");
+      throw new TrilogError(
+        "invalid_membership",
+        "Cannot prepare node: it is not in the new cluster's first membership",
+      );
     }
     store.prepare({ cluster, membership: decoded });
     return null;
   }
 
-  /** Ends when this node is a member, by founding or by joining. */
+  /** Resolves when this node has become a member or is stopping. */
   async run(): Promise<void> {
     const { clock, store, stopped } = this.options;
     while (!store.isMember() && !stopped()) {
@@ -167,56 +191,65 @@ export class Bootstrap {
 
   private state(): NodeHello["state"] {
     if (this.options.store.isMember()) return "member";
-    return this.options.store.founding() === null ? "blank" : "prepared";
+    return this.options.store.bootstrapRecord() === null ? "blank" : "prepared";
   }
 
   /**
-   * A member that the membership lacks, or has under an old address or a former name, asks the
-   * leader. `join`: where this node leads, since a leader enters its own address. Never rejects.
+   * Asks the leader to update the membership if this node is missing from it or is listed with an
+   * outdated address or name. If this node is the leader, `join` handles the request locally. Never
+   * rejects.
    */
   async announce(membership: Membership, join?: (request: JoinRequest) => void): Promise<void> {
     const { clock, logger, growth } = this.options;
     const request = this.request();
     const { name, address, replicaId } = request;
-    const own = membership.nodes[replicaId];
-    // Of equal servers some never vote; one that takes the place of another asks until it has it.
-    const isPlaced = membership.voters.includes(replicaId) ||
+    const localNode = membership.nodes[replicaId];
+    // An interchangeable server may stay a learner forever, so it counts as admitted once it is the
+    // only identity with its name. A server that replaces another therefore keeps asking until the
+    // old identity is removed.
+    const isAdmitted = membership.voters.includes(replicaId) ||
       (growth !== undefined && identitiesOf(membership, name).length === 1);
-    if (isPlaced && own?.address === address && own.name === name) return;
-    if (clock.monotonicMs() - this.announcedMs < ANNOUNCE_MS) return;
+    if (isAdmitted && localNode?.address === address && localNode.name === name) return;
+    if (clock.monotonicMs() - this.announcedMs < ANNOUNCE_INTERVAL_MS) return;
     this.announcedMs = clock.monotonicMs();
     try {
       if (join !== undefined) return void join(request);
       const members = Object.values(membership.nodes).filter((member) => member.name !== name);
-      const answers = await Promise.all([...this.others(), ...members].map((one) => this.ask(one)));
-      await this.askToJoin(answers.filter(isReached));
+      const responses = await Promise.all(
+        [...this.otherPeers(), ...members].map((peer) => this.sendHello(peer)),
+      );
+      await this.requestToJoin(responses.filter(isReached));
     } catch (thrown) {
       const { message } = toTrilogError(thrown);
-      if (own === undefined) this.report(message);
-      else logger.debug("not recorded yet", { reason: message });
+      if (localNode === undefined) this.report(message);
+      else logger.debug("this node's membership entry is not updated yet", { reason: message });
     }
   }
 
   /**
-   * A server that stays without a leader asks who answers at the addresses of `--join`. The others may
-   * have moved while its own address is in its log already, so that {@link announce} asks nobody.
+   * Probes the addresses in `--join` if the server has had no leader for a while, because the other
+   * servers may have moved. {@link announce} would not find them, because it contacts nobody while
+   * this server's own address is correct.
    */
   locateMembers(hasLeader: boolean): void {
     const { clock, growth } = this.options;
     const nowMs = clock.monotonicMs();
     if (hasLeader) this.locateAtMs = null;
-    if (hasLeader || growth === undefined || nowMs < (this.locateAtMs ??= nowMs + LOCATE_MS)) {
+    if (
+      hasLeader || growth === undefined ||
+      nowMs < (this.locateAtMs ??= nowMs + LOCATE_MEMBERS_AFTER_MS)
+    ) {
       return;
     }
     this.locateAtMs = null;
-    for (const peer of this.others()) void this.ask(peer);
+    for (const peer of this.otherPeers()) void this.sendHello(peer);
   }
 
   private request(): JoinRequest {
     return { ...this.options.self(), replicaId: this.options.store.replicaId };
   }
 
-  private others(): readonly NodeInfo[] {
+  private otherPeers(): readonly NodeInfo[] {
     return this.options.peers.filter((peer) => !this.isSelf(peer));
   }
 
@@ -227,117 +260,148 @@ export class Bootstrap {
 
   private async attempt(): Promise<void> {
     const { store, peers, growth } = this.options;
-    const others = this.others();
-    const answers = await Promise.all(others.map((peer) => this.ask(peer)));
-    const hellos = answers.filter(isReached);
+    const otherPeers = this.otherPeers();
+    const responses = await Promise.all(otherPeers.map((peer) => this.sendHello(peer)));
+    const hellos = responses.filter(isReached);
     const member = hellos.find(({ state }) => state === "member");
-    if (member !== undefined) return await this.follow(member, hellos);
-    const missing = answers.flatMap((answer) => isReached(answer) ? [] : [answer.missing]);
+    if (member !== undefined) return await this.enterClusterOf(member, hellos);
+    const missing = responses.flatMap((response) => isReached(response) ? [] : [response.missing]);
     if (missing.length > 0) return this.report(`waiting for ${missing.join(", ")}`);
-    const isAsked = others.length < peers.length || peers.length === 0;
-    const addresses = others.map(({ address }) => address).join(", ");
-    if (!isAsked) return this.report(`waiting: ${addresses} is in no cluster, either`);
-    if (growth?.mayFound === false) {
-      return this.report("its broker has data of a cluster: it has to join a server of that one");
+    const isListed = otherPeers.length < peers.length || peers.length === 0;
+    const addresses = otherPeers.map(({ address }) => address).join(", ");
+    if (!isListed) return this.report(`waiting: ${addresses} is not in a cluster either`);
+    if (growth?.mayBootstrap === false) {
+      return this.report(
+        "its broker has data from an existing cluster, so it must join a server of that " +
+          "cluster",
+      );
     }
     const names = this.peerNames().join(",");
-    const dissenter = hellos.find((hello) => hello.peers.join() !== names);
-    if (dissenter !== undefined) {
-      const { name, peers } = dissenter;
+    const mismatched = hellos.find((hello) => hello.peers.join() !== names);
+    if (mismatched !== undefined) {
+      const { name, peers } = mismatched;
       const flag = growth === undefined ? "--peers" : "--join";
-      const state = `${names} here, ${peers.join()} at ${name}`;
+      const state = `this node lists ${names}, but ${name} lists ${peers.join()}`;
       return this.report(`${flag} must name the same nodes everywhere: ${state}`);
     }
     const [lowest] = this.peerNames();
-    const founder = peers.find(({ name }) => name === lowest);
-    if (founder !== undefined && !this.isSelf(founder)) {
-      return this.report(`waiting for ${lowest} to found the cluster`);
+    const coordinator = peers.find(({ name }) => name === lowest);
+    if (coordinator !== undefined && !this.isSelf(coordinator)) {
+      return this.report(`waiting for ${lowest} to bootstrap the cluster`);
     }
-    const own = helloCodec.decode(this.hello(), "own hello");
-    const twin = hellos.find(({ name }) => name === own.name);
-    if (twin !== undefined) {
-      return this.report(`${twin.reachedAt} has the name ${own.name}, too: give one another --id`);
+    const localNode = helloCodec.decode(this.hello(), "own hello");
+    const sameName = hellos.find(({ name }) => name === localNode.name);
+    if (sameName !== undefined) {
+      return this.report(
+        `${sameName.reachedAt} also has the name ${localNode.name}; give one of them a different --id`,
+      );
     }
     const voters = growth === undefined ? hellos.length : votersAmong(hellos.length + 1) - 1;
-    const founders = hellos.slice(0, voters);
-    await this.found(this.plan([own, ...founders]), founders.map(({ reachedAt }) => reachedAt));
-    store.becomeMember(store.founding()!.cluster);
+    const otherVoters = hellos.slice(0, voters);
+    await this.prepareAll(
+      this.plan([localNode, ...otherVoters]),
+      otherVoters.map(({ reachedAt }) => reachedAt),
+    );
+    store.becomeMember(store.bootstrapRecord()!.cluster);
   }
 
-  /** A founding stored before a crash is taken up again if it still names exactly these nodes. */
-  private plan(nodes: readonly NodeHello[]): Founding {
+  /**
+   * Returns the bootstrap record for these nodes. A record stored before a crash is reused if it
+   * names exactly the same nodes.
+   */
+  private plan(nodes: readonly NodeHello[]): BootstrapRecord {
     const ids = nodes.map(({ replicaId }) => replicaId).sort();
     const level = Math.min(...ids.map((id) => this.options.levelOf(id) ?? FIRST_LEVEL));
-    const earlier = this.options.store.founding();
-    const isSame = ids.join() === earlier?.membership.voters.join();
-    if (earlier !== null && isSame && levelOf(earlier.membership) <= level) return earlier;
+    const storedRecord = this.options.store.bootstrapRecord();
+    const isSame = ids.join() === storedRecord?.membership.voters.join();
+    if (storedRecord !== null && isSame && levelOf(storedRecord.membership) <= level) {
+      return storedRecord;
+    }
     const infos = nodes.map(({ replicaId, name, address }) => [replicaId, { name, address }]);
     const membership = { ...NO_MEMBERS, voters: ids, nodes: Object.fromEntries(infos) };
-    return { cluster: this.options.newClusterId(), membership: atLevel(membership, level) };
+    return { cluster: this.options.newClusterId(), membership: withLevel(membership, level) };
   }
 
-  private async found(founding: Founding, others: readonly string[]): Promise<void> {
+  private async prepareAll(
+    bootstrapRecord: BootstrapRecord,
+    otherPeers: readonly string[],
+  ): Promise<void> {
     const { store, caller, logger } = this.options;
-    store.prepare(founding);
-    const { cluster, membership } = founding;
-    const params = foundingCodec.encode({ cluster, membership: encodeMembership(membership) });
-    const options = { deadlineMs: CALL_MS };
+    store.prepare(bootstrapRecord);
+    const { cluster, membership } = bootstrapRecord;
+    const params = bootstrapRecordCodec.encode({
+      cluster,
+      membership: encodeMembership(membership),
+    });
+    const options = { deadlineMs: CALL_TIMEOUT_MS };
     await Promise.all(
-      others.map((address) => caller.call(address, PREPARE_METHOD, params, options)),
+      otherPeers.map((address) => caller.call(address, PREPARE_METHOD, params, options)),
     );
     const members = Object.values(membership.nodes).map(({ name }) => name).sort().join(",");
-    logger.info("founded the cluster", { cluster, members });
+    logger.info("bootstrapped the cluster", { cluster, members });
   }
 
-  /** Another node is a member: the prepared founding is in force, or this node has to be added. */
-  private async follow({ cluster }: Reached, answers: readonly Reached[]): Promise<void> {
+  /**
+   * Enters the cluster of an existing member, either through the prepared bootstrap record or by
+   * joining.
+   */
+  private async enterClusterOf({ cluster }: Reached, responses: readonly Reached[]): Promise<void> {
     const { store, logger } = this.options;
     if (cluster === null) return;
-    const founding = store.founding();
-    if (founding?.cluster === cluster && founding.membership.voters.includes(store.replicaId)) {
-      logger.info("the founding is in force", { cluster });
+    const bootstrapRecord = store.bootstrapRecord();
+    if (
+      bootstrapRecord?.cluster === cluster &&
+      bootstrapRecord.membership.voters.includes(store.replicaId)
+    ) {
+      logger.info("the prepared bootstrap has taken effect", { cluster });
       store.becomeMember(cluster);
       return;
     }
     try {
-      await this.askToJoin(answers);
+      await this.requestToJoin(responses);
     } catch (thrown) {
       const { message } = toTrilogError(thrown);
-      return this.report(`asking to be taken into cluster ${cluster}: ${message}`);
+      return this.report(`asking to join cluster ${cluster}: ${message}`);
     }
     store.becomeMember(cluster);
     logger.info("joined the cluster", { cluster });
   }
 
   /**
-   * The leader takes the request. The others refuse it and name the leader, which is asked next,
-   * whether `--peers` names it or not.
+   * Sends a join request to the members. Followers refuse it and name the leader, which is tried
+   * next even if it is not in `--peers`.
    */
-  private async askToJoin(answers: readonly Reached[]): Promise<void> {
+  private async requestToJoin(responses: readonly Reached[]): Promise<void> {
     const params = joinCodec.encode(this.request());
-    const asked = new Set<string>();
+    const triedAddresses = new Set<string>();
     const errors: TrilogError[] = [];
-    let next = answers.flatMap(({ state, reachedAt }) => state === "member" ? [reachedAt] : []);
+    let next = responses.flatMap(({ state, reachedAt }) => state === "member" ? [reachedAt] : []);
     while (next.length > 0) {
-      for (const address of next) asked.add(address);
-      const refusals = await Promise.all(next.map((address) => this.askLeader(address, params)));
+      for (const address of next) triedAddresses.add(address);
+      const refusals = await Promise.all(
+        next.map((address) => this.sendJoinRequest(address, params)),
+      );
       if (refusals.includes(null)) return;
       errors.push(...refusals.filter((refusal) => refusal !== null));
-      const named = refusals.flatMap((refusal) => refusal?.leader ?? []);
-      next = [...new Set(named)].filter((address) => !asked.has(address));
+      const leaderAddresses = refusals.flatMap((refusal) => refusal?.leader ?? []);
+      next = [...new Set(leaderAddresses)].filter((address) => !triedAddresses.has(address));
     }
-    // What the leader says is more than that the others are not it.
+    // The leader's refusal is more informative than a follower's `not_leader`.
     const refusal = errors.find(({ code }) => code !== "not_leader") ?? errors[0];
     if (refusal !== undefined) throw refusal;
     throw new TrilogError("unavailable", "Cannot join the cluster: no member answers");
   }
 
-  /** Null where the request was taken. */
-  private async askLeader(address: string, params: Packable): Promise<TrilogError | null> {
+  /**
+   * Sends a join request to one address. Returns the refusal, or null if the request was accepted.
+   */
+  private async sendJoinRequest(address: string, params: Packable): Promise<TrilogError | null> {
     try {
       const { caller, onMembers } = this.options;
-      const answer = await caller.call(address, JOIN_METHOD, params, { deadlineMs: CALL_MS });
-      const { membership } = joinAnswerCodec.decode(answer, "join answer");
+      const response = await caller.call(address, JOIN_METHOD, params, {
+        deadlineMs: CALL_TIMEOUT_MS,
+      });
+      const { membership } = joinResponseCodec.decode(response, "join answer");
       onMembers(decodeMembership(membership).nodes);
       return null;
     } catch (thrown) {
@@ -345,38 +409,40 @@ export class Bootstrap {
     }
   }
 
-  private async ask(peer: NodeInfo): Promise<Reached | Unreached> {
+  private async sendHello(peer: NodeInfo): Promise<Reached | Unreached> {
     const { caller, onPeer, growth, role } = this.options;
     try {
-      const answer = await caller.call(peer.address, HELLO_METHOD, null, { deadlineMs: CALL_MS });
-      const hello = helloCodec.decode(answer, "hello");
+      const response = await caller.call(peer.address, HELLO_METHOD, null, {
+        deadlineMs: CALL_TIMEOUT_MS,
+      });
+      const hello = helloCodec.decode(response, "hello");
       if (growth === undefined && hello.name !== peer.name) {
-        return { missing: `${peer.name}: ${hello.name} is at ${peer.address}` };
+        return { missing: `${peer.name}: the node at ${peer.address} is named ${hello.name}` };
       }
       if (hello.role !== role) {
-        const state = `it is of role ${hello.role}, this node is of role ${role}`;
+        const state = `it has the role ${hello.role}, but this node has the role ${role}`;
         return { missing: `${peer.name}: ${state}` };
       }
       onPeer(hello.replicaId, peer.address);
       return { ...hello, reachedAt: peer.address };
     } catch (thrown) {
-      return { missing: `${peer.name} at ${peer.address} (${stateOf(toTrilogError(thrown))})` };
+      return { missing: `${peer.name} at ${peer.address} (${errorReason(toTrilogError(thrown))})` };
     }
   }
 
-  /** Logs what the node waits for, each state at most once a minute. */
+  /** Logs what the node is waiting for, at most once per minute for each reason. */
   private report(state: string): void {
     this.waitingFor = state;
     const nowMs = this.options.clock.monotonicMs();
     const loggedMs = this.loggedMs.get(state);
-    if (loggedMs !== undefined && nowMs - loggedMs < REPEAT_MS) return;
-    if (this.loggedMs.size >= MOST_STATES) this.loggedMs.clear();
+    if (loggedMs !== undefined && nowMs - loggedMs < LOG_INTERVAL_MS) return;
+    if (this.loggedMs.size >= MAX_LOGGED_REASONS) this.loggedMs.clear();
     this.loggedMs.set(state, nowMs);
     this.options.logger.info(`not in a cluster yet: ${state}`);
     this.options.onWaiting?.(state);
   }
 }
 
-function isReached(answer: Reached | Unreached): answer is Reached {
-  return !("missing" in answer);
+function isReached(response: Reached | Unreached): response is Reached {
+  return !("missing" in response);
 }

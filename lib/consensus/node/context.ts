@@ -1,4 +1,7 @@
-/** What the services of a node have of it, and how they find the leader. */
+/**
+ * This module defines the context that a node shares with its services, and how they find the
+ * leader.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { TrilogError } from "../../base/errors.ts";
@@ -11,13 +14,13 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly caller: Caller;
-  /** The group's replica here; null while the node has not joined a cluster yet. */
+  /** Returns the local replica, or null if the node has not joined a cluster yet. */
   readonly replica: () => Replica | null;
-  /** Address to dial for a member of the group. */
+  /** Returns the address at which to dial a member. */
   readonly addressOf: (id: ReplicaId) => string | undefined;
 }
 
-/** The replica here if it leads, else the address of the one that does. */
+/** Returns the local replica if it is the leader, and otherwise the leader's address. */
 export function findLeader(
   context: NodeContext,
   unavailable: (state: string) => TrilogError,

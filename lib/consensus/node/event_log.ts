@@ -1,13 +1,13 @@
 /**
- * The events of a node's consensus in its log: elections, heartbeats and leases, what was
- * appended and committed. It only watches what goes into the core and what comes out. Changes of
- * state are a line each at info; what happens with every request or heartbeat is written at most
- * once a second for each kind, with a count, and one by one at debug (`paced_log.ts`).
+ * This module logs a node's Raft events: elections, heartbeats, leases, appends and commits. It
+ * only observes the input and output of the Raft core. Each state change is logged at info level.
+ * Frequent events are logged at most once per second for each kind, with a count, and individually
+ * at debug level (see `rate_limited_log.ts`).
  */
 
 import type { Clock } from "../../base/clock.ts";
 import type { LogFields, Logger } from "../../base/logger.ts";
-import { PacedLog } from "../../base/paced_log.ts";
+import { RateLimitedLog } from "../../base/rate_limited_log.ts";
 import type { Raft } from "../raft/raft.ts";
 import {
   type Entry,
@@ -21,23 +21,23 @@ import {
 import type { ReplicaObserver } from "../multiraft/replica_types.ts";
 import { commandsOf } from "./sessions.ts";
 
-/** How a system words its own requests; text without line breaks. */
-export interface EventWords {
+/** Formats an application's requests as single lines of text. */
+export interface RequestFormatter {
   command(command: Uint8Array): string;
-  question(question: Uint8Array): string;
+  query(query: Uint8Array): string;
 }
 
 export interface EventLogOptions {
   readonly logger: Logger;
   readonly clock: Clock;
-  readonly words: EventWords;
+  readonly formatter: RequestFormatter;
   readonly heartbeatMs: number;
-  /** Sees the same inputs first. */
+  /** An observer that receives the same inputs first. */
   readonly inner?: Pick<ReplicaObserver, "stepped">;
 }
 
-/** A follower that was not heard for this many heartbeats did not answer. */
-const SILENT_HEARTBEATS = 2;
+/** A follower counts as failed after this many heartbeat intervals without a response. */
+const MAX_MISSED_HEARTBEATS = 2;
 
 export class EventLog implements ReplicaObserver {
   readonly logsLeadership = true;
@@ -45,24 +45,27 @@ export class EventLog implements ReplicaObserver {
   private term = 0;
   private nowMs = 0;
   private lastRound = 0;
-  /** Since when this leader has been sending heartbeats. */
-  private speakingSinceMs = 0;
-  /** When each member last answered this leader, and when its silence was last logged. */
-  private readonly heardMs = new Map<ReplicaId, number>();
-  private readonly loggedSilentMs = new Map<ReplicaId, number>();
+  /** The time since which this leader has been sending heartbeats. */
+  private heartbeatingSinceMs = 0;
+  /**
+   * The time of each member's last message. The next map holds the time at which its timeout was
+   * last logged.
+   */
+  private readonly lastContactMs = new Map<ReplicaId, number>();
+  private readonly timeoutLoggedMs = new Map<ReplicaId, number>();
 
-  /** What happens often. */
-  private readonly paced: PacedLog;
+  /** The rate-limited log for frequent events. */
+  private readonly rateLimitedLog: RateLimitedLog;
 
   constructor(private readonly options: EventLogOptions) {
-    this.paced = new PacedLog(options.logger, options.clock);
+    this.rateLimitedLog = new RateLimitedLog(options.logger, options.clock);
   }
 
   stepped(input: Input, raft: Raft, nowMs: number): void {
     this.options.inner?.stepped(input, raft, nowMs);
     this.nowMs = nowMs;
-    if (input.kind === "message") this.heardMs.set(input.message.from, nowMs);
-    else if (input.kind === "resume") this.speakingSinceMs = nowMs;
+    if (input.kind === "message") this.lastContactMs.set(input.message.from, nowMs);
+    else if (input.kind === "resume") this.heartbeatingSinceMs = nowMs;
     else if (input.kind === "peer_unreachable") {
       this.logFailure(nameOf(raft, input.peer), "unreachable");
     }
@@ -77,8 +80,8 @@ export class EventLog implements ReplicaObserver {
   ready(ready: Ready, raft: Raft): void {
     this.logCampaign(ready);
     this.logHeartbeat(ready.messages, raft);
-    for (const message of ready.messages) this.logAnswer(message, raft);
-    for (const message of ready.messagesAfterSync) this.logAnswer(message, raft);
+    for (const message of ready.messages) this.logResponse(message, raft);
+    for (const message of ready.messagesAfterSync) this.logResponse(message, raft);
     for (const entry of ready.committed) this.logCommit(entry);
   }
 
@@ -92,7 +95,7 @@ export class EventLog implements ReplicaObserver {
 
   private logLeadership(raft: Raft): void {
     this.lastRound = 0;
-    this.speakingSinceMs = this.nowMs;
+    this.heartbeatingSinceMs = this.nowMs;
     this.log("became leader", { term: this.term });
     const waitMs = (raft.leaseWaitUntilMs ?? 0) - this.nowMs;
     if (waitMs <= 0) return;
@@ -100,78 +103,89 @@ export class EventLog implements ReplicaObserver {
   }
 
   private logCampaign({ messages, messagesAfterSync }: Ready): void {
-    const asked = messages.find(({ kind }) => kind === "vote_request");
-    if (asked !== undefined) {
-      this.log("the election timer ran out, asking for pre-votes", { term: asked.term });
+    const preVoteRequest = messages.find(({ kind }) => kind === "vote_request");
+    if (preVoteRequest !== undefined) {
+      this.log("the election timer ran out, asking for pre-votes", { term: preVoteRequest.term });
     }
     const campaign = messagesAfterSync.find(({ kind }) => kind === "vote_request");
     if (campaign !== undefined) this.log("asking for votes", { term: campaign.term });
   }
 
   private logHeartbeat(messages: readonly Message[], raft: Raft): void {
-    const beats = messages.filter((message) => message.kind === "heartbeat_request")
+    const heartbeats = messages.filter((message) => message.kind === "heartbeat_request")
       .filter(({ round }) => round > this.lastRound);
-    if (beats.length === 0) return;
-    const [{ round, leaseMs }] = beats;
+    if (heartbeats.length === 0) return;
+    const [{ round, leaseMs }] = heartbeats;
     this.lastRound = round;
     const { membership } = raft;
-    const to = () => beats.map((beat) => nameOf({ membership }, beat.to)).join(",");
+    const to = () => heartbeats.map((heartbeat) => nameOf({ membership }, heartbeat.to)).join(",");
     const renewing = leaseMs > 0 ? " and renewing the lease" : "";
     const fields = () => ({ to: to(), round, leaseMs: leaseMs > 0 ? leaseMs : undefined });
-    this.paced.write(`sending a heartbeat${renewing}`, fields);
-    for (const beat of beats) this.logSilence(beat.to, raft);
+    this.rateLimitedLog.write(`sending a heartbeat${renewing}`, fields);
+    for (const heartbeat of heartbeats) this.logTimeout(heartbeat.to, raft);
   }
 
-  /** A message has no answer of its own: a follower that says nothing for long has failed. */
-  private logSilence(to: ReplicaId, raft: Raft): void {
-    const silentMs = this.nowMs - Math.max(this.heardMs.get(to) ?? 0, this.speakingSinceMs);
-    if (silentMs < SILENT_HEARTBEATS * this.options.heartbeatMs) return;
-    const loggedMs = this.loggedSilentMs.get(to) ?? -Infinity;
+  /**
+   * Logs a failed RPC for a follower that has not responded for a while. Individual messages have
+   * no timeouts.
+   */
+  private logTimeout(to: ReplicaId, raft: Raft): void {
+    const elapsedMs = this.nowMs -
+      Math.max(this.lastContactMs.get(to) ?? 0, this.heartbeatingSinceMs);
+    if (elapsedMs < MAX_MISSED_HEARTBEATS * this.options.heartbeatMs) return;
+    const loggedMs = this.timeoutLoggedMs.get(to) ?? -Infinity;
     if (this.nowMs - loggedMs < this.options.heartbeatMs) return;
-    this.loggedSilentMs.set(to, this.nowMs);
-    this.logFailure(nameOf(raft, to), `no answer for ${Math.round(silentMs)} ms`);
+    this.timeoutLoggedMs.set(to, this.nowMs);
+    this.logFailure(nameOf(raft, to), `no answer for ${Math.round(elapsedMs)} ms`);
   }
 
   private logFailure(to: string, reason: string): void {
-    this.paced.write("an RPC failed", () => ({ to, reason }), to);
+    this.rateLimitedLog.write("an RPC failed", () => ({ to, reason }), to);
   }
 
-  private logAnswer(message: Message, raft: Raft): void {
-    const { paced } = this;
+  private logResponse(message: Message, raft: Raft): void {
+    const { rateLimitedLog } = this;
     const to = nameOf(raft, message.to);
     switch (message.kind) {
       case "vote_response": {
-        const what = message.preVote ? "pre-vote" : "vote";
-        const answer = message.granted ? "granted" : "denied";
-        return this.log(`${what} ${answer}`, { for: to, term: message.requestTerm });
+        const voteKind = message.preVote ? "pre-vote" : "vote";
+        const response = message.granted ? "granted" : "denied";
+        return this.log(`${voteKind} ${response}`, { for: to, term: message.requestTerm });
       }
       case "append_response": {
         const { match, prevIndex: after } = message;
         return match === null
-          ? paced.write("AppendEntries rejected", () => ({ from: to, after }))
-          : paced.write("AppendEntries accepted", () => ({ from: to, upTo: match }), "entries");
+          ? rateLimitedLog.write("AppendEntries rejected", () => ({ from: to, after }))
+          : rateLimitedLog.write(
+            "AppendEntries accepted",
+            () => ({ from: to, upTo: match }),
+            "entries",
+          );
       }
       case "heartbeat_response": {
-        const answer = raft.leader === message.to ? "accepted" : "rejected";
+        const response = raft.leader === message.to ? "accepted" : "rejected";
         const fields = () => ({ from: to, heartbeat: message.round });
-        return paced.write(`AppendEntries ${answer}`, fields, "heartbeat");
+        return rateLimitedLog.write(`AppendEntries ${response}`, fields, "heartbeat");
       }
     }
   }
 
   private logCommit(entry: Entry): void {
-    const as = this.role === "leader" ? "leader" : "follower";
+    const role = this.role === "leader" ? "leader" : "follower";
     const { index, term } = entry;
-    this.paced.write(`entry committed as ${as}`, () => ({ index, term, ...this.contentOf(entry) }));
+    this.rateLimitedLog.write(
+      `entry committed as ${role}`,
+      () => ({ index, term, ...this.contentOf(entry) }),
+    );
   }
 
-  /** The last command of an entry, and how many there are. */
+  /** Returns log fields with the last command of an entry and the number of its commands. */
   private contentOf({ kind, data }: Entry): LogFields {
     if (kind === EntryKind.noop) return { entry: "no-op" };
     if (kind === EntryKind.membership) return { entry: "membership" };
     const commands = commandsOf(data);
     if (commands.length === 0) return { entry: "session" };
-    const entry = this.options.words.command(commands[commands.length - 1]);
+    const entry = this.options.formatter.command(commands[commands.length - 1]);
     return commands.length === 1 ? { entry } : { entry, commands: commands.length };
   }
 
@@ -180,7 +194,7 @@ export class EventLog implements ReplicaObserver {
   }
 }
 
-/** A member's name; the identity where it is no member. */
+/** Returns a member's name, or the id if it is not a member. */
 function nameOf({ membership }: Pick<Raft, "membership">, id: ReplicaId): string {
   return membership.nodes[id]?.name ?? id;
 }

@@ -1,106 +1,125 @@
 /**
- * Commands and questions to a replicated machine from any of its nodes. A command goes to the
- * leader wherever that is, under this node's own session, so repeating it after a lost answer or a
- * change of leader is harmless; a question is answered as the {@link ReadMode} says.
+ * This module runs commands and queries against a replicated state machine from any of its nodes. A
+ * command is forwarded to the leader under this node's session, so it is safe to retry after a lost
+ * response or a leader change. A query is answered according to the {@link ReadMode}.
  *
- * Every call ends within its deadline. `unavailable` promises that nothing happened and nothing
- * will; `outcome_unknown` says that the command was handed to a leader whose answer is missing.
+ * Every call ends within its deadline. `unavailable` guarantees that the command has no effect, now
+ * or later. `outcome_unknown` means that a leader may have received the command but did not
+ * respond.
  */
 
 import { binary, record } from "../../base/codec.ts";
-import { Backoff, type PauseRange } from "../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../base/backoff.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
-import { Retry, within } from "../../base/retry.ts";
+import { Retry, withTimeout } from "../../base/retry.ts";
 import type { Replica } from "../multiraft/replica.ts";
-import { Answering, weightOf } from "./answers.ts";
+import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
 import type { NodeContext } from "./context.ts";
 import {
   openedSession,
   openSessionCommand,
-  sessionAnswers,
   sessionCommand,
   type SessionId,
+  sessionResponses,
 } from "./sessions.ts";
 import { SessionWindow } from "./session_window.ts";
-import { answerOf, type Outcome, TurnBatches } from "./turn_batches.ts";
+import { type Outcome, responseOf, TurnBatches } from "./turn_batches.ts";
 
 /**
- * How questions are answered. `index`: by any node, after asking the leader for a read index.
- * `lease`: by the leader only, from its state and clock alone while it holds the lease, else as by
- * `index`; other nodes name the leader. `stale`: by any node from its present state.
+ * The way in which queries are answered:
+ * - `index`: Any node answers after obtaining a read index from the leader.
+ * - `lease`: Only the leader answers, and other nodes redirect to it. It reads locally while it
+ *   holds the lease, and otherwise uses a read index.
+ * - `stale`: Any node answers from its current state.
  */
 export type ReadMode = "index" | "lease" | "stale";
 
 export interface GroupServiceOptions extends Omit<NodeContext, "logger"> {
   readonly random: Random;
-  /** What the node waits for while there is no replica. */
+  /** Returns what the node is waiting for while it has no replica. */
   readonly waitingFor?: () => string;
-  /** Default: `index`. */
+  /** The read mode. The default is `index`. */
   readonly reads?: ReadMode | undefined;
 }
 
-/** Method by which a node hands an enveloped command to the leader's node. */
+/** The method with which a node forwards a session command to the leader. */
 export const PROPOSE_METHOD = "group.propose";
 const proposeCodec = record({ command: binary });
 
-/** Wait before a repeat: drawn from this range and doubled up to the longest. */
-const PAUSES: PauseRange = { firstMs: 4, longestMs: 60 };
-/** A leader that does not answer for this long is asked again, or another one is. */
+/** The range of the exponential backoff between retries. */
+const RETRY_BACKOFF: BackoffRange = { firstMs: 4, longestMs: 60 };
+/** The timeout of one attempt to reach the leader. */
 const ATTEMPT_MS = 1_500;
-/** Time for one command or question, all its repeats included: what was promised, less the way. */
-const DEADLINE_MS = limits.answerMs - 500;
-/** One that no frame to a follower can hold would end the leader's process. */
-const LONGEST_COMMAND_BYTES = limits.peerFrameBytes - limits.appendBytes;
-/** Commands that wait, and questions that do: what begins below this may go beyond it. */
-const MOST_WAITING_BYTES = 2 * limits.uncommittedBytes;
-/** About what a call takes while it waits, beside its content. */
+/**
+ * The default deadline of a command or query, including retries. It is the documented maximum
+ * response time minus a margin for the network.
+ */
+const DEADLINE_MS = limits.responseMs - 500;
+/**
+ * The maximum size of a command. One that does not fit into a frame to a follower would crash the
+ * leader.
+ */
+const MAX_COMMAND_BYTES = limits.peerFrameBytes - limits.appendBytes;
+/**
+ * The memory limit for pending commands, and separately for pending queries. A request admitted
+ * below the limit may exceed it.
+ */
+const MAX_PENDING_BYTES = 2 * limits.uncommittedBytes;
+/** The approximate memory overhead of a pending call. */
 const CALL_BYTES = 3 * 1024;
 
 export class GroupService {
   private session: Promise<SessionId> | null = null;
-  /** The session of the last opening that succeeded; null while none is usable. */
-  private opened: SessionId | null = null;
+  /** The last session that was opened, or null while none is usable. */
+  private openedSessionId: SessionId | null = null;
   private readonly window: SessionWindow;
 
   private readonly commandBatches: TurnBatches;
-  private readonly questionBatches: TurnBatches;
+  private readonly queryBatches: TurnBatches;
   private readonly staleBatches: TurnBatches;
-  private readonly answering: Answering;
-  /** What those take that have no outcome yet. Commands that wait for a quorum keep no question out. */
-  private readonly waitingBytes = { commands: 0, questions: 0 };
+  private readonly queryRunner: QueryRunner;
+  /**
+   * The memory held by pending requests. It is counted separately, so that commands waiting for a
+   * quorum do not block queries.
+   */
+  private readonly waitingBytes = { commands: 0, queries: 0 };
 
   constructor(private readonly options: GroupServiceOptions) {
-    const { clock, reads = "index" } = options;
+    const { clock, reads: readMode = "index" } = options;
     this.window = new SessionWindow(clock);
-    this.answering = new Answering(clock);
+    this.queryRunner = new QueryRunner(clock);
     this.commandBatches = new TurnBatches(
       clock,
       { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands },
-      (commands, endMs) => this.runTogether(commands, endMs),
+      (commands, endMs) => this.runCommandBatch(commands, endMs),
     );
     const unbounded = { bytes: Infinity, count: Infinity };
-    const answerBy = (mode: ReadMode) =>
-      new TurnBatches(clock, unbounded, (asked, endMs) => this.answerTogether(asked, mode, endMs));
-    this.questionBatches = answerBy(reads);
-    this.staleBatches = answerBy("stale");
+    const batchesFor = (mode: ReadMode) =>
+      new TurnBatches(
+        clock,
+        unbounded,
+        (queries, endMs) => this.runQueryBatch(queries, mode, endMs),
+      );
+    this.queryBatches = batchesFor(readMode);
+    this.staleBatches = batchesFor("stale");
   }
 
   /**
-   * Runs a command exactly once; resolves with the machine's answer. `deadlineMs` is the time for
-   * it where that is not the usual one.
+   * Runs a command exactly once and resolves with the state machine's response. `deadlineMs`
+   * overrides the default timeout.
    */
   async command(command: Uint8Array, deadlineMs: number = DEADLINE_MS): Promise<Packable> {
-    return answerOf(await this.commands([command], deadlineMs));
+    return responseOf(await this.commands([command], deadlineMs));
   }
 
   /**
-   * The same for several commands. Their outcomes are in their order, but they may take effect in
-   * any: they are a client's concurrent calls, and may go into several entries. Rejects with
-   * `overloaded` where those that wait take too much memory.
+   * Runs several commands exactly once. The outcomes are in the order of the commands, but the
+   * commands may take effect in any order, because they may be split across entries. Rejects with
+   * `overloaded` if pending commands use too much memory.
    */
   commands(
     commands: readonly Uint8Array[],
@@ -109,36 +128,36 @@ export class GroupService {
     return this.add("commands", this.commandBatches, commands, deadlineMs);
   }
 
-  /** Answers a question about the state; `stale` takes whatever this node has. */
+  /** Runs a query. With `stale`, it uses this node's current state even if that is outdated. */
   async query(
-    question: Uint8Array,
+    query: Uint8Array,
     stale: boolean = false,
     deadlineMs: number = DEADLINE_MS,
   ): Promise<Packable> {
-    return answerOf(await this.queries([question], stale, deadlineMs));
+    return responseOf(await this.queries([query], stale, deadlineMs));
   }
 
-  /** The same for several questions: one read index serves all that a turn brings. */
+  /** Runs several queries. All queries of one event-loop turn share one read index. */
   queries(
-    questions: readonly Uint8Array[],
+    queries: readonly Uint8Array[],
     stale: boolean = false,
     deadlineMs: number = DEADLINE_MS,
   ): Promise<readonly Outcome[]> {
-    const batches = stale ? this.staleBatches : this.questionBatches;
-    return this.add("questions", batches, questions, deadlineMs);
+    const batches = stale ? this.staleBatches : this.queryBatches;
+    return this.add("queries", batches, queries, deadlineMs);
   }
 
   private async add(
-    kind: "commands" | "questions",
+    kind: "commands" | "queries",
     batches: TurnBatches,
     contents: readonly Uint8Array[],
     deadlineMs: number,
   ): Promise<readonly Outcome[]> {
-    if (this.waitingBytes[kind] >= MOST_WAITING_BYTES) {
-      const state = "those that wait take all the memory for them";
-      throw new TrilogError("overloaded", `Cannot take request: ${state}`);
+    if (this.waitingBytes[kind] >= MAX_PENDING_BYTES) {
+      const state = "too much memory is held by pending requests";
+      throw new TrilogError("overloaded", `Cannot accept request: ${state}`);
     }
-    const bytes = CALL_BYTES + weightOf(contents);
+    const bytes = CALL_BYTES + estimatedBytesOf(contents);
     this.waitingBytes[kind] += bytes;
     try {
       return await batches.add(contents, this.options.clock.monotonicMs() + deadlineMs);
@@ -147,8 +166,8 @@ export class GroupService {
     }
   }
 
-  /** Makes one entry of many commands. */
-  private async runTogether(
+  /** Replicates many commands as one log entry. */
+  private async runCommandBatch(
     commands: readonly Uint8Array[],
     endMs: number,
   ): Promise<readonly Packable[]> {
@@ -158,97 +177,109 @@ export class GroupService {
         return await this.runInSession(session, commands, endMs);
       } catch (thrown) {
         const error = toTrilogError(thrown);
-        // The group forgot the session before these commands were ever handed over under it.
+        // The session expired before these commands were ever sent under it, so they can be retried
+        // in a new one.
         if (error.code !== "session_expired") throw error;
-        if (this.opened === session) this.opened = this.session = null;
+        if (this.openedSessionId === session) this.openedSessionId = this.session = null;
       }
     }
   }
 
-  private async answerTogether(
-    questions: readonly Uint8Array[],
-    reads: ReadMode,
+  private async runQueryBatch(
+    queries: readonly Uint8Array[],
+    readMode: ReadMode,
     endMs: number,
   ): Promise<readonly Outcome[]> {
     try {
-      if (reads === "lease") return await this.answerUnderLease(questions, endMs);
-      return await this.repeat(endMs, async () => {
+      if (readMode === "lease") return await this.queryUnderLease(queries, endMs);
+      return await this.withRetries(endMs, async () => {
         const replica = this.replica();
-        if (reads === "index") await this.within(endMs, replica.readBarrier());
-        return await this.answering.answer({ questions, machine: replica.machine, endMs });
+        if (readMode === "index") await this.withDeadline(endMs, replica.readBarrier());
+        return await this.queryRunner.run({ queries, machine: replica.machine, endMs });
       });
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      // Reading changes nothing: whatever the reason, it is certain that nothing happened.
+      // A read has no effect, so its outcome is never unknown.
       throw error.outcomeUnknown ? this.unavailable(error) : error;
     }
   }
 
-  private async answerUnderLease(
-    questions: readonly Uint8Array[],
+  private async queryUnderLease(
+    queries: readonly Uint8Array[],
     endMs: number,
   ): Promise<readonly Outcome[]> {
-    const found = await this.repeat(endMs, () => this.leasedAnswers(questions, endMs));
-    if (!("leader" in found)) return found;
-    throw new TrilogError("not_leader", `Cannot read here: the leader is ${found.leader}`, found);
+    const result = await this.withRetries(endMs, () => this.tryLeaseRead(queries, endMs));
+    if (!("leader" in result)) return result;
+    throw new TrilogError(
+      "not_leader",
+      "Cannot read on this node: only the leader serves reads, and the leader is " +
+        `${result.leader}`,
+      result,
+    );
   }
 
   /**
-   * The answers, or the address of the node that can give them. Under a lease, too, the machine then
-   * contains all that was committed before the questions came: answers may take several turns.
+   * Returns the outcomes, or the address of the leader if this node cannot answer. After the lease
+   * check or the read barrier, the state machine contains everything that was committed before the
+   * queries arrived. The queries may therefore run over several event-loop turns, even if the lease
+   * expires meanwhile.
    */
-  private async leasedAnswers(
-    questions: readonly Uint8Array[],
+  private async tryLeaseRead(
+    queries: readonly Uint8Array[],
     endMs: number,
   ): Promise<readonly Outcome[] | { readonly leader: string }> {
     const replica = this.replica();
-    if (!replica.mayAnswerAlone) {
+    if (!replica.mayReadLocally) {
       if (!replica.isLeader) {
         const leader = replica.leaderAddress();
         if (leader !== undefined) return { leader };
         throw new TrilogError("unavailable", "Cannot read: no leader is known");
       }
-      // A transfer that failed has given the lease up for the whole term: a quorum still answers.
-      await this.within(endMs, replica.readBarrier());
+      // A failed leadership transfer disables the lease for the rest of the term, but a read index
+      // still works.
+      await this.withDeadline(endMs, replica.readBarrier());
     }
-    return await this.answering.answer({ questions, machine: replica.machine, endMs });
+    return await this.queryRunner.run({ queries, machine: replica.machine, endMs });
   }
 
-  /** Serves {@link PROPOSE_METHOD}: replicates a command that another node enveloped. */
+  /** Serves {@link PROPOSE_METHOD} by replicating another node's session command. */
   async servePropose(params: Packable): Promise<Packable> {
     return await this.propose(proposeCodec.decode(params, "proposal").command);
   }
 
-  /** Replicates an enveloped command from here; rejects where this node does not lead. */
+  /** Replicates a session command. Rejects if this node is not the leader. */
   private async propose(command: Uint8Array): Promise<Packable> {
     const { length } = command;
-    if (length > LONGEST_COMMAND_BYTES) {
-      const state = `it has ${length} bytes and the limit is ${LONGEST_COMMAND_BYTES}`;
+    if (length > MAX_COMMAND_BYTES) {
+      const state = `it has ${length} bytes and the limit is ${MAX_COMMAND_BYTES}`;
       throw new TrilogError("frame_too_large", `Cannot replicate command: ${state}`);
     }
-    return (await this.replica().propose(command)).answer;
+    return (await this.replica().propose(command)).response;
   }
 
   private async openSession(endMs: number): Promise<SessionId> {
     for (;;) {
-      const isOwn = this.session === null;
+      const isOpener = this.session === null;
       const opening = this.session ?? this.beginSession(endMs);
       try {
-        return await this.within(endMs, opening);
+        return await this.withDeadline(endMs, opening);
       } catch (thrown) {
         const error = toTrilogError(thrown);
-        // Another command had begun it, with less time left than this one has.
-        if (!isOwn && error.code !== "deadline_exceeded") continue;
-        // A session opened twice does no harm, so the user's command certainly did not happen.
+        // Another command with an earlier deadline had started opening the session, so try again.
+        if (!isOpener && error.code !== "deadline_exceeded") continue;
+        // Opening a session twice is harmless, and the user's command was certainly not sent.
         throw this.unavailable(error);
       }
     }
   }
 
-  /** Begins a session for all commands that wait for one; where that fails, the next begins another. */
+  /**
+   * Opens a session for all commands that wait for one. If that fails, the next command tries
+   * again.
+   */
   private beginSession(endMs: number): Promise<SessionId> {
     const opening = this.submit(openSessionCommand(), openedSession, endMs)
-      .then((session) => this.opened = session);
+      .then((session) => this.openedSessionId = session);
     opening.catch(() => {
       if (this.session === opening) this.session = null;
     });
@@ -260,28 +291,28 @@ export class GroupService {
     commands: readonly Uint8Array[],
     endMs: number,
   ): Promise<readonly Packable[]> {
-    const sequence = await this.window.take(endMs);
+    const sequence = await this.window.acquire(endMs);
     const lowestUnacknowledged = this.window.lowest;
     try {
       const request = sessionCommand({ session, sequence, lowestUnacknowledged, commands });
-      return await this.submit(request, sessionAnswers, endMs);
+      return await this.submit(request, sessionResponses, endMs);
     } finally {
       this.window.release(sequence);
     }
   }
 
-  /** Hands a session command to the leader until it is applied or the time is over. */
+  /** Sends a session command to the leader, retrying until it is applied or the deadline passes. */
   private submit<T>(
     command: Uint8Array,
-    read: (answer: Packable) => T,
+    read: (response: Packable) => T,
     endMs: number,
   ): Promise<T> {
-    return this.repeat(endMs, async () => read(await this.submitOnce(command, endMs)));
+    return this.withRetries(endMs, async () => read(await this.submitOnce(command, endMs)));
   }
 
   private async submitOnce(command: Uint8Array, endMs: number): Promise<Packable> {
     const replica = this.replica();
-    if (replica.isLeader) return await this.within(endMs, this.propose(command));
+    if (replica.isLeader) return await this.withDeadline(endMs, this.propose(command));
     const { leader: id } = replica.raft;
     const leader = id === null ? undefined : this.options.addressOf(id);
     if (leader === undefined) {
@@ -292,41 +323,44 @@ export class GroupService {
     return await this.options.caller.call(leader, PROPOSE_METHOD, params, { deadlineMs });
   }
 
-  /** Repeats what may be repeated, and says whether any attempt may have had an effect. */
-  private async repeat<T>(endMs: number, attempt: () => Promise<T>): Promise<T> {
+  /**
+   * Retries an attempt after retryable errors. Throws `outcome_unknown` if any failed attempt may
+   * have taken effect.
+   */
+  private async withRetries<T>(endMs: number, attempt: () => Promise<T>): Promise<T> {
     const { clock, random } = this.options;
-    const backoff = new Backoff(random, PAUSES);
+    const backoff = new Backoff(random, RETRY_BACKOFF);
     const retry = new Retry(clock, endMs);
-    const ending = await retry.run(attempt, (error) => error.retryable ? backoff.next() : null);
-    if (ending.kind === "answered") return ending.answer;
-    const error = ending.error!;
+    const result = await retry.run(attempt, (error) => error.retryable ? backoff.next() : null);
+    if (result.kind === "answered") return result.response;
+    const error = result.error!;
     if (retry.mayHaveHappened) {
-      const message = `Cannot determine the outcome of command: ${stateOf(error)}`;
+      const message = `Cannot determine the outcome of command: ${errorReason(error)}`;
       throw new TrilogError("outcome_unknown", message, { cause: error });
     }
-    throw ending.kind === "expired" ? this.unavailable(error) : error;
+    throw result.kind === "expired" ? this.unavailable(error) : error;
   }
 
-  private within<T>(endMs: number, work: Promise<T>): Promise<T> {
+  private withDeadline<T>(endMs: number, work: Promise<T>): Promise<T> {
     const { clock } = this.options;
-    const late = () =>
+    const timeoutError = () =>
       new TrilogError("deadline_exceeded", "Cannot complete request: no quorum answered");
-    return within(clock, endMs - clock.monotonicMs(), work, late);
+    return withTimeout(clock, endMs - clock.monotonicMs(), work, timeoutError);
   }
 
   private replica(): Replica {
     const replica = this.options.replica();
     if (replica !== null) return replica;
-    const reason = this.options.waitingFor?.() ?? "it asks its peers";
+    const reason = this.options.waitingFor?.() ?? "it is contacting its peers";
     const state = `this node has not joined a cluster yet, ${reason}`;
     throw new TrilogError("unavailable", `Cannot serve: ${state}`);
   }
 
   private unavailable(cause: TrilogError): TrilogError {
     if (cause.code === "disk_full") return cause;
-    const missing = this.options.replica()?.missingQuorum() ?? null;
-    if (missing === null && cause.code === "unavailable") return cause;
-    const message = `Cannot reach a quorum: ${missing ?? stateOf(cause)}`;
+    const unreachableVoters = this.options.replica()?.missingQuorum() ?? null;
+    if (unreachableVoters === null && cause.code === "unavailable") return cause;
+    const message = `Cannot reach a quorum: ${unreachableVoters ?? errorReason(cause)}`;
     return new TrilogError("unavailable", message, { cause });
   }
 }

@@ -1,8 +1,11 @@
 /**
- * The invitations of a group: names that may be taken, and where. They are replicated with the
- * sessions, so every later leader has them. An invitation admits for ten minutes; after that it
- * is kept as the record of the command that made it, so that a repeated replacement can be
- * distinguished from a new one, by the identities that it replaces.
+ * This module stores the invitations of a Raft group. An invitation allows a node with a given name
+ * and address to join. Invitations are replicated together with the sessions, so every later leader
+ * has them.
+ *
+ * An invitation is valid for ten minutes. After that it is kept as a record of the command that
+ * created it. The record lists the identities that the command replaces, which lets the leader
+ * distinguish a retry of that command from a new replacement.
  */
 
 import {
@@ -17,27 +20,32 @@ import {
 } from "../../base/codec.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 
-/** An invitation admits for this long. */
+/** The time for which an invitation is valid. */
 const INVITATION_MS = 10 * 60_000;
-/** The oldest record goes when there are more. */
-const MOST_RECORDS = 64;
+/** The number of records that are kept. The oldest is evicted first. */
+const MAX_RECORDS = 64;
 
 const fields = {
   name,
   address: token,
-  /** Name of the member that the invited node replaces; null: it is one member more. */
+  /**
+   * The name of the member that the invited node replaces, or null if the node is an additional
+   * member.
+   */
   replaces: nullable(name),
-  /** Identities of that member when the command was given. */
+  /** The identities of the replaced member at the time of the command. */
   replaced: list(token),
 };
 const inviteCodec = record(fields);
 export type InviteFields = Decoded<typeof inviteCodec>;
 
-/** `untilMs`: milliseconds since 1970, by the stamps of the log. */
+/** `untilMs` is the expiry in log time, in milliseconds since 1970. */
 const recordsCodec = list(record({ ...fields, untilMs: whole }));
 type Invitation = Decoded<typeof recordsCodec>[number];
 
-/** Content of a session machine's command that makes an invitation, or ends it (`null` fields). */
+/**
+ * The content of a session command that creates an invitation, or revokes it if `invite` is null.
+ */
 const changeCodec = record({ name, invite: nullable(binary) });
 
 export function inviteContent(invite: InviteFields): Uint8Array {
@@ -50,28 +58,31 @@ export function revokeContent(name: string): Uint8Array {
 }
 
 export class Invitations {
-  /** By name, the oldest record first. */
+  /** The records by name, oldest first. */
   private records = new Map<string, Invitation>();
 
-  /** The record for `name`, whether it still admits or not. */
+  /** Returns the record for `name`, even if it has expired. */
   get(name: string): Invitation | undefined {
     return this.records.get(name);
   }
 
-  /** The invitation of `name`, if it admits at `nowMs` (since 1970) and for a while after. */
+  /**
+   * Returns the invitation for `name` if it is valid until at least `marginMs` after `nowMs`, which
+   * is in milliseconds since 1970.
+   */
   valid(name: string, nowMs: number, marginMs: number = 0): Invitation | undefined {
     const found = this.records.get(name);
     return found !== undefined && nowMs + marginMs < found.untilMs ? found : undefined;
   }
 
-  /** Applies a command's content; `timeMs` is its stamp. Throws `malformed`. */
+  /** Applies the content of a command whose timestamp is `timeMs`. Throws `malformed`. */
   apply(content: Uint8Array, timeMs: number): void {
     const { name, invite } = changeCodec.decode(unpack(content), "invitation");
     this.records.delete(name);
     if (invite === null) return;
     const decoded = inviteCodec.decode(unpack(invite), "invitation");
     this.records.set(name, { ...decoded, untilMs: timeMs + INVITATION_MS });
-    if (this.records.size > MOST_RECORDS) {
+    if (this.records.size > MAX_RECORDS) {
       const [oldest] = this.records.keys();
       this.records.delete(oldest);
     }

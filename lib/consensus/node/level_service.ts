@@ -1,7 +1,9 @@
 /**
- * The leader raises a group's level when every member and other participant has been connected for an
- * hour and supports a higher one. Until then an upgrade can be rolled back. A request raises the level
- * at once, or names the missing servers.
+ * This module decides when to raise a Raft group's feature level. The "participants" are the
+ * group's members and any other servers that must support the level, such as brokers. The leader
+ * raises the level once every participant has supported a higher level and been connected for an
+ * hour. Until then an upgrade can be rolled back. An explicit request raises the level immediately,
+ * or reports the servers that prevent the raise.
  */
 
 import {
@@ -20,16 +22,19 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { RunningTime } from "../../base/running_time.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
-import { raise } from "../multiraft/raising.ts";
+import { raiseGroupLevel } from "../multiraft/raise_level.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { findLeader, type NodeContext } from "./context.ts";
 
-/** Served by every node; a manager asks for the right to administer the cluster before that. */
+/**
+ * The method that reads or raises the feature level. Every node serves it. A manager requires the
+ * permission to administer the cluster.
+ */
 export const LEVEL_METHOD = "group.level";
 
 export const levelRequestCodec = record({
-  /** To the highest level in which all take part. */
+  /** Whether to raise the level to the highest one that all servers support. */
   raise: flag,
   deadlineMs: whole,
 });
@@ -37,18 +42,21 @@ type LevelRequest = Decoded<typeof levelRequestCodec>;
 
 export const levelStateCodec = record({
   level: whole,
-  /** The next level that any server takes part in; null where none knows a higher one. */
+  /** The next level that any server supports, or null if none supports a higher one. */
   next: nullable(whole),
   /** Servers that do not support that level, or are not connected. */
   missing: list(record({ name: text, level: whole, connected: flag })),
-  /** When it is raised; null while a server is missing, or while there is an obstacle. */
+  /**
+   * The milliseconds until the level is raised. It is null while `missing` is not empty or
+   * `obstacle` is set.
+   */
   inMs: nullable(whole),
-  /** What stored data prevents the next level, and what to do about it. */
+  /** A description of stored data that prevents the next level, with advice. */
   obstacle: since(THIRD_LEVEL, nullable(text), null),
 });
 export type LevelState = Decoded<typeof levelStateCodec>;
 
-/** A server that the level concerns. */
+/** A server that must support the feature level. */
 export interface Participant {
   readonly name: string;
   readonly replicaId: ReplicaId;
@@ -56,28 +64,37 @@ export interface Participant {
 
 export interface LevelServiceOptions extends NodeContext {
   readonly process: Pick<ServerProcess, "levelOfPeer" | "isConnected">;
-  /** Time for which all must take part in a level; default an hour. */
+  /**
+   * The time for which all servers must support a level before it is raised. The default is an
+   * hour.
+   */
   readonly afterMs?: number | undefined;
 }
 
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 export class LevelService {
-  /** Participants beside the group's members, such as the brokers of a cluster. */
-  others: () => readonly Participant[] = () => [];
-  /** What stored data prevents a rise from `level`, and what to do about it; null: nothing does. */
+  /** Returns the participants other than the group's members, such as the brokers of a cluster. */
+  otherParticipants: () => readonly Participant[] = () => [];
+  /**
+   * Describes stored data that prevents raising `level`, with advice. Returns null if there is
+   * none.
+   */
   obstacle: (level: number) => string | null = () => null;
   private loggedObstacle: string | null = null;
-  /** Since when all take part in a higher level than the present one. */
+  /** The higher level that all servers support, and the time since which they have supported it. */
   private since: { readonly level: number; readonly ms: number } | null = null;
   private raising = false;
-  private lookedMs = -Infinity;
+  private lastCheckMs = -Infinity;
   private readonly afterMs: number;
-  /** The time for a downgrade must not run out while the cluster is paused. */
-  private readonly running: RunningTime;
+  /**
+   * The wait is measured in running time, so that the window for a downgrade does not expire while
+   * the cluster is paused.
+   */
+  private readonly runningTime: RunningTime;
 
   constructor(private readonly options: LevelServiceOptions) {
-    this.running = new RunningTime(options.clock);
+    this.runningTime = new RunningTime(options.clock);
     this.afterMs = options.afterMs ?? limits.levelMs;
   }
 
@@ -86,7 +103,7 @@ export class LevelService {
     return levelStateCodec.encode(await this.answer(levelRequestCodec.decode(params, "request")));
   }
 
-  /** The leader's answer, wherever the request arrives. */
+  /** Handles a request on the leader, or forwards it to the leader. */
   async answer(request: LevelRequest): Promise<LevelState> {
     const leader = findLeader(this.options, unavailable);
     if (typeof leader !== "string") {
@@ -95,15 +112,15 @@ export class LevelService {
     }
     const { deadlineMs } = request;
     const params = levelRequestCodec.encode(request);
-    const answer = await this.options.caller.call(leader, LEVEL_METHOD, params, { deadlineMs });
-    return levelStateCodec.decode(answer, "level");
+    const response = await this.options.caller.call(leader, LEVEL_METHOD, params, { deadlineMs });
+    return levelStateCodec.decode(response, "level");
   }
 
-  /** Call it a few times a second. */
+  /** Raises the level when it is due. Call it a few times per second. */
   tick(): void {
-    const nowMs = this.running.nowMs();
-    if (nowMs < this.lookedMs + LOOK_MS) return;
-    this.lookedMs = nowMs;
+    const nowMs = this.runningTime.nowMs();
+    if (nowMs < this.lastCheckMs + CHECK_INTERVAL_MS) return;
+    this.lastCheckMs = nowMs;
     const replica = this.options.replica();
     const level = replica?.isLeader ? this.commonLevel(replica) : FIRST_LEVEL;
     if (replica === null || level <= replica.level || this.isBlocked(replica)) {
@@ -114,49 +131,57 @@ export class LevelService {
     if (this.raising || nowMs - this.since.ms < this.afterMs) return;
     this.raiseTo(replica, level).catch((thrown) => {
       const reason = toTrilogError(thrown).message;
-      this.options.logger.debug("the level is not raised yet", { level, reason });
+      this.options.logger.debug("the feature level could not be raised yet", { level, reason });
     });
   }
 
-  /** Logs an obstacle once, because nobody may be asking for the level. */
+  /**
+   * Whether stored data (an "obstacle") prevents the raise. Each obstacle is logged once, because
+   * otherwise nobody might notice it.
+   */
   private isBlocked({ level }: Replica): boolean {
     const reason = this.obstacle(level);
     if (reason !== null && reason !== this.loggedObstacle) {
-      this.options.logger.warn("the level cannot be raised", { reason });
+      this.options.logger.warn("the feature level cannot be raised", { reason });
     }
     this.loggedObstacle = reason;
     return reason !== null;
   }
 
-  /** Throws `unsupported_version` or `unavailable` where a server is missing or data is in the way. */
+  /**
+   * Raises the level immediately. Throws `unsupported_version` or `unavailable` if a server or
+   * stored data prevents it.
+   */
   private async raiseNow(replica: Replica): Promise<void> {
-    // A new leader may not have applied the entry that made an obstacle.
+    // A new leader may not have applied the entry that created an obstacle yet.
     if (this.state(replica).next !== null) await replica.readBarrier();
     const { next, missing, obstacle } = this.state(replica);
     if (next === null) return;
     if (obstacle !== null) {
       throw new TrilogError(
         "unsupported_version",
-        `Cannot raise the level to ${next}: ${obstacle}`,
+        `Cannot raise the feature level to ${next}: ${obstacle}`,
       );
     }
     if (missing.length === 0) return await this.raiseTo(replica, this.commonLevel(replica));
-    const state = missing.map(missingText).join(", ");
-    const code = missing.every((one) => one.connected) ? "unsupported_version" : "unavailable";
-    throw new TrilogError(code, `Cannot raise the level to ${next}: ${state}`);
+    const state = missing.map(describeBlockingServer).join(", ");
+    const code = missing.every((participant) => participant.connected)
+      ? "unsupported_version"
+      : "unavailable";
+    throw new TrilogError(code, `Cannot raise the feature level to ${next}: ${state}`);
   }
 
   private async raiseTo(replica: Replica, level: number): Promise<void> {
     this.raising = true;
     try {
-      await raise(replica, level);
-      this.options.logger.info("the level is raised", { level });
+      await raiseGroupLevel(replica, level);
+      this.options.logger.info("the feature level was raised", { level });
     } finally {
       this.raising = false;
     }
   }
 
-  /** The highest level that all take part in. */
+  /** Returns the highest level that all participants support. */
   private commonLevel(replica: Replica): number {
     const levels = this.participants(replica).map(({ level, connected }) => connected ? level : 0);
     return Math.min(...levels);
@@ -166,13 +191,13 @@ export class LevelService {
     const { level } = replica;
     const participants = this.participants(replica);
     const common = this.commonLevel(replica);
-    const isKnown = participants.some((one) => one.level > level);
-    const next = common > level ? common : isKnown ? level + 1 : null;
+    const isSupportedByAny = participants.some((participant) => participant.level > level);
+    const next = common > level ? common : isSupportedByAny ? level + 1 : null;
     const missing = next === null
       ? []
-      : participants.filter((one) => !one.connected || one.level < next);
+      : participants.filter((participant) => !participant.connected || participant.level < next);
     const { since } = this;
-    const waitedMs = since === null ? 0 : this.running.nowMs() - since.ms;
+    const waitedMs = since === null ? 0 : this.runningTime.nowMs() - since.ms;
     const obstacle = next === null ? null : this.obstacle(level);
     const inMs = common > level && obstacle === null
       ? Math.max(0, Math.round(this.afterMs - waitedMs))
@@ -184,7 +209,7 @@ export class LevelService {
     const { process } = this.options;
     const { nodes } = replica.raft.membership;
     const members = Object.entries(nodes).map(([replicaId, { name }]) => ({ name, replicaId }));
-    return [...members, ...this.others()].map(({ name, replicaId }) => {
+    return [...members, ...this.otherParticipants()].map(({ name, replicaId }) => {
       const level = process.levelOfPeer(replicaId);
       const connected = level !== null && process.isConnected(replicaId);
       return { name, level: level ?? FIRST_LEVEL, connected };
@@ -192,11 +217,13 @@ export class LevelService {
   }
 }
 
-/** `b3 takes part up to level 1 only`. */
-export function missingText({ name, level, connected }: LevelState["missing"][number]): string {
-  return connected ? `${name} takes part up to level ${level} only` : `${name} is not connected`;
+/** Describes why a server prevents a raise, such as `b3 supports only feature level 1`. */
+export function describeBlockingServer(
+  { name, level, connected }: LevelState["missing"][number],
+): string {
+  return connected ? `${name} supports only feature level ${level}` : `${name} is not connected`;
 }
 
 function unavailable(state: string): TrilogError {
-  return new TrilogError("unavailable", `Cannot read the level: ${state}`);
+  return new TrilogError("unavailable", `Cannot read the feature level: ${state}`);
 }

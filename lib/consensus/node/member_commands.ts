@@ -1,4 +1,7 @@
-/** Members and status of a node as people type and read them, alike in every system. */
+/**
+ * This module parses the `member` commands and formats a node's status for the terminals of all
+ * replicated applications.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -9,22 +12,23 @@ import type { MemberChange, MemberState, NodeStatus } from "./protocol.ts";
 
 export const MEMBER_USAGE = "member add|replace|remove [OLD] NAME";
 
-/** The words after `member`; throws `unknown_command` where they are no change. */
+/** Parses the words after `member`. Throws `unknown_command` if they are not a valid change. */
 export function parseMemberChange(words: readonly string[]): MemberChange {
-  const [action, ...rest] = words;
-  const [, name, address] = /^([^=]*)=(.*)$/.exec(rest[rest.length - 1] ?? "") ?? [];
-  const isPlace = isValidName(name) && isAddress(address);
-  if (action === "add" && rest.length === 1 && isPlace) {
+  const [action, ...operands] = words;
+  const [, name, address] = /^([^=]*)=(.*)$/.exec(operands[operands.length - 1] ?? "") ?? [];
+  const isValidMember = isValidName(name) && isAddress(address);
+  if (action === "add" && operands.length === 1 && isValidMember) {
     return { action, name, address, replaces: null };
   }
-  if (action === "replace" && rest.length === 2 && isPlace && isValidName(rest[0])) {
-    return { action, name, address, replaces: rest[0] };
+  if (action === "replace" && operands.length === 2 && isValidMember && isValidName(operands[0])) {
+    return { action, name, address, replaces: operands[0] };
   }
-  if (action === "remove" && rest.length === 1 && isValidName(rest[0])) {
-    return { action, name: rest[0], address: null, replaces: null };
+  if (action === "remove" && operands.length === 1 && isValidName(operands[0])) {
+    return { action, name: operands[0], address: null, replaces: null };
   }
-  const typed = "member add NAME=HOST:PORT, member replace OLD NEW=HOST:PORT or member remove NAME";
-  throw new TrilogError("unknown_command", `Cannot run member: it is typed ${typed}`);
+  const syntax =
+    "member add NAME=HOST:PORT, member replace OLD NEW=HOST:PORT or member remove NAME";
+  throw new TrilogError("unknown_command", `Cannot run member: the syntax is ${syntax}`);
 }
 
 function isAddress(text: string): boolean {
@@ -36,9 +40,10 @@ function isAddress(text: string): boolean {
 }
 
 /**
- * Has a member added, replaced or removed; null: see the attempts' error. A replaced member of
- * another name is removed as soon as the new one votes. A repeat of a removal whose answer was lost
- * finds no member of that name: then it was carried out.
+ * Adds, replaces or removes a member. Returns null on failure, and `attempts.error` then holds the
+ * reason. A replaced member with a different name is removed as soon as the new member votes. If a
+ * removal is retried after a lost response and the member no longer exists, it counts as
+ * successful.
  */
 export async function changeMember(
   attempts: Attempts,
@@ -51,32 +56,33 @@ export async function changeMember(
     const removal = { action: "remove", name: replaces, address: null, replaces: null } as const;
     return await changeMember(attempts, backend, removal) === null ? null : "voter";
   }
-  const gone = state === null && change.action === "remove" && !attempts.certain &&
+  const wasRemoved = state === null && change.action === "remove" &&
+    !attempts.certainlyHadNoEffect &&
     attempts.error?.code === "invalid_membership";
-  return gone ? "removed" : state;
+  return wasRemoved ? "removed" : state;
 }
 
-/** `add member a4`, to follow "Cannot". */
+/** Describes a change for an error message that starts with "Cannot", such as `add member a4`. */
 export function memberChangeText({ action, name, replaces }: MemberChange): string {
   return action === "replace" ? `replace member ${replaces}` : `${action} member ${name}`;
 }
 
 export function memberStateText(change: MemberChange, state: MemberState): string {
   const { name, address, replaces } = change;
-  const former = replaces === null || replaces === name ? "" : ` and ${replaces} is removed`;
+  const removalText = replaces === null || replaces === name ? "" : ` and ${replaces} is removed`;
   switch (state) {
     case "invited":
       return `${name} is invited: start it at ${address} with --peers naming the members and itself`;
     case "learner":
       return `${name} is a learner and votes when it has caught up`;
     case "voter":
-      return `${name} is a voter${former}`;
+      return `${name} is a voter${removalText}`;
     case "removed":
       return `${name} is removed`;
   }
 }
 
-/** The node itself, then one line for each member. */
+/** Formats a status: first the node itself, then one line for each member. */
 export function statusLines(status: NodeStatus): string[] {
   const { caughtUp } = status;
   const leader = status.leader === null ? "no leader known" : `leader ${status.leader}`;
@@ -94,8 +100,8 @@ export function catchUpText({ entries, from }: { entries: number; from: string }
 
 export function memberLines(status: NodeStatus): string[] {
   return status.members.map(({ name, address, role, lag, heardMs }) => {
-    const behind = lag === null ? "" : `, ${lag} entries behind`;
-    const heard = heardMs === null ? "" : `, heard ${heardMs} ms ago`;
-    return `member ${name} ${address} ${role}${behind}${heard}`;
+    const lagText = lag === null ? "" : `, ${lag} entries behind`;
+    const lastContact = heardMs === null ? "" : `, heard ${heardMs} ms ago`;
+    return `member ${name} ${address} ${role}${lagText}${lastContact}`;
   });
 }

@@ -1,7 +1,7 @@
 /**
- * Carries out what `member_plan.ts` decides, one membership change after another. Nodes ask the
- * leader for a place; any node takes a command that adds, replaces or removes a member, and hands
- * it to the leader.
+ * This module executes the decisions of `member_plan.ts`, one membership change at a time. Nodes
+ * send join requests to the leader. Any node accepts a command to add, replace or remove a member
+ * and forwards it to the leader.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -15,8 +15,8 @@ import { findLeader, type NodeContext } from "./context.ts";
 import type { Invitations } from "./invitations.ts";
 import * as plan from "./member_plan.ts";
 import {
-  joinAnswerCodec,
   type JoinRequest,
+  joinResponseCodec,
   MEMBER_METHOD,
   type MemberChange,
   memberChangeCodec,
@@ -27,69 +27,82 @@ import { invitationCommand } from "./sessions.ts";
 
 export interface MemberServiceOptions extends NodeContext {
   readonly rules: plan.MemberRules;
-  /** The group's invitations as applied here. */
+  /**
+   * Returns the group's invitations as applied on this node. An invitation allows a node with a
+   * given name and address to join.
+   */
   readonly invitations: () => Invitations;
-  /** Hands leadership to another member. */
-  readonly handOver: () => void;
+  /** Transfers leadership to another member. */
+  readonly transferLeadership: () => void;
 }
 
-/** Pause between two looks at what became of a change. */
-const LOOK_MS = 25;
-/** Left of a call's time for the way back. */
-const WAY_MS = 100;
+/** The interval at which the progress of a change is checked. */
+const CHECK_INTERVAL_MS = 25;
+/** The part of a call's timeout that is reserved for the response to travel back. */
+const ROUND_TRIP_MS = 100;
 
 export class MemberService {
-  /** The places that are wanted, by name, for as long as this node leads. */
-  private readonly requests = new Map<string, JoinRequest>();
-  /** When all were asked for a sign of life, by the name that is to be removed. */
-  private readonly rollCallsMs = new Map<string, number>();
+  /** The pending join requests by name. They are kept while this node is the leader. */
+  private readonly joinRequests = new Map<string, JoinRequest>();
+  /** The time of the last liveness check, for each name that is being removed. */
+  private readonly livenessChecksMs = new Map<string, number>();
   private changing = false;
-  private readonly running: RunningTime;
+  private readonly runningTime: RunningTime;
 
   constructor(private readonly options: MemberServiceOptions) {
-    this.running = new RunningTime(options.clock);
+    this.runningTime = new RunningTime(options.clock);
   }
 
   /**
-   * Answers the membership when this node is the leader and has noted the request; throws
-   * `not_leader` with the leader's address, or the refusal.
+   * Accepts a join request and returns the membership. Throws the refusal, or `not_leader` with the
+   * leader's address.
    */
   join(request: JoinRequest): Packable {
     const replica = this.options.replica();
     if (replica === null || !replica.isLeader) {
-      throw new TrilogError("not_leader", `Cannot take in ${request.name}: not the leader`, {
-        leader: replica?.leaderAddress(),
-      });
+      throw new TrilogError(
+        "not_leader",
+        `Cannot admit ${request.name}: this node is not the leader`,
+        {
+          leader: replica?.leaderAddress(),
+        },
+      );
     }
-    const notYet = (state: string) =>
-      new TrilogError("unavailable", `Cannot take in ${request.name} yet: ${state}`);
+    const retryLaterError = (state: string) =>
+      new TrilogError("unavailable", `Cannot admit ${request.name} yet: ${state}`);
     if (replica.quiescent) {
       wake(replica);
-      throw notYet("the group was quiescent");
+      throw retryLaterError("the group was quiescent");
     }
     const step = plan.planJoin(request, this.view(replica));
     if (step.kind === "refuse") throw step.error;
-    // A node that hears that its request was taken belongs to the cluster for good.
+    // Once its request is accepted, a node permanently considers itself a member of this cluster. A
+    // new node is therefore refused while the leader cannot act on its request.
     const { membership } = replica.raft;
     const isMember = membership.nodes[request.replicaId] !== undefined;
-    if (step.kind === "wait" && !isMember) throw notYet("the members are changing");
-    this.requests.set(request.name, request);
-    return joinAnswerCodec.encode({ membership: encodeMembership(membership) });
+    if (step.kind === "wait" && !isMember) {
+      throw retryLaterError("a membership change is in progress");
+    }
+    this.joinRequests.set(request.name, request);
+    return joinResponseCodec.encode({ membership: encodeMembership(membership) });
   }
 
-  /** Takes the next step towards the wanted places and votes; call it a few times a second. */
+  /**
+   * Takes the next step for the pending join requests and the choice of voters. Call it a few times
+   * per second.
+   */
   tick(): void {
-    this.running.nowMs();
+    this.runningTime.nowMs();
     const replica = this.options.replica();
     if (replica === null || !replica.isLeader) {
-      this.requests.clear();
-      return this.rollCallsMs.clear();
+      this.joinRequests.clear();
+      return this.livenessChecksMs.clear();
     }
-    for (const [name, request] of this.requests) {
+    for (const [name, request] of this.joinRequests) {
       if (this.changing) return;
       const step = plan.planJoin(request, this.view(replica));
       if (step.kind === "change") this.begin(step, replica);
-      else if (step.kind !== "wait") this.requests.delete(name);
+      else if (step.kind !== "wait") this.joinRequests.delete(name);
     }
     const step = replica.quiescent ? null : plan.planVoters(this.view(replica));
     if (step !== null) this.begin(step, replica);
@@ -102,10 +115,12 @@ export class MemberService {
   }
 
   /**
-   * Adds, replaces or removes a member; resolves with what became of it by then. Repeating it is harmless.
-   * Throws `invalid_membership`, or `unavailable` when no leader carried it out in time; a removal
-   * may take effect after that. Once `signal` is aborted nothing more is tried: its caller has
-   * gone, and may have asked elsewhere and been refused.
+   * Adds, replaces or removes a member, and resolves with the state reached. It is safe to retry.
+   * Throws `invalid_membership` if the change is refused. Throws `unavailable` if no leader
+   * completed the change in time, although a removal may still take effect later.
+   *
+   * The work stops when `signal` is aborted. The caller may have retried on another node and
+   * received a refusal, and the change must not take effect after that.
    */
   async change(
     change: MemberChange,
@@ -116,61 +131,65 @@ export class MemberService {
     const endMs = clock.monotonicMs() + timeoutMs;
     const unavailable = (state: string) => plan.refusal(change, state, "unavailable");
     const isRemoval = change.action === "remove" && this.hasMember(change.name);
-    let last = unavailable("it goes on");
+    let lastError = unavailable("the change is still in progress");
     while (true) {
-      const leftMs = endMs - clock.monotonicMs();
-      if (signal?.aborted) throw unavailable("its caller has gone");
+      const remainingMs = endMs - clock.monotonicMs();
+      if (signal?.aborted) throw unavailable("the caller has disconnected");
       try {
         const leader = findLeader(this.options, unavailable);
         const state = typeof leader === "string"
-          ? await this.forward(change, leader, leftMs, signal)
+          ? await this.forward(change, leader, remainingMs, signal)
           : await this.advance(change, leader);
         if (state === "voter" || state === "removed") return state;
-        if (leftMs <= LOOK_MS && state !== null) return state;
+        if (remainingMs <= CHECK_INTERVAL_MS && state !== null) return state;
       } catch (thrown) {
-        last = toTrilogError(thrown);
-        if (!last.retryable) {
-          const isGone = isRemoval && !this.hasMember(change.name);
-          if (isGone && plan.isSettled(this.options.replica()!.status())) return "removed";
-          throw last;
+        lastError = toTrilogError(thrown);
+        if (!lastError.retryable) {
+          const isRemoved = isRemoval && !this.hasMember(change.name);
+          if (isRemoved && plan.isMembershipStable(this.options.replica()!.status())) {
+            return "removed";
+          }
+          throw lastError;
         }
       }
-      if (leftMs <= LOOK_MS) {
-        throw last.message.startsWith(unavailable("").message) ? last : unavailable(last.message);
+      if (remainingMs <= CHECK_INTERVAL_MS) {
+        throw lastError.message.startsWith(unavailable("").message)
+          ? lastError
+          : unavailable(lastError.message);
       }
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, CHECK_INTERVAL_MS);
     }
   }
 
   private async forward(
     change: MemberChange,
     leader: string,
-    leftMs: number,
+    remainingMs: number,
     signal: AbortSignal | undefined,
   ): Promise<MemberState> {
-    const deadlineMs = Math.max(1, Math.floor(leftMs - WAY_MS));
+    const deadlineMs = Math.max(1, Math.floor(remainingMs - ROUND_TRIP_MS));
     const params = memberChangeCodec.encode({ ...change, deadlineMs });
-    const options = { deadlineMs: deadlineMs + WAY_MS, signal };
-    const answer = await this.options.caller.call(leader, MEMBER_METHOD, params, options);
-    return memberStateCodec.decode(answer, "member state");
+    const options = { deadlineMs: deadlineMs + ROUND_TRIP_MS, signal };
+    const response = await this.options.caller.call(leader, MEMBER_METHOD, params, options);
+    return memberStateCodec.decode(response, "member state");
   }
 
-  /** The leader takes one step of a command; null: it goes on. */
+  /** Takes one step of a command on the leader. Returns null if the command is not finished. */
   private async advance(change: MemberChange, replica: Replica): Promise<MemberState | null> {
     const { name } = change;
     const isRemoval = change.action === "remove";
-    if (isRemoval) this.requests.delete(name);
+    if (isRemoval) this.joinRequests.delete(name);
     const view = this.view(replica);
-    const step = plan.planCommand(change, view, this.rollCallsMs.get(name));
-    if (isRemoval && step.kind !== "wait") this.rollCallsMs.delete(name);
-    if (step.kind === "roll_call") this.rollCallsMs.set(name, view.nowMs);
-    if (step.kind === "roll_call" || view.isQuiescent) wake(replica);
+    const step = plan.planCommand(change, view, this.livenessChecksMs.get(name));
+    if (isRemoval && step.kind !== "wait") this.livenessChecksMs.delete(name);
+    if (step.kind === "check_liveness") this.livenessChecksMs.set(name, view.nowMs);
+    if (step.kind === "check_liveness" || view.isQuiescent) wake(replica);
     if (step.kind === "refuse") throw step.error;
-    if (step.kind === "hand_over") this.options.handOver();
+    if (step.kind === "transfer_leadership") this.options.transferLeadership();
     if (step.kind === "change") this.begin(step, replica);
     if (step.kind !== "answer") return null;
     if (step.record === undefined) return step.state;
-    // Repeated without harm, so an unknown outcome is none.
+    // The proposal is idempotent, so an unknown outcome can be reported as retryable.
     await replica.propose(invitationCommand(step.record)).catch((thrown) => {
       throw new TrilogError("unavailable", toTrilogError(thrown).message, { cause: thrown });
     });
@@ -193,10 +212,10 @@ export class MemberService {
       ...rules,
       status: replica.status(),
       nowMs: clock.monotonicMs(),
-      stampMs: () => replica.stampMs(),
+      logTimeMs: () => replica.logTimeMs(),
       isQuiescent: replica.quiescent,
-      // No member could be heard while this process was paused.
-      awakeSinceMs: Math.max(replica.awakeSinceMs, this.running.resumedAtMs()),
+      // No member could respond while this process was paused.
+      awakeSinceMs: Math.max(replica.awakeSinceMs, this.runningTime.resumedAtMs()),
       invitations: invitations(),
     };
   }
@@ -207,7 +226,10 @@ export class MemberService {
   }
 }
 
-/** In a quiescent group no member answers another: a read has all of them speak again. */
+/**
+ * Wakes a quiescent group (an idle group that sends no heartbeats) with a read, which makes all
+ * members respond.
+ */
 function wake(replica: Replica): void {
   replica.readBarrier().catch(() => {});
 }

@@ -1,18 +1,19 @@
 /**
- * A server of one replicated machine: the bank, the key-value store, the managers. It founds or
- * joins its cluster, replicates commands, and answers questions.
+ * This module implements a node: a server of one replicated state machine, such as the bank, the
+ * key-value store or the managers' metadata. It bootstraps or joins its cluster, replicates
+ * commands and answers queries.
  */
 
 import type { Timer } from "../../base/clock.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { PacedLog } from "../../base/paced_log.ts";
+import { RateLimitedLog } from "../../base/rate_limited_log.ts";
 import { every } from "../../base/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { atLevel, NO_MEMBERS } from "../raft/membership.ts";
+import { NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Membership, NodeInfo, RaftStatus } from "../raft/types.ts";
-import { takeCensus } from "../storage/groups.ts";
+import { compareGroups } from "../storage/groups.ts";
 import { setAside } from "../storage/identity.ts";
 import { groupDirectory } from "../storage/layout.ts";
 import { corrupt } from "../storage/corrupt_file.ts";
@@ -23,7 +24,7 @@ import { CatchUp, type CaughtUp } from "./catch_up.ts";
 import type { NodeContext } from "./context.ts";
 import { GroupService, PROPOSE_METHOD, type ReadMode } from "./group_service.ts";
 import { LEVEL_METHOD, LevelService } from "./level_service.ts";
-import { type Growth, whyFormer } from "./member_plan.ts";
+import { type Growth, supersededReason } from "./member_plan.ts";
 import { MemberService } from "./member_service.ts";
 import {
   COMMANDS_METHOD,
@@ -38,84 +39,104 @@ import {
   queriesCodec,
   STATUS_METHOD,
 } from "./protocol.ts";
-import type { Reach } from "../net/rpc.ts";
+import type { AllowedCallers } from "../net/rpc.ts";
 import { type ProcessOptions, ServerProcess } from "../multiraft/process.ts";
-import { raiseBeforeCommand } from "../multiraft/raising.ts";
+import { raiseBeforeCommand } from "../multiraft/raise_level.ts";
 import { type LeaseOptions, raftOptions } from "../multiraft/raft_options.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaObserver } from "../multiraft/replica_types.ts";
 import { SessionMachine } from "./sessions.ts";
 import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
-import { EventLog, type EventWords } from "./event_log.ts";
+import { EventLog, type RequestFormatter } from "./event_log.ts";
 
-/** A machine that may remember the requests of its clients. */
-export type RememberingMachine = StateMachine & {
-  /** Requests remembered so far, ever; their number is part of new request ids. */
+/** A state machine that may deduplicate its clients' requests. */
+export type DeduplicatingMachine = StateMachine & {
+  /**
+   * The total number of requests that the state machine has recorded for deduplication. This number
+   * is part of new request ids.
+   */
   readonly requestsSeen?: number;
 };
 
 export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
-  /** Group id, such as `atm`: the same on all nodes. */
+  /** The Raft group id, such as `atm`. It must be the same on all nodes. */
   readonly group: string;
-  /** What the node is, for people and for its data directory; the group's id by default. */
+  /**
+   * The kind of node, as shown to users and stored in the data directory. The default is the Raft
+   * group id.
+   */
   readonly role?: string;
-  /** Made again for each start; the node adds sessions around it. */
-  readonly machine: () => RememberingMachine;
-  /** All nodes of `--peers`, this one included; addresses as seen from here. */
+  /** Creates the state machine at each start. The node wraps it with sessions. */
+  readonly machine: () => DeduplicatingMachine;
+  /**
+   * All nodes in `--peers`, including this one, with the addresses at which this node reaches them.
+   */
   readonly peers: readonly NodeInfo[];
-  /** A segment of the log is closed at this size, and a checkpoint taken. */
+  /** The size at which a log segment is closed and a checkpoint is taken. */
   readonly segmentBytes: number;
   readonly spareBytes?: OpenOptions["spareBytes"];
   /**
-   * Which connections may send commands and questions and change members by the node's own methods;
-   * default `clients`. With `peers`, the owner's methods check the rights of clients.
+   * Who may call the node's methods for commands, queries and membership changes. The default is
+   * `clients`. With `peers`, clients cannot call them, and the code that starts the node must
+   * provide other methods that check clients' permissions.
    */
-  readonly reach?: Reach;
-  /** How questions are answered; default `index`. */
+  readonly reach?: AllowedCallers;
+  /** The read mode. The default is `index`. */
   readonly reads?: ReadMode;
-  /** Leader leases (see `RaftOptions`); none by default. The same on all nodes. */
+  /**
+   * The leader lease settings (see `RaftOptions`), which must be the same on all nodes. By default
+   * there are no leases.
+   */
   readonly lease?: LeaseOptions;
   /**
-   * The node is one of equal servers: it knows `peers` by their addresses alone, whoever has the token
-   * may join, and the leader decides who votes.
+   * Makes the node an interchangeable server: it knows `peers` only by address, any server with the
+   * token may join, and the leader chooses the voters.
    */
   readonly growth?: Growth;
-  /** Silence after which a blank node elsewhere takes a member's name; default one minute. */
+  /**
+   * The time without contact after which an empty node at another address may take over a member's
+   * name. The default is one minute.
+   */
   readonly takeoverMs?: number;
   /** See `LevelServiceOptions.afterMs`. */
   readonly levelAfterMs?: number;
-  /** Called when this node has again what it had missed while it was away. */
+  /** Called when this node has caught up with the entries that it missed. */
   readonly onCaughtUp?: (caughtUp: CaughtUp) => void;
-  /** The node is not in a cluster yet, and why; see `Bootstrap`. */
+  /** Called with the reason why the node is not in a cluster yet. See `Bootstrap`. */
   readonly onWaiting?: (reason: string) => void;
-  /** The log has a line for each event of the consensus, with requests in these words. */
-  readonly events?: EventWords;
+  /** Enables logging of every Raft event, and formats the requests in those log lines. */
+  readonly events?: RequestFormatter;
 }
 
 export class Node {
   readonly process: ServerProcess;
   readonly service: GroupService;
-  /** This node's replica; null until it belongs to a cluster. Others only read it. */
+  /**
+   * This node's replica, or null until it belongs to a cluster. It is read-only for other classes.
+   */
   replica: Replica | null = null;
-  /** The machine that is replicated, without the sessions around it. */
-  readonly machine: RememberingMachine;
+  /** The application's state machine, without the session wrapper. */
+  readonly machine: DeduplicatingMachine;
   private readonly bootstrap: Bootstrap;
-  /** Looks after the group's level. */
+  /** Manages the group's feature level. */
   readonly levels: LevelService;
-  /** Adds and removes members, wherever the leader is. */
+  /** Adds and removes members through the leader. */
   readonly membership: MemberService;
-  private readonly requestLog: PacedLog;
+  private readonly requestLog: RateLimitedLog;
   private readonly catchUp = new CatchUp((caughtUp) => this.caughtUp(caughtUp));
-  /** What is replicated: the machine with the memory of its clients and its invitations. */
+  /**
+   * The replicated state: the application's state machine, the sessions, and the invitations that
+   * allow new nodes to join.
+   */
   private readonly replicated: SessionMachine;
-  /** Addresses in force when this process started: `--peers` names these. */
+  /** The members' addresses when this process started. `--peers` refers to these addresses. */
   private readonly firstAddresses = new Map<string, string>();
-  private careTimer: Timer | null = null;
+  private tickTimer: Timer | null = null;
   private stopping = false;
 
   private constructor(private readonly options: NodeOptions) {
-    this.requestLog = new PacedLog(options.logger, options.clock);
+    this.requestLog = new RateLimitedLog(options.logger, options.clock);
     this.machine = options.machine();
     this.replicated = new SessionMachine(this.machine);
     const role = options.role ?? options.group;
@@ -123,12 +144,12 @@ export class Node {
       ...options,
       advertise: options.advertise ?? ownAddress(options),
       addressesOf: (_, node) => this.dialAddresses(node),
-      whyFormer: (name) =>
-        this.replica === null ? undefined : whyFormer(this.replica.raft.membership, name),
+      supersededReason: (name) =>
+        this.replica === null ? undefined : supersededReason(this.replica.raft.membership, name),
       onMembership: (_, membership, previous) => this.membershipCommitted(membership, previous),
       onFatal: (error) => this.fatal(error),
       requireKnownState: (state) => this.replicated.requireKnown(state),
-      wantedLevel: () => this.foundedLevel,
+      targetLevel: () => this.bootstrapLevel,
     }, role);
     const { clock, logger, random, reads, electionTimeoutMs, growth } = options;
     const context: NodeContext = {
@@ -147,7 +168,7 @@ export class Node {
       ...context,
       rules: { electionTimeoutMs, takeoverMs: options.takeoverMs ?? limits.takeoverMs, growth },
       invitations: () => this.replicated.invitations,
-      handOver: () => this.process.startHandOver(),
+      transferLeadership: () => this.process.startLeadershipTransfers(),
     });
     const afterMs = options.levelAfterMs;
     this.levels = new LevelService({ ...context, process: this.process, afterMs });
@@ -167,13 +188,15 @@ export class Node {
       newClusterId: options.newIdentity,
       levelOf: (id) => this.process.levelOfPeer(id),
       stopped: () => this.stopping,
-      onMembers: (nodes) => this.noteAddresses(nodes),
+      onMembers: (nodes) => this.setPeerAddresses(nodes),
       onPeer: (id, address) => {
         if (id === directory.replicaId) return;
-        // A member keeps the address of the membership first, since a change of that ends its connection.
-        // It may have moved, though, and only a leader can record that: the election needs this address.
+        // For a member, the membership's address stays first, because changing the first address
+        // closes the connection. The new address is added as a fallback, because the member may
+        // have moved. Only a leader can record a move, and electing a leader may require reaching
+        // the member at its new address.
         const isMember = this.replica?.raft.membership.nodes[id] !== undefined;
-        if (isMember) this.process.peers.noteAddress(id, address);
+        if (isMember) this.process.peers.addReportedAddress(id, address);
         else this.process.peers.setAddress(id, address);
       },
       onWaiting: options.onWaiting,
@@ -181,8 +204,8 @@ export class Node {
   }
 
   /**
-   * Opens the data directory, binds the port and starts; founding or joining goes on in the
-   * background. A directory whose log has rotted is set aside where peers can rebuild it.
+   * Opens the data directory, binds the port and starts the node. Bootstrapping or joining
+   * continues in the background. A corrupt log is set aside if peers can rebuild it.
    */
   static start(options: NodeOptions): Node {
     const node = new Node(options);
@@ -192,30 +215,33 @@ export class Node {
       node.process.abandon();
       const error = toTrilogError(thrown);
       if (error.code !== "corrupt" || !hasPeers(options)) throw error;
-      options.logger.error("the log has rotted: it is set aside and rebuilt from the peers", {
-        reason: error.message,
-      });
-      fence(options);
+      options.logger.error(
+        "the log is corrupt; setting it aside and rebuilding it from the peers",
+        {
+          reason: error.message,
+        },
+      );
+      setDataAside(options);
       return Node.start(options);
     }
     node.serve();
     return node;
   }
 
-  /** Address really bound. */
+  /** The bound address. */
   get address(): string {
     return this.process.bound;
   }
 
   /**
-   * What the founders agreed on. The first leader enters it into the log: there those that join later
-   * find it, too.
+   * The feature level chosen at bootstrap. The first leader writes it to the log, so that nodes
+   * that join later get it too.
    */
-  get foundedLevel(): number {
-    return levelOf(this.process.directory.founding()?.membership ?? {});
+  get bootstrapLevel(): number {
+    return levelOf(this.process.directory.bootstrapRecord()?.membership ?? {});
   }
 
-  /** Requests that the machine has remembered so far. */
+  /** The total number of requests that the state machine has recorded. */
   get requests(): number {
     return this.machine.requestsSeen ?? 0;
   }
@@ -224,7 +250,7 @@ export class Node {
     const { directory, address } = this.process;
     const { replicaId, cluster } = directory;
     const base = { name: this.options.name, replicaId, address, cluster };
-    if (this.replica === null) return { ...base, ...BLANK };
+    if (this.replica === null) return { ...base, ...EMPTY_STATUS };
     const status = this.replica.status();
     const nowMs = this.options.clock.monotonicMs();
     const leader = status.leader === null ? undefined : status.membership.nodes[status.leader];
@@ -242,12 +268,12 @@ export class Node {
     };
   }
 
-  /** Hands leadership over, then stops; nothing acknowledged is lost either way. */
+  /** Transfers leadership and stops. No acknowledged data is lost, even if the transfer fails. */
   async stop(): Promise<void> {
     if (this.stopping) return;
     this.stopping = true;
-    this.careTimer?.cancel();
-    await this.process.handOver(1_000);
+    this.tickTimer?.cancel();
+    await this.process.transferLeaderships(1_000);
     await this.process.stop();
   }
 
@@ -269,7 +295,7 @@ export class Node {
     rpc.handle(STATUS_METHOD, () => nodeStatusCodec.encode(this.status()));
     this.process.listen();
     void this.enterCluster();
-    this.careTimer = every(this.options.clock, 100, () => this.care());
+    this.tickTimer = every(this.options.clock, 100, () => this.tick());
   }
 
   private async enterCluster(): Promise<void> {
@@ -283,27 +309,29 @@ export class Node {
   }
 
   /**
-   * Opens the group's log. It is made only once in the life of this identity: after that a missing
-   * one is damage, since a log created again would have forgotten votes and acknowledged entries.
+   * Opens the group's log. The log is created only once per identity. A log that is missing later
+   * counts as corruption, because a new log would have forgotten votes and acknowledged entries.
    */
   private openLog(): LogStore {
     const { directory } = this.process;
     const { disk, group, segmentBytes, spareBytes, logger } = this.options;
-    const { sound, lost, unnamed } = takeCensus(disk, directory.stored);
+    const { intact, lost, unlisted } = compareGroups(disk, directory.stored);
     if (lost.length > 0) throw lost[0].fault;
-    const found = [...sound, ...unnamed][0];
+    const found = [...intact, ...unlisted][0];
     const number = found?.number ?? 1;
-    const founding = directory.founding();
-    const founder = founding?.cluster === directory.cluster;
+    const bootstrapRecord = directory.bootstrapRecord();
+    const isBootstrapMember = bootstrapRecord?.cluster === directory.cluster;
     const store = openSegmentLog(disk, {
       identity: { cluster: directory.cluster!, group, replica: directory.replicaId },
       directory: groupDirectory(number),
-      bootstrap: founder ? atLevel(founding!.membership, FIRST_LEVEL) : NO_MEMBERS,
+      bootstrap: isBootstrapMember
+        ? withLevel(bootstrapRecord!.membership, FIRST_LEVEL)
+        : NO_MEMBERS,
       ...{ segmentBytes, spareBytes, logger },
     });
-    if (sound.length > 0 && directory.groups !== null) return store;
+    if (intact.length > 0 && directory.groups !== null) return store;
     const { hardState, last } = store.recovered;
-    if (unnamed.length > 0 && hardState.term + last.index > 0) {
+    if (unlisted.length > 0 && hardState.term + last.index > 0) {
       store.close();
       throw corrupt(groupDirectory(number), 0, "the identity file does not name this log");
     }
@@ -335,25 +363,28 @@ export class Node {
   }
 
   private observer(): ReplicaObserver {
-    const { events: words, logger, clock, heartbeatMs } = this.options;
-    if (words === undefined || !logger.enabled("info")) return this.catchUp;
-    return new EventLog({ logger, clock, words, heartbeatMs, inner: this.catchUp });
+    const { events: formatter, logger, clock, heartbeatMs } = this.options;
+    if (formatter === undefined || !logger.enabled("info")) return this.catchUp;
+    return new EventLog({ logger, clock, formatter, heartbeatMs, inner: this.catchUp });
   }
 
   private async serveCommands(params: Packable): Promise<Packable> {
     const { commands, deadlineMs } = commandsCodec.decode(params, "commands");
     this.logRequests(commands, this.options.events?.command);
-    return this.answer(await this.service.commands(commands, deadlineMs));
+    return this.encodeOutcomes(await this.service.commands(commands, deadlineMs));
   }
 
   private async serveQueries(params: Packable): Promise<Packable> {
-    const { questions, stale, deadlineMs } = queriesCodec.decode(params, "questions");
-    this.logRequests(questions, this.options.events?.question);
-    return this.answer(await this.service.queries(questions, stale, deadlineMs));
+    const { queries, stale, deadlineMs } = queriesCodec.decode(params, "questions");
+    this.logRequests(queries, this.options.events?.query);
+    return this.encodeOutcomes(await this.service.queries(queries, stale, deadlineMs));
   }
 
-  /** Outcomes for a client; where all are one error, that is the error of the call. */
-  private answer(outcomes: readonly Outcome[]): Packable {
+  /**
+   * Encodes the outcomes for a client. If all are the same error, it is thrown as the error of the
+   * call.
+   */
+  private encodeOutcomes(outcomes: readonly Outcome[]): Packable {
     const [first] = outcomes;
     if (first instanceof TrilogError && outcomes.every((outcome) => outcome === first)) throw first;
     return outcomesCodec.encode({ outcomes, requests: this.requests });
@@ -361,29 +392,38 @@ export class Node {
 
   private logRequests(
     requests: readonly Uint8Array[],
-    words: ((request: Uint8Array) => string) | undefined,
+    formatter: ((request: Uint8Array) => string) | undefined,
   ): void {
-    if (words === undefined || requests.length === 0) return;
+    if (formatter === undefined || requests.length === 0) return;
     const last = requests[requests.length - 1];
-    this.requestLog.write("requests received", () => ({ last: words(last) }), "", requests.length);
+    this.requestLog.write(
+      "requests received",
+      () => ({ last: formatter(last) }),
+      "",
+      requests.length,
+    );
   }
 
   /**
-   * Where a member is dialled: `--peers` says how this node reaches it, unless the member has
-   * moved since this process started. The other address is kept for when that one fails.
+   * Returns the addresses at which to dial a member. The address from `--peers` comes first, unless
+   * the member has moved since this process started. The other address is the fallback.
    */
   private dialAddresses(node: NodeInfo): readonly string[] {
     const configured = this.options.peers.find(({ name }) => name === node.name);
-    // `--join` has no names. A server that is named after its first address may have left it to another.
+    // With `--join`, servers are named after their first address. Such a server may have moved, and
+    // another server may now use that address, so only the membership's address is dialled.
     if (configured === undefined || this.options.growth !== undefined) return [node.address];
     const first = this.firstAddresses.get(node.name) ?? node.address;
     this.firstAddresses.set(node.name, first);
-    const both = [configured.address, node.address];
-    return node.address === first ? both : both.reverse();
+    const addresses = [configured.address, node.address];
+    return node.address === first ? addresses : addresses.reverse();
   }
 
-  /** A learner answers members that neither its log nor `--peers` names yet. */
-  private noteAddresses(nodes: Membership["nodes"]): void {
+  /**
+   * Sets the members' addresses, so that a learner can respond to members that are not yet in its
+   * log or in `--peers`.
+   */
+  private setPeerAddresses(nodes: Membership["nodes"]): void {
     const { directory, peers } = this.process;
     for (const [id, node] of Object.entries(nodes)) {
       const [address, ...others] = this.dialAddresses(node);
@@ -391,29 +431,29 @@ export class Node {
     }
   }
 
-  /** Identities that are members no more are never listened to again. */
+  /** Permanently refuses the identities that were removed from the membership. */
   private membershipCommitted(membership: Membership, previous: Membership): void {
     for (const id of Object.keys(previous.nodes)) {
       if (membership.nodes[id] !== undefined) continue;
       if (id !== this.process.directory.replicaId) this.process.supersede(id);
-      else this.endAsFormer(whyFormer(membership, this.options.name));
+      else this.failAsSuperseded(supersededReason(membership, this.options.name));
     }
   }
 
-  private endAsFormer(why: string): void {
-    this.fatal(new TrilogError("superseded", `Cannot take part as ${this.options.name}: ${why}`));
+  private failAsSuperseded(reason: string): void {
+    this.fatal(new TrilogError("superseded", `Cannot run as ${this.options.name}: ${reason}`));
   }
 
-  /** Looks after joins, and after this node's own place in the membership. */
-  private care(): void {
+  /** Runs periodic work: join requests, the feature level, and this node's own membership entry. */
+  private tick(): void {
     const replica = this.replica;
     if (this.stopping || replica === null) return;
-    raiseBeforeCommand(replica, this.foundedLevel);
+    raiseBeforeCommand(replica, this.bootstrapLevel);
     this.membership.tick();
     this.levels.tick();
     if (replica.raft.isRemoved) {
-      const why = "it was removed, or another identity took its place, while it was away";
-      return this.endAsFormer(why);
+      const reason = "it was removed or replaced by another identity while it was down";
+      return this.failAsSuperseded(reason);
     }
     const join = replica.isLeader ? this.membership.join.bind(this.membership) : undefined;
     void this.bootstrap.announce(replica.raft.membership, join);
@@ -424,15 +464,18 @@ export class Node {
     const error = toTrilogError(thrown);
     if (this.stopping) return;
     this.stopping = true;
-    this.careTimer?.cancel();
+    this.tickTimer?.cancel();
     this.process.host.stop();
-    const isNeeded = this.replica?.repair.canBeRebuilt === false;
-    if (error.code === "corrupt" && hasPeers(this.options) && !isNeeded) {
+    const isNeededForQuorum = this.replica?.repair.canBeRebuilt === false;
+    if (error.code === "corrupt" && hasPeers(this.options) && !isNeededForQuorum) {
       this.process.directory.close();
       try {
-        fence(this.options);
+        setDataAside(this.options);
       } catch (thrown) {
-        this.options.logger.error("the rotted log is set aside later", { reason: `${thrown}` });
+        this.options.logger.error(
+          "the corrupt log could not be set aside; this is retried at the next start",
+          { reason: `${thrown}` },
+        );
       }
     }
     this.options.onFatal(error);
@@ -443,8 +486,8 @@ function ownAddress(options: NodeOptions): string | undefined {
   return options.peers.find(({ name }) => name === options.name)?.address;
 }
 
-/** What a node says of a group while it belongs to none. */
-const BLANK: Omit<NodeStatus, "name" | "replicaId" | "address" | "cluster"> = {
+/** The status fields of a node that belongs to no cluster, whose role is reported as `blank`. */
+const EMPTY_STATUS: Omit<NodeStatus, "name" | "replicaId" | "address" | "cluster"> = {
   role: "blank",
   term: 0,
   leader: null,
@@ -456,35 +499,35 @@ const BLANK: Omit<NodeStatus, "name" | "replicaId" | "address" | "cluster"> = {
   caughtUp: null,
 };
 
-/** Sorted by name; the leader alone knows how far the others are. */
+/** Returns the members sorted by name. Only the leader knows their lag. */
 function memberStatuses(
   { membership, progress, last }: RaftStatus,
-  host: Pick<ServerProcess["host"], "memberHeardMs">,
+  host: Pick<ServerProcess["host"], "memberLastContactMs">,
   nowMs: number,
 ): NodeStatus["members"] {
   return Object.entries(membership.nodes).map(([id, { name, address }]) => {
-    const known = progress.find((other) => other.id === id);
-    const heardMs = known === undefined ? null : host.memberHeardMs(known);
+    const memberProgress = progress.find((other) => other.id === id);
+    const heardMs = memberProgress === undefined ? null : host.memberLastContactMs(memberProgress);
     return {
       name,
       replicaId: id,
       address,
       role: membership.voters.includes(id) ? "voter" as const : "learner" as const,
-      lag: known === undefined ? null : last.index - known.match,
+      lag: memberProgress === undefined ? null : last.index - memberProgress.match,
       heardMs: heardMs === null ? null : Math.round(nowMs - heardMs),
     };
   }).sort((left, right) => left.name < right.name ? -1 : 1);
 }
 
-/** Whether there are peers that a node whose log has rotted may be rebuilt from. */
+/** Whether there are peers from which a node with a corrupt log can be rebuilt. */
 function hasPeers({ peers, growth, advertise }: NodeOptions): boolean {
   return growth === undefined
     ? peers.length > 1
     : peers.some(({ address }) => address !== advertise);
 }
 
-/** The rotted content is kept for people to look at; the node returns blank. */
-function fence(options: NodeOptions): void {
+/** Sets the corrupt data aside for inspection, so that the node restarts empty. */
+function setDataAside(options: NodeOptions): void {
   const { disk, name, newIdentity, group, role = group } = options;
   setAside(disk, { name, role, newReplicaId: newIdentity }).close();
 }

@@ -1,4 +1,7 @@
-/** What a node of a single group answers to others: commands, questions, members, its status. */
+/**
+ * This module defines the RPC methods of a single-group node: commands, queries, membership changes
+ * and status.
+ */
 
 import { binary, type Codec, type Decoded, flag, list, nullable } from "../../base/codec.ts";
 import { name, record, text, token, whole, word } from "../../base/codec.ts";
@@ -14,34 +17,43 @@ export const MEMBER_METHOD = "node.member";
 export const JOIN_METHOD = "node.join";
 
 /**
- * How long a node may work on a call, in milliseconds. A node takes no longer than `limits.callMs`,
- * since it would go on for a client that has left. A client with more time repeats its call.
+ * The codec of a call's timeout, which is the time in milliseconds for which a node may work on the
+ * call. Decoding caps it at `limits.callMs`, because the node might otherwise keep working for a
+ * client that has disconnected. A client with a longer timeout retries its call.
  */
-export const deadline: Codec<number> = {
+export const timeoutCodec: Codec<number> = {
   encode: whole.encode,
-  decode: (packed, thing) => Math.min(whole.decode(packed, thing), limits.callMs),
+  decode: (packed, description) => Math.min(whole.decode(packed, description), limits.callMs),
 };
 
 /**
- * What a turn brought together. After `deadlineMs` the node says `unavailable` or
- * `outcome_unknown`.
+ * The commands, or the queries, that a client batched in one event-loop turn. If they have not
+ * finished after `deadlineMs`, the node responds with `unavailable` or `outcome_unknown`. With
+ * `stale`, the node answers the queries from its current state, which may be outdated.
  */
-export const commandsCodec = record({ commands: list(binary), deadlineMs: deadline });
+export const commandsCodec = record({ commands: list(binary), deadlineMs: timeoutCodec });
 
-export const queriesCodec = record({ questions: list(binary), stale: flag, deadlineMs: deadline });
+export const queriesCodec = record({
+  queries: list(binary),
+  stale: flag,
+  deadlineMs: timeoutCodec,
+});
 
-/** First element of what became of a command or question. Never reuse a number. */
+/** The first element of an encoded outcome. Never reuse a number. */
 const OutcomeKind = { answer: 0, error: 1 } as const;
 
-/** Each command or question has an outcome of its own: an answer, or an error in its wire form. */
+/** The outcome of one command or query: a response, or an error in wire format. */
 const outcomeCodec: Codec<Outcome> = {
   encode: (outcome) =>
     outcome instanceof TrilogError
       ? [OutcomeKind.error, errorToWire(outcome)]
       : [OutcomeKind.answer, outcome],
-  decode(packed, thing) {
+  decode(packed, description) {
     if (!Array.isArray(packed) || packed.length !== 2) {
-      throw new TrilogError("malformed", `Cannot decode ${thing}: it has no outcome`);
+      throw new TrilogError(
+        "malformed",
+        `Cannot decode ${description}: an outcome is not a pair of kind and content`,
+      );
     }
     const [kind, content] = packed;
     if (kind === OutcomeKind.answer) return content;
@@ -52,49 +64,65 @@ const outcomeCodec: Codec<Outcome> = {
 export const outcomesCodec = record({
   outcomes: list(outcomeCodec),
   /**
-   * Requests that the machine had remembered so far, for the ids of the next ones; 0 where it
-   * remembers none.
+   * The total number of client requests that the state machine has recorded for deduplication.
+   * Clients include this number in new request ids. It is 0 if the state machine does not
+   * deduplicate requests.
    */
   requests: whole,
 });
 
 /**
- * A change of members. `add` and `replace` invite the node `name` at `address`; with `replace` it
- * is in the place of the member `replaces`, which may have the same name and must then be dead.
+ * A membership change. `add` and `replace` allow ("invite") the node `name` at `address` to join.
+ * With `replace`, the field `replaces` names the member whose place the new node takes. If both
+ * have the same name, the old member must no longer be running.
  */
 export const memberChangeCodec = record({
   action: word("add", "replace", "remove"),
   name,
   address: nullable(token),
   replaces: nullable(name),
-  /** Without a limit: a node gives a change up when its caller has gone. */
+  /**
+   * The timeout. It is not capped, because a node abandons the change when its caller disconnects.
+   */
   deadlineMs: whole,
 });
 export type MemberChange = Omit<Decoded<typeof memberChangeCodec>, "deadlineMs">;
 
 /**
- * What became of a change. `invited`: the node is taken in as soon as it asks. `learner`: it
- * catches up and votes then. `voter`, `removed`: done; a replaced member of another name is then
- * to be removed.
+ * The state of a membership change:
+ * - `invited`: The node will be admitted as soon as it asks to join.
+ * - `learner`: The node is catching up and will then become a voter.
+ * - `voter`: The node has become a voter. If it replaces a member with a different name, the caller
+ *   must then remove that member with a separate `remove` request.
+ * - `removed`: The member has been removed.
  */
 export const memberStateCodec = word("invited", "learner", "voter", "removed");
 export type MemberState = Decoded<typeof memberStateCodec>;
 
-/** A node that wants a place, and where it is reached. */
+/** A node's request to join, with its address. */
 export const joinCodec = record({ name: token, replicaId: token, address: token });
 export type JoinRequest = Decoded<typeof joinCodec>;
 
-/** The members, as the leader has them: a joining node must be able to answer them. */
-export const joinAnswerCodec = record({ membership: binary });
+/**
+ * The response to a join request. It holds the leader's encoded membership, from which the joining
+ * node gets the addresses of the other members.
+ */
+export const joinResponseCodec = record({ membership: binary });
 
 const memberCodec = record({
   name: text,
   replicaId: token,
   address: text,
   role: word("voter", "learner"),
-  /** Entries that it lacks, as the leader sees it; null elsewhere. */
+  /**
+   * The number of entries by which the member lags. Only the leader reports it, and other nodes
+   * report null.
+   */
   lag: nullable(whole),
-  /** Milliseconds since it answered the leader; null elsewhere and for the leader. */
+  /**
+   * The milliseconds since the member last responded to the leader. It is null for the leader
+   * itself and in the status of other nodes.
+   */
   heardMs: nullable(whole),
 });
 
@@ -102,18 +130,25 @@ export const nodeStatusCodec = record({
   name: text,
   replicaId: token,
   address: text,
-  /** Null until the node belongs to a cluster. */
+  /**
+   * The cluster id. It is null until the node belongs to a cluster, and `role` is `blank` until
+   * then.
+   */
   cluster: nullable(token),
   role: word("blank", "follower", "pre_candidate", "candidate", "leader", "learner"),
   term: whole,
-  /** Name of the leader that this node follows, or null. */
+  /** The name of the leader that this node follows, or null. */
   leader: nullable(text),
   leaderAddress: nullable(text),
   commit: whole,
   applied: whole,
   lastIndex: whole,
   members: list(memberCodec),
-  /** When the node last caught up with entries that it had missed; null: it never had to. */
+  /**
+   * The last time that this node caught up after missing entries: the number of `entries`, the name
+   * of the leader `from` which they came, and how many milliseconds ago that was. It is null if the
+   * node has never had to catch up.
+   */
   caughtUp: nullable(record({ entries: whole, from: text, agoMs: whole })),
 });
 export type NodeStatus = Decoded<typeof nodeStatusCodec>;

@@ -1,4 +1,7 @@
-/** The state of one Raft group as one of its servers sees it, and what happened there lately. */
+/**
+ * This module serves one server's view of a Raft group, with its state and recent events, for the
+ * dashboard and the command line.
+ */
 
 import {
   type Decoded,
@@ -17,17 +20,20 @@ import type { Replica } from "../multiraft/replica.ts";
 const node = record({ id: token, name: text, address: text });
 const progress = record({
   id: token,
-  /** Entries that it lacks of the leader's log. */
+  /** The number of entries by which the follower lags behind the leader. */
   behind: whole,
   state: text,
-  /** Milliseconds since it last answered the leader; null where it never did in this term. */
+  /**
+   * The milliseconds since the follower last responded, or null if it has not responded in this
+   * term.
+   */
   silentMs: nullable(whole),
 });
 const entry = record({ index: whole, term: whole, text });
 const event = record({ sequence: whole, atMs: whole, kind: text, to: nullable(token), text });
 
 const view = record({
-  /** Replica that answers. */
+  /** The id of the responding replica. */
   id: token,
   role: text,
   term: whole,
@@ -38,20 +44,22 @@ const view = record({
   synced: whole,
   commit: whole,
   applied: whole,
-  /** The group is quiescent: nothing is sent until something happens. */
+  /** Whether the group is "quiescent", which means that it is idle and sends no messages. */
   quiescent: flag,
-  /** Milliseconds until the election timer runs out, or the next heartbeat of a leader is due. */
+  /**
+   * The milliseconds until the election timer expires or, on a leader, until the next heartbeat.
+   */
   timerMs: whole,
-  /** Milliseconds for which a leader may still answer reads by itself; null where it has no lease. */
+  /** The remaining time of the leader's lease in milliseconds, or null if it has none. */
   leaseMs: nullable(whole),
   voters: list(token),
   learners: list(token),
   nodes: list(node),
-  /** Of the leader only. */
+  /** The followers' replication progress. Only the leader reports it. */
   progress: list(progress),
-  /** The newest entries of the log, ascending. */
+  /** The newest log entries, in ascending order. */
   entries: list(entry),
-  /** Those after the sequence number that was asked for, ascending. */
+  /** The events after the requested sequence number, in ascending order. */
   events: list(event),
 });
 
@@ -59,10 +67,10 @@ export type RaftView = Decoded<typeof view>;
 
 const request = record({ group: token, after: whole });
 
-/** The answer is null where the server has no replica of the group. */
+/** The response is null if the server has no replica of the group. */
 export const raftViewMethod = { name: "process.raft_view", request, answer: nullable(view) };
 
-/** What an entry says, by its group, kind, data and index; "" where there is nothing to say. */
+/** Describes a log entry for display. Returns "" if there is no description. */
 export type DescribeEntry = (
   group: string,
   kind: number,
@@ -70,13 +78,13 @@ export type DescribeEntry = (
   index: number,
 ) => string;
 
-const SHOWN_ENTRIES = 16;
-/** Of the entries that are read for it. */
-const MOST_BYTES = 64 * 1024;
+const MAX_VIEW_ENTRIES = 16;
+/** The maximum size of the entries that are read for one view. */
+const MAX_READ_BYTES = 64 * 1024;
 
 /**
- * Answers {@link raftViewMethod} for all groups of a process. Every client sees the state of a group.
- * The words of its entries are for those that `mayRead` the commands of the group.
+ * Serves {@link raftViewMethod} for all groups of a process. Every client may see a group's state.
+ * Entries are described only to principals for which `mayRead` returns true.
  */
 export function serveRaftView(
   { rpc, host, options }: ServerProcess,
@@ -88,10 +96,10 @@ export function serveRaftView(
     const replica = host.replica(group);
     if (replica === undefined) return null;
     const nowMs = options.clock.monotonicMs();
-    const events = host.events.look(group, after);
-    const words = mayRead(principal, group) ? describe : () => "";
+    const events = host.events.poll(group, after);
+    const describeEntry = mayRead(principal, group) ? describe : () => "";
     const state = viewOf(replica, host, nowMs);
-    return view.encode({ ...state, entries: newest(replica, words), events });
+    return view.encode({ ...state, entries: newestEntries(replica, describeEntry), events });
   });
 }
 
@@ -117,20 +125,24 @@ function viewOf(
     nodes: Object.entries(membership.nodes).map(([id, node]) => ({ id, ...node })),
     progress: status.progress.map((other) => {
       const { id, match, state } = other;
-      // The beats of a process say nothing of those of its replicas that are awake.
-      const heardMs = replica.restsWith(id) ? host.memberHeardMs(other) : other.lastHeardMs;
-      const silentMs = heardMs === null ? null : Math.max(0, Math.round(nowMs - heardMs));
+      // Coalesced heartbeats count as contact only for quiescent replicas.
+      const lastContactMs = replica.isQuiescentWith(id)
+        ? host.memberLastContactMs(other)
+        : other.lastHeardMs;
+      const silentMs = lastContactMs === null
+        ? null
+        : Math.max(0, Math.round(nowMs - lastContactMs));
       return { id, state, behind: Math.max(0, last - match), silentMs };
     }),
   };
 }
 
-/** The newest entries; none where they cannot be read now. */
-function newest(replica: Replica, describe: DescribeEntry): RaftView["entries"] {
+/** Returns the newest entries, or none if they cannot be read at the moment. */
+function newestEntries(replica: Replica, describe: DescribeEntry): RaftView["entries"] {
   const { store, group } = replica;
-  const from = Math.max(store.firstIndex(), store.lastIndex() - SHOWN_ENTRIES + 1);
+  const from = Math.max(store.firstIndex(), store.lastIndex() - MAX_VIEW_ENTRIES + 1);
   try {
-    return store.read(from, MOST_BYTES).map(({ index, term, kind, data }) => ({
+    return store.read(from, MAX_READ_BYTES).map(({ index, term, kind, data }) => ({
       index,
       term,
       text: describe(group, kind, data, index) || (kind === 0 ? "no-op of a new leader" : ""),

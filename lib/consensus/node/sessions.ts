@@ -1,8 +1,9 @@
 /**
- * Exactly once for commands (paper 8, thesis 6.3): a client opens a session by a replicated
- * command and numbers its requests in it; a repeated number gets the first answer instead of a
- * second effect. {@link SessionMachine} wraps a state machine with that memory, which is part of
- * the replicated state and of its snapshots.
+ * This module provides exactly-once execution of commands (section 8 of the Raft paper, section 6.3
+ * of the thesis). A client opens a session with a replicated command and numbers its requests
+ * within it. A request with a repeated number gets the original response and has no second effect.
+ * {@link SessionMachine} wraps a state machine with the session table, which is part of the
+ * replicated state and its snapshots.
  */
 
 import { concatBytes } from "../../base/bytes.ts";
@@ -10,62 +11,65 @@ import { binary, type Decoded, list, packed, record, whole } from "../../base/co
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/mix.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { Invitations } from "./invitations.ts";
 import type { ApplyContext, StateMachine } from "../multiraft/state_machine.ts";
 import { frozenState, restoreState, StateReader, streamOf } from "../multiraft/state_stream.ts";
 
-/** First element of a command in the log. Never reuse a number. */
+/** The first element of a command in the log. Never reuse a number. */
 const CommandKind = {
   open: 0,
-  /** One command; written before there were batches. */
+  /** A single command. It occurs only in logs that were written before batching existed. */
   runOne: 1,
-  /** Applied where a log has it; no node proposes it. */
+  /** Closes a session. It is applied if a log contains it, but no node proposes it. */
   close: 2,
   invitation: 3,
   runBatch: 4,
 } as const;
-/** First element of an answer. */
-const AnswerKind = { done: 0, refused: 1 } as const;
+/** The first element of a response. */
+const ResponseKind = { done: 0, refused: 1 } as const;
 
-/** Number of a session: the index of the entry that opened it, so it is never reused. */
+/** A session's id. It is the index of the entry that opened the session, so it is never reused. */
 export type SessionId = number;
 
-const address = {
+const requestHeaderFields = {
   session: whole,
-  /** From 1, rising by one with each new request of the session. */
+  /** The request's sequence number within the session, starting at 1. */
   sequence: whole,
-  /** All answers below this sequence have arrived: they need not be remembered. */
+  /** The client has received all responses below this sequence number, so they can be discarded. */
   lowestUnacknowledged: whole,
 };
-const requestCodec = record({ ...address, commands: list(binary) });
-const oneCommandCodec = record({ ...address, command: binary });
+const requestCodec = record({ ...requestHeaderFields, commands: list(binary) });
+const oneCommandCodec = record({ ...requestHeaderFields, command: binary });
 
-/** Commands of the machine that are carried out one after the other and repeated together. */
+/** A batch of commands that are applied in order and retried as a unit. */
 export type SessionRequest = Decoded<typeof requestCodec>;
 
 export function openSessionCommand(): Uint8Array {
-  return pack([CommandKind.open, null]);
+  return packFast([CommandKind.open, null]);
 }
 
-/** Makes or ends an invitation; `content` is made by `invitations.ts`. */
+/**
+ * Returns a command that creates or revokes an invitation, which allows a new node to join.
+ * `content` comes from `invitations.ts`.
+ */
 export function invitationCommand(content: Uint8Array): Uint8Array {
-  return pack([CommandKind.invitation, content]);
+  return packFast([CommandKind.invitation, content]);
 }
 
 export function sessionCommand(request: SessionRequest): Uint8Array {
-  return pack([CommandKind.runBatch, requestCodec.encode(request)]);
+  return packFast([CommandKind.runBatch, requestCodec.encode(request)]);
 }
 
-/** The request in a session command, or null for a command of another kind. */
+/** Returns the request in a session command, or null for a command of another kind. */
 function requestOf(kind: Packable, content: Packable): SessionRequest | null {
   if (kind === CommandKind.runBatch) return requestCodec.decode(content, "session request");
   if (kind !== CommandKind.runOne) return null;
-  const { command, ...rest } = oneCommandCodec.decode(content, "session request");
-  return { ...rest, commands: [command] };
+  const { command, ...header } = oneCommandCodec.decode(content, "session request");
+  return { ...header, commands: [command] };
 }
 
-/** The machine's commands inside a session command, for people to read. */
+/** Extracts the application's commands from a session command, for display. */
 export function commandsOf(sessionCommand: Uint8Array): readonly Uint8Array[] {
   try {
     const [kind, content] = unpack(sessionCommand) as [number, Packable];
@@ -75,7 +79,9 @@ export function commandsOf(sessionCommand: Uint8Array): readonly Uint8Array[] {
   }
 }
 
-/** A stored session command for people to read; `describe` words the machine's own commands. */
+/**
+ * Describes a stored session command for display. `describe` formats the application's commands.
+ */
 export function describeSessionCommand(
   bytes: Uint8Array,
   describe: (command: Uint8Array) => string,
@@ -90,64 +96,76 @@ export function describeSessionCommand(
   return `${commands.map(describe).join("; ")} (session ${session}, request ${sequence})`;
 }
 
-/** Why a command was refused before it reached the machine. */
+/** The reasons for refusing a command before it reaches the application's state machine. */
 const REFUSALS = {
-  session_expired: "its session is forgotten",
-  stale_sequence: "its answer is forgotten",
-  overloaded: "too many answers are not fetched",
+  session_expired: "its session has expired",
+  stale_sequence: "its response has already been acknowledged and discarded",
+  overloaded: "its session has too many unacknowledged responses",
   malformed: "not a session command",
 } as const;
 type Refusal = keyof typeof REFUSALS;
 
-/** What a session answer holds; throws its refusal. */
-function contentOf(answer: Packable): Packable {
-  const [kind, content] = answer as readonly [number, Packable];
-  if (kind === AnswerKind.done) return content;
+/** Returns the content of a session response, or throws its refusal. */
+function contentOf(response: Packable): Packable {
+  const [kind, content] = response as readonly [number, Packable];
+  if (kind === ResponseKind.done) return content;
   const code = Object.hasOwn(REFUSALS, `${content}`) ? content as Refusal : "malformed";
   throw new TrilogError(code, `Cannot run command: ${REFUSALS[code]}`);
 }
 
-/** The machine's answers to the commands of a {@link SessionRequest}; throws a refusal of it. */
-export function sessionAnswers(answer: Packable): readonly Packable[] {
-  return contentOf(answer) as readonly Packable[];
+/** Returns the responses to the commands of a {@link SessionRequest}, or throws its refusal. */
+export function sessionResponses(response: Packable): readonly Packable[] {
+  return contentOf(response) as readonly Packable[];
 }
 
-/** The session that an open command made. */
-export function openedSession(answer: Packable): SessionId {
-  return whole.decode(contentOf(answer), "session");
+/** Returns the session id from the response to an open command. */
+export function openedSession(response: Packable): SessionId {
+  return whole.decode(contentOf(response), "session");
 }
 
 interface Session {
-  /** Answers below this sequence are forgotten; a request below it is `stale_sequence`. */
+  /**
+   * Responses below this sequence number are discarded, and requests below it fail with
+   * `stale_sequence`.
+   */
   lowest: number;
-  readonly answers: Map<number, readonly Packable[]>;
+  readonly responses: Map<number, readonly Packable[]>;
 }
 
 const sessionCodec = record({
   id: whole,
   lowest: whole,
-  answers: list(record({ sequence: whole, answers: list(packed) })),
+  responses: list(record({ sequence: whole, responses: list(packed) })),
 });
-/** Up to version 2 a request had one command, and its answer was stored as bytes. */
-const olderSessionCodec = record({
+/**
+ * The session format up to version 2, in which a request had one command and its response was
+ * stored as bytes.
+ */
+const legacySessionCodec = record({
   id: whole,
   lowest: whole,
-  answers: list(record({ sequence: whole, answer: binary })),
+  responses: list(record({ sequence: whole, answer: binary })),
 });
-/** Snapshots of version 1 were one value, without invitations. */
-const firstSnapshotCodec = record({ sessions: list(olderSessionCodec), machine: binary });
+/** A version 1 snapshot is a single value and has no invitations. */
+const firstSnapshotCodec = record({ sessions: list(legacySessionCodec), machine: binary });
 const FIRST_VERSION = 1;
 const SECOND_VERSION = 2;
 const SNAPSHOT_VERSION = 3;
 
 export class SessionMachine implements StateMachine {
-  /** Least recently used first: the order is that of the log, the same everywhere. */
+  /**
+   * The sessions, least recently used first. The order follows the log, so it is the same on all
+   * replicas.
+   */
   private sessions = new Map<SessionId, Session>();
-  /** Remembered answers of all sessions, which {@link limits.sessionsAnswers} bounds. */
-  private answerCount = 0;
-  /** Sum of the checksums of the remembered requests and their answers, modulo 2^32. */
-  private requestsSum = 0;
-  /** Part of the replicated state, like the sessions. */
+  /**
+   * The number of stored responses in all sessions. It is limited by
+   * {@link limits.responsesOfAllSessions}.
+   */
+  private responseCount = 0;
+  /** The sum of the checksums of all stored requests and responses, modulo 2^32. */
+  private requestsChecksum = 0;
+  /** The invitations, which are part of the replicated state. */
   readonly invitations = new Invitations();
 
   constructor(
@@ -174,8 +192,8 @@ export class SessionMachine implements StateMachine {
     }
   }
 
-  query(question: Uint8Array): Packable {
-    return this.machine.query(question);
+  query(query: Uint8Array): Packable {
+    return this.machine.query(query);
   }
 
   snapshot(level?: number): Uint8Array {
@@ -187,42 +205,48 @@ export class SessionMachine implements StateMachine {
   }
 
   freeze(level?: number): Iterable<Uint8Array> {
-    // Answers never change once they are given.
-    const sessions = [...this.sessions].map(([id, { lowest, answers }]) =>
+    // A shallow copy is enough, because responses are never mutated.
+    const sessions = [...this.sessions].map(([id, { lowest, responses }]) =>
       sessionCodec.encode({
         id,
         lowest,
-        answers: [...answers].map(([sequence, answers]) => ({ sequence, answers })),
+        responses: [...responses].map(([sequence, responses]) => ({ sequence, responses })),
       })
     );
-    const own = streamOf(SNAPSHOT_VERSION, [...sessions, null, this.invitations.snapshot()]);
-    return chained(own, frozenState(this.machine, level));
+    const sessionStream = streamOf(SNAPSHOT_VERSION, [
+      ...sessions,
+      null,
+      this.invitations.snapshot(),
+    ]);
+    return chained(sessionStream, frozenState(this.machine, level));
   }
 
-  /** Of the machine's own state, and of the sessions and requests that are remembered. */
+  /** Returns a checksum of the application's state, the sessions and the stored responses. */
   checksum(level?: number): number {
-    return mixOf(this.machine.checksum?.(level) ?? 0, this.sessions.size, this.requestsSum);
+    return mixOf(this.machine.checksum?.(level) ?? 0, this.sessions.size, this.requestsChecksum);
   }
 
   requireKnown(parts: Iterable<Uint8Array>): void {
-    const reader = knownReader(parts);
+    const reader = versionCheckedReader(parts);
     if (reader.version === null) return;
     for (const _ of reader.list());
     reader.next();
-    this.machine.requireKnown?.(reader.rest());
+    this.machine.requireKnown?.(reader.remainingParts());
   }
 
   restoreParts(parts: Iterable<Uint8Array>): void {
-    const reader = knownReader(parts);
-    if (reader.version === null) return this.restoreFirstVersion(concatBytes([...reader.rest()]));
+    const reader = versionCheckedReader(parts);
+    if (reader.version === null) {
+      return this.restoreFirstVersion(concatBytes([...reader.remainingParts()]));
+    }
     const decode = (item: Packable) =>
       reader.version === SECOND_VERSION
-        ? this.ofOneCommandEach(olderSessionCodec.decode(item, "session"))
+        ? this.fromLegacySession(legacySessionCodec.decode(item, "session"))
         : sessionCodec.decode(item, "session");
     const sessions = [...reader.list()].map(decode);
     const invitations = binary.decode(reader.next(), "invitations");
-    restoreState(this.machine, reader.rest());
-    this.takeSessions(sessions);
+    restoreState(this.machine, reader.remainingParts());
+    this.loadSessions(sessions);
     this.invitations.restore(invitations);
   }
 
@@ -231,69 +255,77 @@ export class SessionMachine implements StateMachine {
     if (version !== FIRST_VERSION) throw unknownVersion(version);
     const { sessions, machine } = firstSnapshotCodec.decode(content, "sessions");
     restoreState(this.machine, [machine]);
-    this.takeSessions(sessions.map((session) => this.ofOneCommandEach(session)));
+    this.loadSessions(sessions.map((session) => this.fromLegacySession(session)));
     this.invitations.clear();
   }
 
-  /** What a replica has that carried out the same commands itself: the checksums must be equal. */
-  private ofOneCommandEach(
-    { id, lowest, answers }: Decoded<typeof olderSessionCodec>,
+  /**
+   * Converts a session from an old snapshot. The result must equal the state of a replica that
+   * applied the same commands itself, so that their checksums match.
+   */
+  private fromLegacySession(
+    { id, lowest, responses }: Decoded<typeof legacySessionCodec>,
   ): Decoded<typeof sessionCodec> {
-    const own = answers.map(({ sequence, answer }) => {
-      // The answer is a view into a larger buffer, which must not be kept alive.
-      const bytes = answer.slice();
+    const converted = responses.map(({ sequence, answer: response }) => {
+      // The response is copied because it is a view into a larger buffer, which must not be kept
+      // alive.
+      const bytes = response.slice();
       const { machine } = this;
-      const value = machine.olderAnswer === undefined ? bytes : machine.olderAnswer(bytes);
-      return { sequence, answers: [value] };
+      const value = machine.decodeLegacyResponse === undefined
+        ? bytes
+        : machine.decodeLegacyResponse(bytes);
+      return { sequence, responses: [value] };
     });
-    return { id, lowest, answers: own };
+    return { id, lowest, responses: converted };
   }
 
-  private takeSessions(sessions: readonly Decoded<typeof sessionCodec>[]): void {
-    this.sessions = new Map(sessions.map(({ id, lowest, answers }) => [id, {
+  private loadSessions(sessions: readonly Decoded<typeof sessionCodec>[]): void {
+    this.sessions = new Map(sessions.map(({ id, lowest, responses }) => [id, {
       lowest,
-      answers: new Map(answers.map(({ sequence, answers }) => [sequence, answers])),
+      responses: new Map(responses.map(({ sequence, responses }) => [sequence, responses])),
     }]));
-    this.answerCount = 0;
-    this.requestsSum = 0;
-    for (const [id, { answers }] of this.sessions) {
-      for (const [sequence, answer] of answers) this.sumUp(id, sequence, answer, 1);
+    this.responseCount = 0;
+    this.requestsChecksum = 0;
+    for (const [id, { responses }] of this.sessions) {
+      for (const [sequence, response] of responses) this.updateTotals(id, sequence, response, 1);
     }
   }
 
   private open(context: ApplyContext): Packable {
-    this.sessions.set(context.index, { lowest: 1, answers: new Map() });
+    this.sessions.set(context.index, { lowest: 1, responses: new Map() });
     if (this.sessions.size > this.maxSessions) this.evictOldest();
     return done(context.index);
   }
 
-  /** Carries out the commands in their order, unless the session remembers their answers. */
+  /** Applies the commands in order, unless the session has already stored their responses. */
   private runBatch(request: SessionRequest, context: ApplyContext): Packable {
     const { session: id, sequence, lowestUnacknowledged, commands } = request;
     const session = this.sessions.get(id);
     if (session === undefined) return refused("session_expired");
     this.sessions.delete(id);
     this.sessions.set(id, session);
-    const remembered = session.answers.get(sequence);
-    if (remembered !== undefined) return done(remembered);
+    const storedResponses = session.responses.get(sequence);
+    if (storedResponses !== undefined) return done(storedResponses);
     if (sequence < session.lowest) return refused("stale_sequence");
-    this.forget(id, session, lowestUnacknowledged);
-    if (session.answers.size >= limits.sessionAnswers) return refused("overloaded");
-    const answers = commands.map((command) => this.machine.apply(command, context));
-    session.answers.set(sequence, answers);
-    this.sumUp(id, sequence, answers, 1);
-    while (this.answerCount > limits.sessionsAnswers && this.sessions.size > 1) this.evictOldest();
-    return done(answers);
+    this.discardResponses(id, session, lowestUnacknowledged);
+    if (session.responses.size >= limits.responsesPerSession) return refused("overloaded");
+    const responses = commands.map((command) => this.machine.apply(command, context));
+    session.responses.set(sequence, responses);
+    this.updateTotals(id, sequence, responses, 1);
+    while (this.responseCount > limits.responsesOfAllSessions && this.sessions.size > 1) {
+      this.evictOldest();
+    }
+    return done(responses);
   }
 
-  /** Drops the answers below `lowest`, which their client has. */
-  private forget(id: SessionId, session: Session, lowest: number): void {
+  /** Discards the responses below `lowest`, which the client has received. */
+  private discardResponses(id: SessionId, session: Session, lowest: number): void {
     if (lowest <= session.lowest) return;
     session.lowest = lowest;
-    for (const [sequence, answers] of session.answers) {
+    for (const [sequence, responses] of session.responses) {
       if (sequence >= lowest) continue;
-      session.answers.delete(sequence);
-      this.sumUp(id, sequence, answers, -1);
+      session.responses.delete(sequence);
+      this.updateTotals(id, sequence, responses, -1);
     }
   }
 
@@ -305,15 +337,22 @@ export class SessionMachine implements StateMachine {
   private end(id: SessionId): void {
     const session = this.sessions.get(id);
     if (session === undefined) return;
-    for (const [sequence, answer] of session.answers) this.sumUp(id, sequence, answer, -1);
+    for (const [sequence, response] of session.responses) {
+      this.updateTotals(id, sequence, response, -1);
+    }
     this.sessions.delete(id);
   }
 
-  /** Counts a request in or out. */
-  private sumUp(id: SessionId, sequence: number, answers: readonly Packable[], sign: 1 | -1) {
-    this.answerCount += sign * answers.length;
-    const sum = mixValue(mix(id, sequence), answers);
-    this.requestsSum = (this.requestsSum + sign * sum) | 0;
+  /** Adds a request to the response count and checksum, or subtracts it if `sign` is -1. */
+  private updateTotals(
+    id: SessionId,
+    sequence: number,
+    responses: readonly Packable[],
+    sign: 1 | -1,
+  ) {
+    this.responseCount += sign * responses.length;
+    const sum = mixValue(mix(id, sequence), responses);
+    this.requestsChecksum = (this.requestsChecksum + sign * sum) | 0;
   }
 }
 
@@ -321,8 +360,11 @@ function* chained(...streams: readonly Iterable<Uint8Array>[]): Generator<Uint8A
   for (const stream of streams) yield* stream;
 }
 
-/** The first version is no stream, and judged where it is restored. */
-function knownReader(parts: Iterable<Uint8Array>): StateReader {
+/**
+ * Opens a snapshot stream and checks its version. A version 1 snapshot is not a stream and is
+ * checked when it is restored.
+ */
+function versionCheckedReader(parts: Iterable<Uint8Array>): StateReader {
   const reader = new StateReader(parts);
   const { version } = reader;
   if (version !== null && (version < SECOND_VERSION || version > SNAPSHOT_VERSION)) {
@@ -332,14 +374,14 @@ function knownReader(parts: Iterable<Uint8Array>): StateReader {
 }
 
 function unknownVersion(version: number): TrilogError {
-  const state = `snapshot version ${version} is not known here`;
-  return new TrilogError("unsupported_version", `Cannot restore sessions: ${state}`);
+  const reason = `snapshot version ${version} is not supported by this version of trilog`;
+  return new TrilogError("unsupported_version", `Cannot restore sessions: ${reason}`);
 }
 
-function done(answer: Packable): Packable {
-  return [AnswerKind.done, answer];
+function done(response: Packable): Packable {
+  return [ResponseKind.done, response];
 }
 
 function refused(code: Refusal): Packable {
-  return [AnswerKind.refused, code];
+  return [ResponseKind.refused, code];
 }

@@ -1,19 +1,22 @@
 /**
- * The last resort for a node whose majority is gone for good: offline, its data directory becomes
- * that of a cluster of one member, with all that its log holds, committed or not.
+ * This module implements the last resort for a node whose majority is permanently lost. Offline, it
+ * converts the data directory into a cluster of one member that keeps all entries of the log,
+ * committed or not.
  *
- * It can never mix with the old members again: it has a new replica id, listens to none of theirs,
- * and their messages name an identity that no node has any more. Where nothing else is bound to
- * the cluster's id (the bank, the key-value store), the cluster is a new one as well, so that not
- * even a handshake with an old member succeeds. The managers' cluster keeps its id, since the
- * brokers' data is bound to it.
+ * The recovered node can never mix with the old members. It has a new replica id and refuses their
+ * identities, and their messages address an identity that no longer exists. The bank and the
+ * key-value store also get a new cluster id, so that even a handshake with an old member fails. The
+ * managers keep their cluster id, because the brokers' data is bound to it.
  *
- * After a crash behind each step, in the order on the disk:
- * - the log is copied under a temporary name: the node as before; the next attempt removes the copy
- * - identity moved to `set-aside-N`: no node starts; the command again puts all back and begins
- *   again
- * - old log moved there, the copy gets its name: the same
- * - new identity stored, old members superseded: alone in the new cluster; old members are refused
+ * A crash after each step, in the order of the disk operations, has this effect:
+ * - The log is copied under a temporary name: The node is unchanged, and the next attempt removes
+ *   the copy.
+ * - The identity is moved to `set-aside-N`: The node cannot start. Running the command again
+ *   restores everything and starts over.
+ * - The old log is moved there and the copy is renamed: The effect is the same as in the previous
+ *   step.
+ * - The new identity is stored: The node is the only member of the new cluster and refuses the old
+ *   members.
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
@@ -39,12 +42,13 @@ import { openSegmentLog } from "../storage/segment_log.ts";
 import type { GroupIdentity } from "../storage/store.ts";
 
 /**
- * In the set-aside directory until the new identity is stored. Without it an earlier one, from a log
- * that rotted for example, would be taken for an interrupted attempt where the identity is lost.
+ * A marker file that stays in the set-aside directory, which receives the old files, until the new
+ * identity is stored. It distinguishes an interrupted recovery from a node that has lost its
+ * identity file and has an older set-aside directory, such as one with a corrupt log.
  */
 const UNFINISHED_RECOVERY_FILE = "unfinished-recovery";
 
-/** A node as its directory shows it. */
+/** The contents of a node's data directory. */
 export interface StoredNode {
   readonly identity: Identity;
   readonly group: GroupIdentity;
@@ -57,20 +61,20 @@ export interface SingleNodeRecoveryOptions {
   readonly segmentBytes: number;
   /** Whether the group's cluster keeps its id. */
   readonly keepsCluster: (group: string) => boolean;
-  /** Commands to append, of the group's own kind; `lastIndex`: the last entry before them. */
+  /** Returns application commands to append after the entry `lastIndex`. */
   readonly commands: (group: string, lastIndex: number) => readonly Uint8Array[];
 }
 
-/** What became of it. */
+/** The result of a recovery. */
 export interface SingleNodeRecovery {
   readonly node: StoredNode;
   readonly cluster: string;
   readonly replicaId: string;
-  /** Where the old files are. */
+  /** The directory that holds the old files. */
   readonly setAside: string;
 }
 
-/** Looks at a directory without changing it; throws where it is none that can be recovered. */
+/** Reads a data directory without changing it. Throws if it cannot be recovered. */
 export function readStoredNode(disk: Disk): StoredNode {
   const { identity, groups, faults } = inspectDirectory(disk);
   const fault = [...faults, ...groups.flatMap((group) => group.faults)]
@@ -79,15 +83,18 @@ export function readStoredNode(disk: Disk): StoredNode {
   if (identity === null || identity.cluster === null) throw refused("it belongs to no cluster");
   const [found] = groups;
   if (groups.some((group) => group.identity?.group.startsWith("p/"))) {
-    throw refused("it is a broker's, whose partitions are recovered one by one");
+    throw refused("it belongs to a broker, whose partitions are recovered one by one");
   }
   if (groups.length !== 1 || found.identity === null || found.log === null) {
-    throw refused("it does not hold the log of one node");
+    throw refused("the data directory does not hold the log of a single node");
   }
   return { identity, group: found.identity, directory: found.directory, log: found.log };
 }
 
-/** Does it; throws what {@link readStoredNode} throws, `data_directory_locked` or `disk_full`. */
+/**
+ * Performs the recovery. Throws the errors of {@link readStoredNode}, `data_directory_locked` or
+ * `disk_full`.
+ */
 export async function recoverSingleNode(
   disk: Disk,
   options: SingleNodeRecoveryOptions,
@@ -99,25 +106,29 @@ export async function recoverSingleNode(
     const { group } = node.group;
     const replicaId = options.newIdentity();
     const cluster = options.keepsCluster(group) ? node.group.cluster : options.newIdentity();
-    const membership = aloneIn(node, replicaId);
+    const membership = singleMemberMembership(node, replicaId);
     const target = { cluster, group, replica: replicaId };
     const number = Math.max(...listGroups(disk).map((found) => found.number)) + 1;
     const copy = groupDirectory(number) + TEMPORARY_SUFFIX;
     let setAside: string;
     try {
       await copyGroup(disk, node, copy, target, membership, options);
-      setAside = exchange(disk, node, copy);
+      setAside = swapInCopy(disk, node, copy);
     } catch (thrown) {
-      // Before the identity is moved nothing has changed, and the copy would only take room.
+      // If the identity has not been moved, nothing has changed, and the copy would only waste
+      // space.
       if (disk.exists(IDENTITY_FILE)) disk.remove(copy);
       throw thrown;
     }
     const groups = [{ number, group }];
-    const identity = { ...successor(node, replicaId, cluster, membership), groups };
-    // Storing it is what this is for: from here on the directory is another node's.
+    const identity = { ...recoveredIdentity(node, replicaId, cluster, membership), groups };
+    // The constructor stores the identity, after which the directory belongs to the new node.
     const { hasUnstored } = new DataDirectory(disk, lock, identity);
     if (hasUnstored) {
-      throw refused("no space left for its new identity: free some, and do it again", "disk_full");
+      throw refused(
+        "no space left for its new identity; free some space and run the command again",
+        "disk_full",
+      );
     }
     disk.remove(joinPath(setAside, UNFINISHED_RECOVERY_FILE));
     disk.syncDirectory(setAside);
@@ -127,27 +138,31 @@ export async function recoverSingleNode(
   }
 }
 
-function aloneIn({ identity, log }: StoredNode, replicaId: string): Membership {
-  const known = log.membership.nodes[identity.replicaId];
-  if (known === undefined) throw refused("its log does not have it as a member");
-  const node = { name: identity.name, address: known.address };
+function singleMemberMembership({ identity, log }: StoredNode, replicaId: string): Membership {
+  const entry = log.membership.nodes[identity.replicaId];
+  if (entry === undefined) throw refused("its log does not list it as a member");
+  const node = { name: identity.name, address: entry.address };
   return { ...NO_MEMBERS, voters: [replicaId], nodes: { [replicaId]: node } };
 }
 
-function successor(
+function recoveredIdentity(
   { identity, log }: StoredNode,
   replicaId: string,
   cluster: string,
   membership: Membership,
 ): Identity {
-  const former = [...identity.superseded, identity.replicaId, ...Object.keys(log.membership.nodes)];
+  const formerIds = [
+    ...identity.superseded,
+    identity.replicaId,
+    ...Object.keys(log.membership.nodes),
+  ];
   return {
     ...identity,
     replicaId,
     cluster,
     startCounter: 0,
-    founding: { cluster, membership },
-    superseded: [...new Set(former)],
+    founding: { cluster, membership }, // The stored name of the bootstrap record.
+    superseded: [...new Set(formerIds)],
   };
 }
 
@@ -170,59 +185,69 @@ async function copyGroup(
     membership,
     term: 0,
     commands: commands(group.group, from.lastIndex()),
-    pause: () => Promise.resolve(),
+    yieldNow: () => Promise.resolve(),
   });
   to.close();
   from.close();
   disk.syncDirectory(GROUPS_DIRECTORY);
 }
 
-/** Puts the copy in the old log's place, and the old identity and log aside. */
-function exchange(disk: Disk, { directory }: StoredNode, copy: string): string {
-  const aside = nextSetAsideDirectory(disk);
-  makeDurableDirectory(disk, joinPath(aside, GROUPS_DIRECTORY));
-  disk.open(joinPath(aside, UNFINISHED_RECOVERY_FILE), "create").close();
-  disk.syncDirectory(aside);
+/** Sets the old identity and log aside, and moves the copy to its final name. */
+function swapInCopy(disk: Disk, { directory }: StoredNode, copy: string): string {
+  const setAsideDirectory = nextSetAsideDirectory(disk);
+  makeDurableDirectory(disk, joinPath(setAsideDirectory, GROUPS_DIRECTORY));
+  disk.open(joinPath(setAsideDirectory, UNFINISHED_RECOVERY_FILE), "create").close();
+  disk.syncDirectory(setAsideDirectory);
   const moves = [
-    [IDENTITY_FILE, joinPath(aside, IDENTITY_FILE)],
-    [directory, joinPath(aside, directory)],
+    [IDENTITY_FILE, joinPath(setAsideDirectory, IDENTITY_FILE)],
+    [directory, joinPath(setAsideDirectory, directory)],
     [copy, copy.slice(0, -TEMPORARY_SUFFIX.length)],
   ];
   for (const [from, to] of moves) {
     disk.rename(from, to);
-    for (const changed of [aside, joinPath(aside, GROUPS_DIRECTORY), GROUPS_DIRECTORY, ""]) {
+    for (
+      const changed of [
+        setAsideDirectory,
+        joinPath(setAsideDirectory, GROUPS_DIRECTORY),
+        GROUPS_DIRECTORY,
+        "",
+      ]
+    ) {
       disk.syncDirectory(changed);
     }
   }
-  return aside;
+  return setAsideDirectory;
 }
 
-/** An exchange that a crash interrupted: everything as it was before. */
+/** Rolls back a recovery that a crash interrupted. */
 function undoUnfinished(disk: Disk): void {
   if (disk.exists(IDENTITY_FILE)) return;
-  const aside = lastSetAsideDirectory(disk);
-  if (aside === undefined || !disk.exists(joinPath(aside, UNFINISHED_RECOVERY_FILE))) return;
-  const groups = disk.list(joinPath(aside, GROUPS_DIRECTORY));
+  const setAsideDirectory = lastSetAsideDirectory(disk);
+  if (
+    setAsideDirectory === undefined ||
+    !disk.exists(joinPath(setAsideDirectory, UNFINISHED_RECOVERY_FILE))
+  ) return;
+  const groups = disk.list(joinPath(setAsideDirectory, GROUPS_DIRECTORY));
   for (const name of disk.list(GROUPS_DIRECTORY)) {
     const isCopy = groups.length > 0 || name.endsWith(TEMPORARY_SUFFIX);
     if (isCopy) disk.remove(joinPath(GROUPS_DIRECTORY, name));
   }
   for (const name of groups) {
-    const place = joinPath(GROUPS_DIRECTORY, name);
-    disk.rename(joinPath(aside, place), place);
+    const path = joinPath(GROUPS_DIRECTORY, name);
+    disk.rename(joinPath(setAsideDirectory, path), path);
   }
   disk.syncDirectory(GROUPS_DIRECTORY);
-  disk.rename(joinPath(aside, IDENTITY_FILE), IDENTITY_FILE);
+  disk.rename(joinPath(setAsideDirectory, IDENTITY_FILE), IDENTITY_FILE);
   disk.syncDirectory("");
-  disk.remove(aside);
+  disk.remove(setAsideDirectory);
   readIdentity(disk);
 }
 
-/** The entries of the node's log behind its commit index. */
+/** Returns the number of entries after the commit index in the node's log. */
 export function uncertainEntries({ log: { last, hardState } }: StoredNode): number {
   return Math.max(0, last.index - hardState.commit);
 }
 
-function refused(state: string, code: ErrorCode = "invalid_argument"): TrilogError {
-  return new TrilogError(code, `Cannot recover node: ${state}`);
+function refused(reason: string, code: ErrorCode = "invalid_argument"): TrilogError {
+  return new TrilogError(code, `Cannot recover node: ${reason}`);
 }

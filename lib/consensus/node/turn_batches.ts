@@ -1,6 +1,6 @@
 /**
- * Commands or questions that one turn of the event loop brings, handed on together. Each is settled
- * by itself: with its answer, or with its own error.
+ * This module batches the commands or queries that arrive within one event-loop turn. Each request
+ * is settled individually, with its own response or error.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -8,109 +8,120 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { oncePerTurn } from "../../base/periodic.ts";
 
-/** What became of one command or question: the machine's answer, or why there is none. */
+/** The outcome of one command or query: the state machine's response, or an error. */
 export type Outcome = Packable | TrilogError;
 
-/** Sends one batch until `endMs`, in monotonic milliseconds; a rejection is that of each content. */
-type Run = (contents: readonly Uint8Array[], endMs: number) => Promise<readonly Outcome[]>;
+/**
+ * Sends one batch, with the monotonic deadline `endMs`. If it rejects, every request in the batch
+ * fails with that error.
+ */
+type SendBatch = (contents: readonly Uint8Array[], endMs: number) => Promise<readonly Outcome[]>;
 
-/** One call that added contents, as far as they lie in one batch. */
+/** One call that added requests to a batch. */
 type Caller =
   | { readonly count: number; settle(outcomes: readonly Outcome[]): void }
   | PromiseWithResolvers<Packable>;
 
 interface Batch {
   readonly contents: Uint8Array[];
-  /** In the order of their contents. */
+  /** The callers, in the order of their requests. */
   readonly callers: Caller[];
   bytes: number;
-  /** When the first of its contents must be answered. */
+  /** The earliest deadline of the batch's requests. */
   endMs: number;
 }
 
 export interface BatchLimits {
-  /** A content that is larger makes a batch of its own. */
+  /** The maximum size of a batch. A larger request gets a batch of its own. */
   readonly bytes: number;
   readonly count: number;
   /**
-   * Callers that ask again when they are answered move as one batch, so that a client and its node
-   * wait for each other. Of so many or more, with no other batch under way, the first half asks again
-   * before the second is answered: then both sides work at once. Default: never.
+   * A batch with at least this many callers delivers its responses in two halves, if no other batch
+   * is in flight. Callers that send their next request on each response would otherwise move in
+   * lockstep, so that client and node wait for each other. With two halves, both sides work at
+   * once. By default batches are never halved.
    */
-  readonly halvedCallers?: number;
+  readonly minCallersToSplit?: number;
 }
 
-/** Contents whose deadlines lie in the same stretch of this length share a batch. */
-const DEADLINE_STRETCH_MS = 128;
+/** Requests share a batch if their deadlines fall into the same interval of this length. */
+const DEADLINE_BUCKET_MS = 128;
 
 export class TurnBatches {
-  /** The batches that still take more, by the stretch of their deadlines. */
-  private open = new Map<number, Batch>();
-  private full: Batch[] = [];
+  /** The batches that still accept requests, by deadline interval. */
+  private openBatches = new Map<number, Batch>();
+  private fullBatches: Batch[] = [];
   private readonly flushSoon: () => void;
-  /** Batches that were sent and have no outcomes yet. */
-  private underWay = 0;
+  /** The number of batches that were sent and have no outcomes yet. */
+  private inFlight = 0;
 
   constructor(
     private readonly clock: Clock,
     private readonly limits: BatchLimits,
-    private readonly run: Run,
+    private readonly run: SendBatch,
   ) {
     this.flushSoon = oncePerTurn(clock, () => this.flush());
   }
 
-  /** The outcomes in the order of `contents`; never rejects. `endMs`: monotonic milliseconds. */
+  /**
+   * Adds requests and resolves with their outcomes in the same order. Never rejects. `endMs` is the
+   * monotonic deadline.
+   */
   add(contents: readonly Uint8Array[], endMs: number): Promise<readonly Outcome[]> {
     if (contents.length === 0) return Promise.resolve([]);
-    const first = this.take(contents, 0, endMs);
+    const first = this.addSlice(contents, 0, endMs);
     if (first.end === contents.length) return first.outcomes;
     const parts = [first.outcomes];
     for (let at = first.end; at < contents.length;) {
-      const { end, outcomes } = this.take(contents, at, endMs);
+      const { end, outcomes } = this.addSlice(contents, at, endMs);
       parts.push(outcomes);
       at = end;
     }
     return Promise.all(parts).then((all) => all.flat());
   }
 
-  /** The answer to a single content; rejects with its error. */
+  /** Adds one request. Resolves with its response or rejects with its error. */
   addOne(content: Uint8Array, endMs: number): Promise<Packable> {
     const batch = this.batchFor(content, endMs);
     const caller = Promise.withResolvers<Packable>();
-    put(batch, content);
+    appendToBatch(batch, content);
     batch.callers.push(caller);
     return caller.promise;
   }
 
-  /** Puts contents from `start` on into the open batch, as many as it has room for. */
-  private take(
+  /** Adds as many requests from index `start` as fit into the open batch. */
+  private addSlice(
     contents: readonly Uint8Array[],
     start: number,
     endMs: number,
   ): { end: number; outcomes: Promise<readonly Outcome[]> } {
     const batch = this.batchFor(contents[start], endMs);
     let end = start;
-    while (end < contents.length && this.hasRoom(batch, contents[end])) put(batch, contents[end++]);
+    while (end < contents.length && this.hasCapacity(batch, contents[end])) {
+      appendToBatch(batch, contents[end++]);
+    }
     const outcomes = new Promise<readonly Outcome[]>((settle) => {
       batch.callers.push({ count: end - start, settle });
     });
     return { end, outcomes };
   }
 
-  private hasRoom({ contents: { length }, bytes }: Batch, content: Uint8Array): boolean {
+  private hasCapacity({ contents: { length }, bytes }: Batch, content: Uint8Array): boolean {
     return length === 0 ||
       (length < this.limits.count && bytes + content.length <= this.limits.bytes);
   }
 
-  /** An open batch that has room for `content`, and ends no later than it. */
+  /**
+   * Returns an open batch that has capacity for `content`, with a deadline no later than `endMs`.
+   */
   private batchFor(content: Uint8Array, endMs: number): Batch {
-    const stretch = Math.floor(endMs / DEADLINE_STRETCH_MS);
-    let batch = this.open.get(stretch);
-    if (batch === undefined || !this.hasRoom(batch, content)) {
-      if (batch !== undefined) this.full.push(batch);
+    const bucket = Math.floor(endMs / DEADLINE_BUCKET_MS);
+    let batch = this.openBatches.get(bucket);
+    if (batch === undefined || !this.hasCapacity(batch, content)) {
+      if (batch !== undefined) this.fullBatches.push(batch);
       batch = { contents: [], callers: [], bytes: 0, endMs };
-      this.open.delete(stretch);
-      this.open.set(stretch, batch);
+      this.openBatches.delete(bucket);
+      this.openBatches.set(bucket, batch);
     }
     batch.endMs = Math.min(batch.endMs, endMs);
     this.flushSoon();
@@ -118,28 +129,29 @@ export class TurnBatches {
   }
 
   private flush(): void {
-    const batches = [...this.full, ...this.open.values()];
-    this.full = [];
-    // A map that is cleared keeps all its later contents from V8's collector of young objects.
-    this.open = new Map();
+    const batches = [...this.fullBatches, ...this.openBatches.values()];
+    this.fullBatches = [];
+    // A new map is used because, after `clear()`, V8's young-generation collector could no longer
+    // free anything that is later added to the long-lived map.
+    this.openBatches = new Map();
     for (const batch of batches) void this.send(batch);
   }
 
   private async send({ contents, callers, endMs }: Batch): Promise<void> {
     let outcomes: readonly Outcome[];
-    this.underWay += 1;
+    this.inFlight += 1;
     try {
       outcomes = await this.run(contents, endMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);
       outcomes = contents.map(() => error);
     }
-    this.underWay -= 1;
-    const { halvedCallers = Infinity } = this.limits;
-    const isHalved = this.underWay === 0 && callers.length >= halvedCallers;
+    this.inFlight -= 1;
+    const { minCallersToSplit = Infinity } = this.limits;
+    const isSplit = this.inFlight === 0 && callers.length >= minCallersToSplit;
     let at = 0;
     for (const caller of callers) {
-      if (isHalved && caller === callers[callers.length >> 1]) await this.afterNextFlush();
+      if (isSplit && caller === callers[callers.length >> 1]) await this.afterNextFlush();
       if ("count" in caller) caller.settle(outcomes.slice(at, at += caller.count));
       else {
         const outcome = outcomes[at++];
@@ -149,19 +161,22 @@ export class TurnBatches {
     }
   }
 
-  /** Two turns: callers that were just answered schedule their flush behind the first. */
+  /**
+   * Waits two event-loop turns, because callers that were just settled schedule their flush after
+   * the first.
+   */
   private afterNextFlush(): Promise<void> {
     return new Promise((resolve) => this.clock.nextTurn(() => this.clock.nextTurn(resolve)));
   }
 }
 
-function put(batch: Batch, content: Uint8Array): void {
+function appendToBatch(batch: Batch, content: Uint8Array): void {
   batch.contents.push(content);
   batch.bytes += content.length;
 }
 
-/** The answer of a single content; throws its error. */
-export function answerOf([outcome]: readonly Outcome[]): Packable {
+/** Returns the response to a single request, or throws its error. */
+export function responseOf([outcome]: readonly Outcome[]): Packable {
   if (outcome instanceof TrilogError) throw outcome;
   return outcome;
 }

@@ -1,8 +1,12 @@
 /**
- * The promises of Raft across all nodes of a group (paper figure 3): election safety, log
- * matching, leader completeness, state-machine safety, and one vote per term and node. Leaders
- * and commits are counted again from what left the voters, in both halves of a joint configuration.
- * It remembers everything: report to it all that the nodes do, crashes included.
+ * This module checks Raft's safety properties across all nodes of a group (paper figure 3):
+ * election safety, log matching, leader completeness, state machine safety, and one vote per term
+ * and node. It recounts elections and commits from the messages that the voters sent, in both
+ * halves of a joint configuration. The checker keeps the full history, so every action of every
+ * node must be reported to it, including crashes.
+ *
+ * A Ready is one batch of work that the core returns, such as entries to store and messages to
+ * send.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -21,10 +25,10 @@ import {
   type Term,
 } from "./types.ts";
 
-/** Terms of one node's log, with what it may still lose in a crash. */
+/** The terms of one node's log, including entries that it could still lose in a crash. */
 interface ObservedLog {
   base: LogId;
-  /** Terms of base.index + 1, base.index + 2, ... */
+  /** The terms of the entries base.index + 1, base.index + 2, and so on. */
   terms: Term[];
   applied: Index;
 }
@@ -32,11 +36,17 @@ interface ObservedLog {
 export class ClusterInvariants {
   private readonly leaders: Map<Term, ReplicaId> = new Map();
   private readonly votes: Map<string, ReplicaId> = new Map();
-  /** Highest index that a node acknowledged to the leader of a term, by `node@term`. */
+  /** The highest index that a node acknowledged to the leader of a term, keyed by `node@term`. */
   private readonly acknowledged: Map<string, Index> = new Map();
-  /** Leaders as last seen: the membership in force decides what the next step may commit. */
-  private readonly leading: Map<ReplicaId, RaftStatus> = new Map();
-  /** Every entry that any log ever held, by `index/term`, with the term before it. */
+  /**
+   * The last observed status of each leader. Its membership determines what the next step may
+   * commit.
+   */
+  private readonly lastLeaderStatus: Map<ReplicaId, RaftStatus> = new Map();
+  /**
+   * Every entry that any log ever held, keyed by `index/term`, with the term of the preceding
+   * entry.
+   */
   private readonly entries: Map<string, { readonly entry: Entry; readonly before: Term }> =
     new Map();
   /** Every entry that any node ever applied. */
@@ -45,7 +55,7 @@ export class ClusterInvariants {
   /** The last entry known to be committed. */
   private lastCommitted: LogId = { index: 0, term: 0 };
 
-  /** A node starts, or starts again, with what its storage recovered. */
+  /** Records that a node started or restarted with the state that its storage recovered. */
   started(id: ReplicaId, initial: InitialState): void {
     const { snapshot, last, termRuns, applied } = initial;
     const base = snapshot?.last ?? { index: 0, term: 0 };
@@ -57,85 +67,103 @@ export class ClusterInvariants {
     this.logs.set(id, { base, terms, applied: Math.max(applied, base.index) });
   }
 
-  /** After every step and every Ready. */
+  /** Checks a node's status. Call it after every step and every Ready. */
   observe(status: RaftStatus): void {
     if (status.role !== "leader") {
-      this.leading.delete(status.id);
+      this.lastLeaderStatus.delete(status.id);
       return;
     }
-    const before = this.leading.get(status.id);
-    this.leading.set(status.id, status);
+    const before = this.lastLeaderStatus.get(status.id);
+    this.lastLeaderStatus.set(status.id, status);
     if (before?.term === status.term) this.checkCommit(before, status);
-    const known = this.leaders.get(status.term);
-    assert(known === undefined || known === status.id, "election safety: one leader in a term");
-    if (known !== undefined) return;
+    const existing = this.leaders.get(status.term);
+    assert(
+      existing === undefined || existing === status.id,
+      "election safety: one leader in a term",
+    );
+    if (existing !== undefined) return;
     this.leaders.set(status.term, status.id);
     const granted = (id: ReplicaId) => this.votes.get(`${id}@${status.term}`) === status.id;
-    const won = countedIn(status.membership, granted);
+    const won = isQuorum(status.membership, granted);
     assert(won, "a leader has durable votes of a majority of both halves");
     const { index, term } = this.lastCommitted;
     if (term > status.term) return;
-    const held = termIn(this.logs.get(status.id)!, index);
+    const termInLeaderLog = termIn(this.logs.get(status.id)!, index);
     const compacted = index <= this.logs.get(status.id)!.base.index;
-    assert(compacted || held === term, "leader completeness: a leader holds what is committed");
+    assert(
+      compacted || termInLeaderLog === term,
+      "leader completeness: a leader's log contains every committed entry",
+    );
   }
 
   private checkCommit(before: RaftStatus, { id: leader, term, synced, commit }: RaftStatus): void {
     if (commit === before.commit) return;
-    const held = (id: ReplicaId) =>
+    const hasEntry = (id: ReplicaId) =>
       commit <= (id === leader ? synced : this.acknowledged.get(`${id}@${term}`) ?? 0);
-    const counted = countedIn(before.membership, held);
-    assert(counted, "what is committed was acknowledged by a majority of both halves");
+    const counted = isQuorum(before.membership, hasEntry);
+    assert(counted, "a committed entry was acknowledged by a majority of both voter lists");
   }
 
-  /** When a node's Ready was taken. */
-  took(id: ReplicaId, ready: Ready): void {
+  /** Records that a node's Ready was taken. */
+  onReady(id: ReplicaId, ready: Ready): void {
     const log = this.logs.get(id)!;
     if (ready.snapshot !== null) {
       const { last } = ready.snapshot;
-      const kept = termIn(log, last.index) === last.term;
-      log.terms = kept ? log.terms.slice(last.index - log.base.index) : [];
+      const keepsSuffix = termIn(log, last.index) === last.term;
+      log.terms = keepsSuffix ? log.terms.slice(last.index - log.base.index) : [];
       log.base = last;
       log.applied = Math.max(log.applied, last.index);
       this.committed(last);
     }
     for (const entry of ready.entries) this.appended(log, entry);
-    for (const entry of ready.committed) this.applies(log, entry);
+    for (const entry of ready.committed) this.checkApplied(log, entry);
   }
 
-  /** When a node's Ready is durable: only now a vote is given, for a crash may still forget it. */
+  /**
+   * Records that a node's Ready is durable. A vote counts only from now on, because a crash could
+   * have erased it before.
+   */
   synced(id: ReplicaId, ready: Ready): void {
     if (ready.hardState?.vote) this.voted(id, ready.hardState.term, ready.hardState.vote);
-    for (const message of ready.messagesAfterSync) this.promised(message);
+    for (const message of ready.messagesAfterSync) this.recordResponse(message);
   }
 
-  /** A node's log now starts after `base`. */
+  /** Records that a node's log now starts after `base`. */
   compacted(id: ReplicaId, base: LogId): void {
     const log = this.logs.get(id)!;
     if (base.index <= log.base.index) return;
-    assert(termIn(log, base.index) === base.term, "a log is compacted at an entry of its own");
+    assert(
+      termIn(log, base.index) === base.term,
+      "a log is compacted at an entry that it contains",
+    );
     log.terms = log.terms.slice(base.index - log.base.index);
     log.base = base;
   }
 
-  /** A node begins again, blank, after its group removed its former identity: old promises end. */
-  begunAgain(id: ReplicaId): void {
-    for (const promises of [this.votes, this.acknowledged]) {
-      for (const key of [...promises.keys()]) if (key.startsWith(`${id}@`)) promises.delete(key);
+  /**
+   * Records that a node restarted empty after the group removed its former identity. Its old votes
+   * and acknowledgements no longer count.
+   */
+  onRecreated(id: ReplicaId): void {
+    for (const votesOrAcks of [this.votes, this.acknowledged]) {
+      for (const key of [...votesOrAcks.keys()]) {
+        if (key.startsWith(`${id}@`)) votesOrAcks.delete(key);
+      }
     }
   }
 
   private voted(id: ReplicaId, term: Term, vote: ReplicaId): void {
     const key = `${id}@${term}`;
-    const known = this.votes.get(key) ?? vote;
-    assert(known === vote, "one vote per term and node");
+    const existing = this.votes.get(key) ?? vote;
+    assert(existing === vote, "one vote per term and node");
     this.votes.set(key, vote);
   }
 
-  /** An answer is on its way, or a test made it up: it counts as given. */
-  promised(message: Message): void {
+  /** Records a vote or acknowledgement that was sent, or that a test fabricated. */
+  recordResponse(message: Message): void {
     if (message.kind === "append_response") {
-      // An answer of round 0 is no acknowledgement: only the place for the next probe.
+      // A response with round 0 is not an acknowledgement. It only sets the position of the next
+      // probe.
       if (message.match === null || message.round === 0) return;
       const key = `${message.from}@${message.term}`;
       this.acknowledged.set(key, Math.max(this.acknowledged.get(key) ?? 0, message.match));
@@ -146,25 +174,25 @@ export class ClusterInvariants {
 
   private appended(log: ObservedLog, entry: Entry): void {
     const before = termIn(log, entry.index - 1);
-    assert(before !== null, "entries follow what the log holds");
+    assert(before !== null, "a new entry must follow an entry that the log contains");
     log.terms.length = entry.index - log.base.index - 1;
     log.terms.push(entry.term);
     const key = `${entry.index}/${entry.term}`;
-    const known = this.entries.get(key);
-    if (known === undefined) this.entries.set(key, { entry, before });
+    const existing = this.entries.get(key);
+    if (existing === undefined) this.entries.set(key, { entry, before });
     else {
-      const same = known.before === before && sameEntry(known.entry, entry);
+      const same = existing.before === before && sameEntry(existing.entry, entry);
       assert(same, "log matching: a log id names one entry and one prefix");
     }
   }
 
-  private applies(log: ObservedLog, entry: Entry): void {
+  private checkApplied(log: ObservedLog, entry: Entry): void {
     assert(entry.index === log.applied + 1, "entries are applied once each, in order");
     log.applied = entry.index;
-    const known = this.applied.get(entry.index);
-    if (known === undefined) this.applied.set(entry.index, entry);
+    const existing = this.applied.get(entry.index);
+    if (existing === undefined) this.applied.set(entry.index, entry);
     else {
-      const same = known.term === entry.term && sameEntry(known, entry);
+      const same = existing.term === entry.term && sameEntry(existing, entry);
       assert(same, "state-machine safety: an index is applied with one entry everywhere");
     }
     this.committed(entry);
@@ -175,10 +203,15 @@ export class ClusterInvariants {
   }
 }
 
-/** The definition of a quorum: more than half of each list that decides. */
-function countedIn({ voters, outgoing }: Membership, counts: (id: ReplicaId) => boolean): boolean {
+/**
+ * Whether the counted nodes form a quorum, which is more than half of each non-empty voter list.
+ */
+function isQuorum(
+  { voters, outgoing }: Membership,
+  isCounted: (id: ReplicaId) => boolean,
+): boolean {
   return [voters, outgoing].every((list) =>
-    list.length === 0 || 2 * list.filter(counts).length > list.length
+    list.length === 0 || 2 * list.filter(isCounted).length > list.length
   );
 }
 
@@ -187,7 +220,10 @@ function termIn(log: ObservedLog, index: Index): Term | null {
   return log.terms[index - log.base.index - 1] ?? null;
 }
 
-/** A replica may have let go of a command's data that others still have. */
+/**
+ * Whether two entries are the same. One replica may have discarded a command's data that others
+ * still have.
+ */
 function sameEntry(left: Entry, right: Entry): boolean {
   return left === right || left.kind === EntryKind.emptied || right.kind === EntryKind.emptied ||
     (left.kind === right.kind && left.timeMs === right.timeMs && equalBytes(left.data, right.data));

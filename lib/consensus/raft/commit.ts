@@ -1,6 +1,9 @@
 /**
- * The leader's log and its commit index (paper 5.3, 5.4.2), and the second half of a membership
- * change, which follows from a commit (paper 6).
+ * This module appends to the leader's log and advances its commit index (paper 5.3, 5.4.2). It also
+ * starts the second half of a membership change once the first half is committed (paper 6).
+ *
+ * A Ready is one batch of work that the core returns, such as entries to store and messages to
+ * send.
  */
 
 import type { Core, Leadership } from "./core.ts";
@@ -11,13 +14,13 @@ import { quorumValue } from "./quorum.ts";
 import { releaseEarlyReads } from "./reads.ts";
 import { EntryKind, type LogId, type Membership } from "./types.ts";
 
-/** Bytes of an entry that is in memory; 0 for others. */
+/** Returns the size of a cached entry, or 0 if the entry is not in memory. */
 function cachedBytes(core: Core, index: number): number {
   const entry = core.log.cached(index);
   return entry === null ? 0 : entryBytes(entry);
 }
 
-/** Bytes of the entries in memory that are not yet committed. */
+/** Returns the size of the cached entries that are not yet committed. */
 export function uncommittedBytes(core: Core): number {
   let bytes = 0;
   for (let index = core.log.commit + 1; index <= core.log.last.index; index += 1) {
@@ -26,7 +29,9 @@ export function uncommittedBytes(core: Core): number {
   return bytes;
 }
 
-/** Appends to the leader's own log; the followers get it with the next {@link Ready}. */
+/**
+ * Appends an entry to the leader's log. It is sent to the followers with the next {@link Ready}.
+ */
 export function appendEntry(
   core: Core,
   leadership: Leadership,
@@ -43,7 +48,7 @@ export function appendEntry(
   return { index, term };
 }
 
-/** A membership is in use from its append on (paper 6). */
+/** Appends a membership entry, which takes effect as soon as it is appended (paper 6). */
 export function appendMembership(
   core: Core,
   leadership: Leadership,
@@ -57,12 +62,14 @@ export function appendMembership(
 }
 
 /**
- * Commits what a quorum holds durably, if that is of this leader's own term; what is older is
- * then committed with it, and never by counting copies (paper 5.4.2, figure 8).
+ * Commits the highest entry that is durable on a quorum, if it belongs to the leader's own term.
+ * Entries of older terms are committed along with it, never by counting their replicas (paper
+ * 5.4.2, figure 8).
  */
 export function advanceCommit(core: Core, leadership: Leadership): void {
   const { log } = core;
-  // An old leader may still answer reads by its lease; a commit now would make those reads stale.
+  // An old leader may still serve reads under its lease, and a commit now would make those reads
+  // stale.
   if (core.nowMs < leadership.leaseWaitUntilMs) return;
   const index = quorumValue(core.membership, core.matchOf);
   if (index <= log.commit || log.termAt(index) !== core.term) return;
@@ -72,11 +79,14 @@ export function advanceCommit(core: Core, leadership: Leadership): void {
     leadership.uncommittedBytes -= cachedBytes(core, at);
   }
   if (before < leadership.noop) releaseEarlyReads(core, leadership);
-  settleMembership(core, leadership);
+  advanceMembership(core, leadership);
 }
 
-/** A committed joint configuration is left; a leader that a committed final one removes goes. */
-function settleMembership(core: Core, leadership: Leadership): void {
+/**
+ * Leaves a joint configuration once it is committed. A leader steps down once a final configuration
+ * that excludes it is committed.
+ */
+function advanceMembership(core: Core, leadership: Leadership): void {
   const { membership, memberships, log } = core;
   if (memberships.index > log.commit) return;
   if (isJoint(membership)) {

@@ -1,6 +1,9 @@
 /**
- * The state that all parts of the core act on, their output since the last Ready, and the one
- * transition that every part may need: to follower. Only this folder uses it.
+ * This module holds the state that all parts of the Raft core share, their output since the last
+ * Ready, and the transition to follower, which any part may trigger. It is internal to this folder.
+ *
+ * The host is the code that drives the core and performs its I/O. A Ready is one batch of work that
+ * the core returns, such as entries to store and messages to send.
  */
 
 import type { Random } from "../../base/prng.ts";
@@ -27,7 +30,7 @@ import type {
   Term,
 } from "./types.ts";
 
-/** What the parts have produced since the last Ready. */
+/** The output that has been produced since the last Ready. */
 export interface Outbox {
   messages: Message[];
   messagesAfterSync: Message[];
@@ -48,41 +51,50 @@ export function emptyOutbox(): Outbox {
   };
 }
 
-/** A leadership transfer under way (thesis 3.10). */
+/** A leadership transfer in progress (thesis 3.10). */
 export interface Transfer {
   readonly to: ReplicaId;
-  /** When it is given up. */
+  /** The time at which the transfer is abandoned. */
   readonly deadlineMs: number;
   /** Whether the target was asked to campaign. */
   requested: boolean;
 }
 
-/** State that only a leader has; new in each term. */
+/** The state that only a leader has. It is created anew for each term. */
 export class Leadership {
-  /** Every other member. */
+  /** The replication progress of every other member. */
   readonly progress: Map<ReplicaId, Progress> = new Map();
   readonly rounds: Rounds = new Rounds();
-  /** Index of its own no-op: until that is committed it answers no read and changes no member. */
+  /**
+   * The index of the leader's no-op entry. Until it is committed, the leader serves no reads and
+   * accepts no membership changes.
+   */
   readonly noop: Index;
   heartbeatDueMs: number;
-  /** Check-quorum does not look back beyond this moment. */
-  watchedFromMs: number;
-  /** Bytes of entries in memory that are not yet committed. */
+  /** The earliest time from which check-quorum measures its timeout. */
+  quorumCheckStartMs: number;
+  /** The size of the cached entries that are not yet committed. */
   uncommittedBytes = 0;
   transfer: Transfer | null = null;
-  /** Old leaders' leases may last until then: nothing is committed before. */
+  /**
+   * The time by which any lease of an earlier leader has expired. This leader commits nothing
+   * before that time.
+   */
   readonly leaseWaitUntilMs: number;
-  /** A transfer gave the lease up, for the rest of the term. */
-  leaseGivenUp = false;
-  /** A member was added: what is sent to it belongs to a round of its own. */
-  roundWanted = false;
-  /** Something may have to be sent to followers. */
+  /** Whether a leadership transfer has released the lease for the rest of the term. */
+  leaseReleased = false;
+  /**
+   * Whether a new heartbeat round (see rounds.ts) must be opened because a member was added. The
+   * leader counts a new member's responses only from the next round on.
+   */
+  needsNewRound = false;
+  /** Whether there may be something to send to followers. */
   sendPending = true;
 
   constructor(noop: Index, nowMs: number, leaseWaitUntilMs: number) {
     this.noop = noop;
     this.heartbeatDueMs = nowMs;
-    this.watchedFromMs = nowMs;
+    this.quorumCheckStartMs = nowMs;
     this.leaseWaitUntilMs = leaseWaitUntilMs;
   }
 }
@@ -100,57 +112,80 @@ export class Core {
   term: Term;
   vote: ReplicaId | null;
   leader: ReplicaId | null = null;
-  /** Set exactly while the role is leader. */
+  /** This is non-null exactly while the node is the leader. */
   leadership: Leadership | null = null;
 
-  /** The time of the step under way. */
+  /** The time of the current step. */
   nowMs = 0;
   started = false;
   electionDeadlineMs = 0;
-  /** Added to timeouts while the host is short of running time. */
-  patienceMs = 0;
-  /** See `Starvation.crowdMs`. */
-  crowdMs = 0;
-  /** When the present leader was last heard; minus infinity: there is no reason to wait for it. */
+  /** The time that is added to timeouts while the host is short of CPU time. */
+  timeoutExtensionMs = 0;
+  /**
+   * The part of `timeoutExtensionMs` that allows for messages to queue on a host with many Raft
+   * groups.
+   */
+  loadExtensionMs = 0;
+  /**
+   * The time of the last message from the current leader, or minus infinity if there is no leader
+   * to wait for.
+   */
   leaderContactMs = -Infinity;
-  /** The last leader's process is most likely dead: campaign soon and retry soon. */
-  hinted = false;
-  /** Quick campaigns since the hint, for the backoff. */
+  /**
+   * Whether the host has reported that the last leader's process has probably died. This report is
+   * called a hint. After a hint, the node campaigns and retries early.
+   */
+  hasFailureHint = false;
+  /** The number of early campaigns since the hint, which determines the backoff. */
   hintedCampaigns = 0;
-  /** A committed membership leaves this node out, as another node said: no campaigns. */
+  /**
+   * Whether another node reported that a committed membership excludes this node. A removed node
+   * does not campaign.
+   */
   removed = false;
-  /** Until when a leader may rely on this node not to help another (leases). */
+  /** The time until which this node has promised to honor a leader's lease. */
   grantedLeaseUntilMs = 0;
 
-  /** Answers to the campaign under way; a set of ids, so none counts twice. */
+  /** The votes in the current campaign, keyed by voter so that none counts twice. */
   readonly votes: Map<ReplicaId, boolean> = new Map();
-  /** The old leader asked for the campaign under way (thesis 3.10). */
-  campaignTransfer = false;
-  /** Latest end of an older lease that the granting voters reported. */
-  votesLeaseUntilMs = 0;
+  /**
+   * Whether the current campaign is part of a leadership transfer, which means that the old leader
+   * requested it (thesis 3.10).
+   */
+  isTransferCampaign = false;
+  /**
+   * The latest time at which an earlier leader's lease may expire, according to the votes that this
+   * node has received.
+   */
+  reportedLeaseUntilMs = 0;
 
   out: Outbox = emptyOutbox();
-  /** The hard state as last handed to storage. */
+  /** The hard state that was last passed to storage. */
   stored: HardState;
   /**
-   * First entries of the fetches under way, by target; this node itself: to apply them. A fetch lasts
-   * for as long as its entries are damaged, and the target may need others by then.
+   * The first index of each storage read in progress. The key is the follower that needs the
+   * entries, or this node's id if the entries are to be applied. A read stays pending while its
+   * entries are corrupt. The index is recorded because the recipient may need different entries by
+   * the time that the read completes.
    */
   readonly fetching: Map<ReplicaId, Index> = new Map();
-  /** Old entries fetched to be applied here. */
-  fetchedSelf: readonly Entry[] = [];
+  /** Old entries that were fetched to be applied on this node. */
+  fetchedToApply: readonly Entry[] = [];
 
-  /** `quorumValue` arguments, made once so that counting allocates nothing. */
+  /** Callbacks for `quorumValue`. They are created once, so that counting allocates nothing. */
   readonly matchOf = (id: ReplicaId): number =>
     id === this.id ? this.durability.index : this.leadership?.progress.get(id)?.match ?? 0;
   readonly roundOf = (id: ReplicaId): number =>
     id === this.id
       ? this.leadership?.rounds.latest ?? 0
       : this.leadership?.progress.get(id)?.round ?? 0;
-  /** When the latest answered round was sent. */
+  /** Returns the send time of the latest round that a member responded to. */
   readonly contactOf = (id: ReplicaId): number =>
     id === this.id ? this.nowMs : this.leadership?.progress.get(id)?.roundSentMs ?? -Infinity;
-  /** The same, but a replica that could not yet answer counts from when it was added. */
+  /**
+   * Like `contactOf`, but never earlier than the time at which the member was added. This gives a
+   * new member a grace period in which to respond.
+   */
   readonly graceContactOf = (id: ReplicaId): number => {
     if (id === this.id) return this.nowMs;
     const progress = this.leadership?.progress.get(id);
@@ -175,7 +210,10 @@ export class Core {
     return this.memberships.current;
   }
 
-  /** The leader, or else the candidate of the vote: it may have won without being heard yet. */
+  /**
+   * The leader, or else the candidate that this node voted for, which may have won without
+   * announcing it yet.
+   */
   get likelyLeader(): ReplicaId | null {
     return this.leader ?? this.vote;
   }
@@ -185,10 +223,11 @@ export class Core {
   }
 
   /**
-   * Whether this node may campaign: as a voter, or where its log ends with a membership that is
-   * not known to be committed and takes its vote away. The others may not have that entry, and
-   * then cannot win against a longer log: this node must lead until it is committed, without
-   * counting itself (thesis 4.2.2).
+   * Whether this node may campaign. A voter may campaign. So may a former voter, as long as it does
+   * not know that the membership entry which removed its vote is committed. The reason is that the
+   * other nodes may lack that entry, and then none of them can win against this node's longer log.
+   * This node must then lead until the entry is committed, without counting its own vote (thesis
+   * 4.2.2).
    */
   get mayCampaign(): boolean {
     if (this.removed) return false;
@@ -196,12 +235,12 @@ export class Core {
       (this.memberships.index > this.log.commit && isVoter(this.memberships.previous, this.id));
   }
 
-  /** May leave at once. */
+  /** Queues a message that may be sent at once. */
   send(message: Message): void {
     this.out.messages.push(message);
   }
 
-  /** Leaves when everything decided so far is durable. */
+  /** Queues a message that may be sent only when all state changes so far are durable. */
   sendAfterSync(message: Message): void {
     this.out.messagesAfterSync.push(message);
   }
@@ -210,77 +249,84 @@ export class Core {
     this.out.outcomes.push({ kind: "rejected", requestId, reason, leader: this.leader });
   }
 
-  /** Answers a read; `from` null: one of this node's own. `index` null: nothing confirms it. */
-  answerRead(from: ReplicaId | null, number: number, index: Index | null): void {
+  /**
+   * Answers a read. `from` is null for a local read, and `index` is null if the read cannot be
+   * confirmed.
+   */
+  respondToRead(from: ReplicaId | null, requestId: number, index: Index | null): void {
     if (from !== null) {
       this.send({
         kind: "read_index_response",
         from: this.id,
         to: from,
         term: this.term,
-        context: number,
+        context: requestId,
         index,
       });
-    } else if (index === null) this.reject(number, "leadership_lost");
-    else this.out.outcomes.push({ kind: "readable", requestId: number, index });
+    } else if (index === null) this.reject(requestId, "leadership_lost");
+    else this.out.outcomes.push({ kind: "readable", requestId, index });
   }
 
-  /** Leadership is lost or the leader is another: nothing that waits can be confirmed any more. */
+  /** Fails all pending reads. After a change of leader, none of them can be confirmed. */
   failReads(): void {
-    const { waiting, early, asked, unasked, idle } = this.reads;
+    const { waiting, early, forwarded, unforwarded, idle } = this.reads;
     if (idle) return;
-    for (const { from, number } of [...waiting.splice(0), ...early.splice(0)]) {
-      this.answerRead(from, number, null);
+    for (const { from, number: requestId } of [...waiting.splice(0), ...early.splice(0)]) {
+      this.respondToRead(from, requestId, null);
     }
-    for (const { requestIds } of asked.splice(0)) {
+    for (const { requestIds } of forwarded.splice(0)) {
       for (const requestId of requestIds) this.reject(requestId, "leadership_lost");
     }
-    for (const requestId of unasked.splice(0)) this.reject(requestId, "leadership_lost");
+    for (const requestId of unforwarded.splice(0)) this.reject(requestId, "leadership_lost");
   }
 
-  /** A new election timeout, at random in [t, 2t) (paper 5.2). */
+  /** Starts a new election timeout, chosen at random in [t, 2t) (paper 5.2). */
   resetElectionTimer(): void {
     const timeout = this.options.electionTimeoutMs;
     this.electionDeadlineMs = this.nowMs + timeout + this.random.next() * timeout;
   }
 
   /**
-   * Follows `leader`, or none yet, in `term`. A vote given in the present term stays given:
-   * stepping down within it must not free it (paper 5.2, at most one vote per term).
+   * Becomes a follower of `leader` in `term`. `leader` is null if it is unknown. A vote in the
+   * current term is kept, because stepping down must not allow a second vote in the same term
+   * (paper 5.2).
    */
   becomeFollower(term: Term, leader: ReplicaId | null): void {
-    const moved = term > this.term;
-    if (moved) {
+    const termChanged = term > this.term;
+    if (termChanged) {
       this.term = term;
       this.vote = null;
     }
-    const led = this.role === "leader";
+    const wasLeader = this.role === "leader";
     const changedLeader = this.leader !== leader;
     this.role = "follower";
     this.leader = leader;
-    if (changedLeader || moved) this.failReads();
+    if (changedLeader || termChanged) this.failReads();
     this.leadership = null;
     this.votes.clear();
-    if (led || leader !== null) this.endHint();
-    if (leader !== null) this.heardLeader();
-    else if (led) this.resetElectionTimer();
-    if (led || (moved && leader === null)) this.leaderContactMs = -Infinity;
+    if (wasLeader || leader !== null) this.clearFailureHint();
+    if (leader !== null) this.recordLeaderContact();
+    else if (wasLeader) this.resetElectionTimer();
+    if (wasLeader || (termChanged && leader === null)) this.leaderContactMs = -Infinity;
   }
 
-  /** The present leader was heard: the election timer starts again. */
-  heardLeader(): void {
+  /** Records a message from the current leader and restarts the election timer. */
+  recordLeaderContact(): void {
     this.removed = false;
     this.leaderContactMs = this.nowMs;
-    this.endHint();
+    this.clearFailureHint();
     this.resetElectionTimer();
   }
 
-  endHint(): void {
-    this.hinted = false;
+  clearFailureHint(): void {
+    this.hasFailureHint = false;
     this.hintedCampaigns = 0;
   }
 
-  /** Takes a membership into use: from its append on, not its commit (paper 6). */
+  /**
+   * Updates the leader's progress table for a new membership, which takes effect when it is
+   * appended rather than when it is committed (paper 6).
+   */
   membershipChanged(): void {
     const leadership = this.leadership;
     if (leadership === null) return;
@@ -295,7 +341,7 @@ export class Core {
       const sinceRound = leadership.rounds.latest + 1;
       const progress = new Progress(id, this.log.last.index + 1, this.nowMs, sinceRound);
       leadership.progress.set(id, progress);
-      leadership.roundWanted = true;
+      leadership.needsNewRound = true;
     }
   }
 }

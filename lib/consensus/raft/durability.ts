@@ -1,6 +1,9 @@
 /**
- * What is durable on this node's own disk. Every Ready that must be synced is remembered until
- * its `synced` arrives; only then do its entries and its vote count.
+ * This module tracks what is durable on this node's disk. Every Ready that must be synced is
+ * remembered until its `synced` input arrives. Only then do its entries and its vote count.
+ *
+ * A Ready is one batch of work that the core returns, such as entries to store and messages to
+ * send.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -8,20 +11,20 @@ import type { Index, ReplicaId, Term } from "./types.ts";
 
 interface Unsynced {
   readonly sequence: number;
-  /** Last index of the log when the Ready was taken, less what was truncated since. */
+  /** The last log index when the Ready was taken, lowered by any later truncation. */
   last: Index;
   readonly term: Term;
   readonly vote: ReplicaId | null;
 }
 
 export class Durability {
-  /** Every entry up to here is durable. */
+  /** Every entry up to this index is durable. */
   index: Index;
   term: Term;
   vote: ReplicaId | null;
   private readonly unsynced: Unsynced[] = [];
   private lastSequence = 0;
-  /** When the disk last made progress, or got work after it had none. */
+  /** The time at which the disk last completed a sync, or received work after being idle. */
   private progressMs = 0;
 
   constructor(index: Index, term: Term, vote: ReplicaId | null) {
@@ -30,16 +33,17 @@ export class Durability {
     this.vote = vote;
   }
 
-  /** Whether a Ready waits for its `synced`. */
+  /** Whether any Ready is waiting for its `synced` input. */
   get waiting(): boolean {
     return this.unsynced.length > 0;
   }
 
-  /** A Ready with that content goes to the disk. */
+  /** Records that a Ready with this content was submitted to the disk. */
   submit(sequence: number, last: Index, term: Term, vote: ReplicaId | null, nowMs: number): void {
     if (this.unsynced.length === 0) this.progressMs = nowMs;
     const next = { sequence, last, term, vote };
-    // Answers that wait for a full disk write nothing: of those in a row the last one is enough.
+    // While the disk is full, responses wait for a sync and produce Readys that write nothing. Only
+    // the last Ready of such a series needs to be remembered.
     if (isSame(this.unsynced.at(-1), next) && isSame(this.unsynced.at(-2), next)) {
       this.unsynced.pop();
     }
@@ -47,7 +51,7 @@ export class Durability {
     this.lastSequence = sequence;
   }
 
-  /** The disk answered for every Ready up to `sequence`. */
+  /** Records that every Ready up to `sequence` is durable. */
   complete(sequence: number, nowMs: number): void {
     let done: Unsynced | undefined;
     while (this.unsynced.length > 0 && this.unsynced[0].sequence <= sequence) {
@@ -61,19 +65,25 @@ export class Durability {
     this.progressMs = nowMs;
   }
 
-  /** The log was cut after `last`: what a sync in flight writes beyond it counts no more. */
+  /**
+   * Records that the log was truncated after `last`. Entries beyond it no longer count, even if a
+   * sync in flight writes them.
+   */
   truncate(last: Index): void {
     this.index = Math.min(this.index, last);
     for (const ready of this.unsynced) ready.last = Math.min(ready.last, last);
   }
 
-  /** Since when a sync is outstanding; null where none is. */
+  /**
+   * The time since which a sync has been outstanding without progress, or null if none is
+   * outstanding.
+   */
   get stalledSinceMs(): number | null {
     return this.unsynced.length === 0 ? null : this.progressMs;
   }
 }
 
-/** Whether the disk has the same when it has answered for either. */
+/** Whether the two Readys leave the same state on disk. */
 function isSame(left: Unsynced | undefined, right: Unsynced): boolean {
   return left?.last === right.last && left.term === right.term && left.vote === right.vote;
 }

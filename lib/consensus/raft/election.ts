@@ -1,76 +1,93 @@
 /**
- * Elections (paper 5.2, 5.4.1) with a pre-vote that disturbs no other node (thesis 9.6), stickiness
- * towards a living leader (thesis 4.2.3), and quick campaigns when the leader's process is known
- * to be gone.
+ * This module implements elections (paper 5.2, 5.4.1) with pre-vote, which disturbs no other node
+ * (thesis 9.6), and leader stickiness (thesis 4.2.3). A node campaigns early after a hint, which is
+ * a report from the host that the leader's process has probably died.
  *
- * - Denials carry the voter's term, so that a node with a long log in a low term can win the next
- *   time.
- * - Another campaign makes earlier votes void, so a candidate's timer runs only from the moment
- *   when its own vote is durable: its requests leave then. Where nobody has refused, they are
- *   repeated (paper 5.1) instead of a new term. A host may hold campaigns back (`held` ticks).
- * - A tick names the time in which the host did not run (`Starvation.lateMs`): election deadline,
- *   last contact and check-quorum move by it. `patienceMs` lengthens the wait while the processor
- *   stays short. Neither applies to a hint that the leader's process has ended, nor to leases,
- *   which count real time.
+ * - A denied vote carries the voter's term, so that a node with a long log but a low term can win
+ *   its next campaign.
+ * - A new campaign invalidates earlier votes. A candidate's timer therefore starts only when its
+ *   own vote is durable, which is when its requests are sent. If no voter has refused, the requests
+ *   are retried (paper 5.1) instead of starting a new term.
+ * - A host may postpone a campaign by setting `postponeCampaign` in its ticks.
+ * - A tick reports how long the host was not running (`Starvation.pausedMs`). The election
+ *   deadline, the last leader contact and check-quorum are shifted by that time. In addition,
+ *   `timeoutExtensionMs` extends the election timeout while the host remains short of CPU time.
+ *   Neither adjustment applies after a hint, and neither applies to leases, which use real time.
+ *
+ * The host is the code that drives the core and performs its I/O.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { Core } from "./core.ts";
-import { becomeLeader, hearsQuorum } from "./leader.ts";
+import { becomeLeader, hasActiveQuorum } from "./leader.ts";
 import { leaseEndMs, remainingLeaseMs } from "./lease.ts";
 import { quorumVote } from "./quorum.ts";
 import { notifyIfRemoved } from "./removal.ts";
 import type { Message, ReplicaId, VoteRequest, VoteResponse } from "./types.ts";
 
-/** A hinted campaign starts within this many milliseconds, at random. */
+/** After a hint, the campaign starts at a random time within this many milliseconds. */
 const HINT_SPREAD_MS = 10;
-/** A hinted campaign that split is repeated after this long, and twice as long each time. */
+/**
+ * The range of the delay before an early campaign is retried after a split vote. The delay doubles
+ * with each retry.
+ */
 const HINT_RETRY_MIN_MS = 10;
 const HINT_RETRY_MAX_MS = 50;
 
-/** Whether the timer has run out at `nowMs`, and this node may campaign. */
+/** Whether the election timer has expired at `nowMs` and this node may campaign. */
 export function isCampaignDue(core: Core, nowMs: number): boolean {
   return core.started && core.leadership === null && core.mayCampaign &&
     nowMs >= electionDueMs(core);
 }
 
-/** When the next campaign is due, by the timer and the host's patience. */
+/** Returns the time at which the next campaign is due, including the host's timeout extension. */
 export function electionDueMs(core: Core): number {
-  // Its requests have not left yet: on a slow disk another campaign would only be later still.
+  // The vote requests have not been sent yet. On a slow disk, a new campaign would only be delayed
+  // further.
   if (core.role === "candidate" && !core.votes.has(core.id)) return Infinity;
-  // Only a leader's silence is waited for with patience: not a hint, nor the next attempt.
-  const patienceMs = core.leader === null || core.hinted ? 0 : core.patienceMs;
-  return core.electionDeadlineMs + patienceMs;
+  // The extension applies only to waiting for a leader's heartbeat, not to a hint or to the next
+  // attempt.
+  const timeoutExtensionMs = core.leader === null || core.hasFailureHint
+    ? 0
+    : core.timeoutExtensionMs;
+  return core.electionDeadlineMs + timeoutExtensionMs;
 }
 
-/** The timer ran out: asks whether an election could be won, unless that is `held`. */
-export function tickElection(core: Core, held: boolean): void {
+/**
+ * Starts a pre-vote or retries the vote requests if the election timer has expired, unless `postponeCampaign`
+ * is true.
+ */
+export function tickElection(core: Core, postponeCampaign: boolean): void {
   if (core.nowMs < electionDueMs(core)) return;
-  if (core.mayCampaign && !held) {
-    if (core.role === "candidate" && !wasRefused(core)) askAgain(core);
+  if (core.mayCampaign && !postponeCampaign) {
+    if (core.role === "candidate" && !wasRefused(core)) resendVoteRequests(core);
     else preCampaign(core);
     return;
   }
-  // A node that may not campaign, or not yet, still reports that it has no leader.
+  // Even if the node may not campaign or its campaign is postponed, it must report that it has no
+  // leader.
   if (!core.mayCampaign) core.resetElectionTimer();
   core.leader = null;
   core.leaderContactMs = -Infinity;
   core.failReads();
 }
 
-/** Asks without changing any state; only a won pre-vote leads to a new term. */
+/**
+ * Starts a pre-vote, which changes no persistent state. Only a successful pre-vote leads to a new
+ * term.
+ */
 function preCampaign(core: Core): void {
   core.role = "pre_candidate";
   core.leader = null;
   core.leaderContactMs = -Infinity;
   core.failReads();
-  core.campaignTransfer = false;
+  core.isTransferCampaign = false;
   core.votes.clear();
   core.votes.set(core.id, true);
-  if (core.hinted) core.hintedCampaigns += 1;
+  if (core.hasFailureHint) core.hintedCampaigns += 1;
   core.resetElectionTimer();
-  askVoters(core, true, (request) => core.send(request));
-  settleVotes(core);
+  requestVotes(core, true, (request) => core.send(request));
+  tallyVotes(core);
 }
 
 /** Starts a new term as a candidate (paper 5.2). */
@@ -81,31 +98,34 @@ function campaign(core: Core, transfer: boolean): void {
   core.leader = null;
   core.leaderContactMs = -Infinity;
   core.failReads();
-  core.campaignTransfer = transfer;
-  core.votesLeaseUntilMs = core.nowMs + remainingLeaseMs(core, transfer);
-  // Not even the own vote counts before it is durable: see ownVoteSynced.
+  core.isTransferCampaign = transfer;
+  core.reportedLeaseUntilMs = core.nowMs + remainingLeaseMs(core, transfer);
+  // Even the node's own vote counts only once it is durable. See `ownVoteSynced`.
   core.votes.clear();
   core.resetElectionTimer();
-  // The request itself waits too. Were it to leave first, a crash could forget the term, and the
-  // same node could campaign in it again, with a shorter log, and count votes given to the longer.
-  askVoters(core, false, (request) => core.sendAfterSync(request));
+  // The requests also wait for the sync. Otherwise a crash could erase the term, and the node could
+  // campaign in it again with a shorter log and count votes that were granted for the longer one.
+  requestVotes(core, false, (request) => core.sendAfterSync(request));
 }
 
 function wasRefused({ votes }: Core): boolean {
   return [...votes.values()].includes(false);
 }
 
-/** No voter has refused: late votes still count, and a new term would invalidate them. */
-function askAgain(core: Core): void {
+/**
+ * Resends the vote requests in the same term. No voter has refused, so late votes still count, and
+ * a new term would invalidate them.
+ */
+function resendVoteRequests(core: Core): void {
   core.resetElectionTimer();
-  askVoters(core, false, (request) => {
+  requestVotes(core, false, (request) => {
     if (!core.votes.has(request.to)) core.sendAfterSync(request);
   });
 }
 
-function askVoters(core: Core, preVote: boolean, send: (request: Message) => void): void {
+function requestVotes(core: Core, preVote: boolean, send: (request: Message) => void): void {
   const { voters, outgoing } = core.membership;
-  const ask = (to: ReplicaId) => {
+  const requestVote = (to: ReplicaId) => {
     if (to === core.id) return;
     send({
       kind: "vote_request",
@@ -114,16 +134,17 @@ function askVoters(core: Core, preVote: boolean, send: (request: Message) => voi
       term: preVote ? core.term + 1 : core.term,
       preVote,
       last: { index: core.log.last.index, term: core.log.last.term },
-      transfer: core.campaignTransfer,
+      transfer: core.isTransferCampaign,
     });
   };
-  for (const voter of voters) ask(voter);
-  for (const voter of outgoing) if (!voters.includes(voter)) ask(voter);
+  for (const voter of voters) requestVote(voter);
+  for (const voter of outgoing) if (!voters.includes(voter)) requestVote(voter);
 }
 
 /**
- * After a hint the next attempt comes soon where a voter refuses this one: it may not have the hint
- * yet, or campaign itself. While answers are on their way another attempt would only make them void.
+ * Schedules an early retry when a voter refuses a campaign that followed a hint. That voter may not
+ * have the hint yet, or may be campaigning itself. Without a refusal there is no early retry,
+ * because it would invalidate the responses in flight.
  */
 function retrySoon(core: Core): void {
   const spread = HINT_RETRY_MIN_MS +
@@ -132,17 +153,17 @@ function retrySoon(core: Core): void {
   core.electionDeadlineMs = Math.min(core.electionDeadlineMs, core.nowMs + delay);
 }
 
-/** The disk answered: the own vote counts if it was for the campaign still under way. */
+/** Counts the node's own vote after a sync, if the durable vote belongs to the current campaign. */
 export function ownVoteSynced(core: Core): void {
   if (core.role !== "candidate" || core.votes.has(core.id)) return;
   const { term, vote } = core.durability;
   if (term !== core.term || vote !== core.id) return;
   core.votes.set(core.id, true);
   core.resetElectionTimer();
-  settleVotes(core);
+  tallyVotes(core);
 }
 
-function settleVotes(core: Core): void {
+function tallyVotes(core: Core): void {
   const result = quorumVote(core.membership, (id) => core.votes.get(id));
   if (result === "pending") return;
   if (result === "lost") core.becomeFollower(core.term, null);
@@ -151,15 +172,16 @@ function settleVotes(core: Core): void {
 }
 
 /**
- * Whether a leader is alive as far as this node can see. Then it supports no other, so that a
- * node that was removed or cut off disturbs no election (thesis 4.2.3).
+ * Whether this node considers a leader to be alive. It then votes for no other node, so that a
+ * removed or partitioned node cannot disrupt the group (thesis 4.2.3).
  */
 function isSticky(core: Core): boolean {
-  if (core.leadership !== null) return hearsQuorum(core, core.leadership);
-  return core.nowMs - core.leaderContactMs < core.options.electionTimeoutMs + core.patienceMs;
+  if (core.leadership !== null) return hasActiveQuorum(core, core.leadership);
+  return core.nowMs - core.leaderContactMs <
+    core.options.electionTimeoutMs + core.timeoutExtensionMs;
 }
 
-/** RequestVote (paper figure 2), and the pre-vote, which changes nothing here. */
+/** Handles RequestVote (paper figure 2) and pre-vote requests. A pre-vote changes no state here. */
 export function onVoteRequest(core: Core, request: VoteRequest): void {
   notifyIfRemoved(core, request.from);
   const refused = !request.transfer && isSticky(core);
@@ -175,8 +197,8 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
     }
     core.becomeFollower(request.term, null);
   }
-  const free = core.vote === request.from || (core.vote === null && core.leader === null);
-  const granted = request.term === core.term && free && core.log.isUpToDate(request.last);
+  const canVote = core.vote === request.from || (core.vote === null && core.leader === null);
+  const granted = request.term === core.term && canVote && core.log.isUpToDate(request.last);
   if (granted) {
     core.vote = request.from;
     core.resetElectionTimer();
@@ -197,37 +219,39 @@ function voteResponse(core: Core, request: VoteRequest, granted: boolean): VoteR
   };
 }
 
-/** A voter's answer; it counts only for the campaign that it answers. */
+/** Handles a vote response. It counts only for the campaign that it responds to. */
 export function onVoteResponse(core: Core, response: VoteResponse): void {
   if (core.role !== (response.preVote ? "pre_candidate" : "candidate")) return;
-  const asked = response.preVote ? core.term + 1 : core.term;
-  if (response.requestTerm !== asked) return;
+  const campaignTerm = response.preVote ? core.term + 1 : core.term;
+  if (response.requestTerm !== campaignTerm) return;
   if (response.granted) {
-    core.votesLeaseUntilMs = Math.max(
-      core.votesLeaseUntilMs,
+    core.reportedLeaseUntilMs = Math.max(
+      core.reportedLeaseUntilMs,
       leaseEndMs(core, response.remainingLeaseMs),
     );
   }
   core.votes.set(response.from, response.granted || core.votes.get(response.from) === true);
-  if (core.hinted && !response.granted) retrySoon(core);
-  settleVotes(core);
+  if (core.hasFailureHint && !response.granted) retrySoon(core);
+  tallyVotes(core);
 }
 
-/** The leader wishes this node to take over: campaigns at once (thesis 3.10). */
+/** Handles the leader's request to take over by campaigning at once (thesis 3.10). */
 export function onTimeoutNow(core: Core): void {
   assert(core.role !== "leader", "there is one leader in a term");
   if (core.mayCampaign && core.role === "follower") campaign(core, true);
 }
 
-/** A process is gone; if it was the leader's, no timeout needs to run out. */
+/**
+ * Handles the hint that the leader's process has died, without waiting for the election timeout.
+ */
 export function leaderUnreachable(core: Core): void {
   core.leaderContactMs = -Infinity;
-  hastenElection(core);
+  scheduleEarlyElection(core);
 }
 
-/** Campaigns soon, and retries soon if that fails. */
-export function hastenElection(core: Core): void {
-  core.hinted = true;
+/** Schedules an early campaign, with early retries if it fails. */
+export function scheduleEarlyElection(core: Core): void {
+  core.hasFailureHint = true;
   core.hintedCampaigns = 0;
   if (!core.mayCampaign) return;
   const soon = core.nowMs + core.random.next() * HINT_SPREAD_MS;

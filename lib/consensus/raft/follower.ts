@@ -1,4 +1,4 @@
-/** The receiving side of replication (paper 5.3, figure 2 and figure 13). */
+/** This module implements the follower's side of replication (paper 5.3, figures 2 and 13). */
 
 import { assert } from "../../base/assert.ts";
 import type { Core } from "./core.ts";
@@ -14,42 +14,47 @@ import {
   type SnapshotInstalled,
 } from "./types.ts";
 
-/** A message from the leader of the present term: follows it, whatever this node was. */
-function follow(core: Core, leader: ReplicaId): void {
+/**
+ * Follows the leader of the current term after a message from it, regardless of this node's role.
+ */
+function followLeader(core: Core, leader: ReplicaId): void {
   assert(core.role !== "leader", "there is one leader in a term");
   if (core.role === "follower" && core.leader === leader) {
-    core.heardLeader();
+    core.recordLeaderContact();
     return;
   }
   assert(core.leader === null || core.leader === leader, "there is one leader in a term");
   core.becomeFollower(core.term, leader);
 }
 
-/** AppendEntries (paper figure 2). */
+/** Handles AppendEntries (paper figure 2). */
 export function onAppendRequest(core: Core, request: AppendRequest): void {
-  follow(core, request.from);
+  followLeader(core, request.from);
   grantLease(core, request.leaseMs);
   const { log } = core;
   const { prev, entries } = request;
-  // What is committed here matches any leader's log (leader completeness), even where the
-  // entry before is compacted and its term forgotten.
+  // Committed entries match every leader's log (leader completeness), even if the preceding entry
+  // has been compacted and its term is unknown.
   if (prev.index > log.commit && !log.matches(prev)) {
     rejectAppend(core, request);
     return;
   }
-  takeEntries(core, entries);
-  // Only what is proved to match may be committed: what follows in this log may be another
-  // leader's. What is committed already is proved.
+  appendNewEntries(core, entries);
+  // Only entries that are known to match may be committed, because later ones may come from another
+  // leader. Entries that are already committed are known to match.
   const matched = Math.max(prev.index + entries.length, log.commit);
   log.commitTo(Math.min(request.commit, matched));
   acceptAppend(core, request, matched);
 }
 
-/** Appends what is new; only an entry that conflicts removes anything (paper figure 2, step 3). */
-function takeEntries(core: Core, entries: readonly Entry[]): void {
+/**
+ * Appends the new entries. The log is truncated only if an entry conflicts (paper figure 2, step
+ * 3).
+ */
+function appendNewEntries(core: Core, entries: readonly Entry[]): void {
   const { log } = core;
   let at = 0;
-  while (at < entries.length && isHeld(core, entries[at])) at += 1;
+  while (at < entries.length && isInLog(core, entries[at])) at += 1;
   if (at === entries.length) return;
   if (entries[at].index <= log.last.index) truncate(core, entries[at].index);
   for (; at < entries.length; at += 1) {
@@ -61,7 +66,7 @@ function takeEntries(core: Core, entries: readonly Entry[]): void {
   }
 }
 
-function isHeld(core: Core, entry: Entry): boolean {
+function isInLog(core: Core, entry: Entry): boolean {
   return entry.index <= core.log.commit || core.log.matches(entry);
 }
 
@@ -85,8 +90,8 @@ function acceptAppend(core: Core, request: AppendRequest, match: Index): void {
 }
 
 /**
- * Names where the logs may still match. That is never below the commit index: from there on a
- * leader's terms are at least the term committed here.
+ * Rejects the request with a hint of where the logs may still match. The hint is never below this
+ * follower's commit index, because the leader's log contains every committed entry.
  */
 function rejectAppend(core: Core, { from, prev, round }: AppendRequest): void {
   const { index, term } = core.log.lastAtMost(prev.index, prev.term);
@@ -103,7 +108,7 @@ function rejectAppend(core: Core, { from, prev, round }: AppendRequest): void {
 }
 
 export function onHeartbeatRequest(core: Core, request: HeartbeatRequest): void {
-  follow(core, request.from);
+  followLeader(core, request.from);
   grantLease(core, request.leaseMs);
   core.log.commitTo(request.commit);
   core.send({
@@ -117,12 +122,12 @@ export function onHeartbeatRequest(core: Core, request: HeartbeatRequest): void 
 }
 
 /**
- * A whole snapshot has been received and stored (paper figure 13). It describes committed state,
- * so its content is right whichever leader sent it and however long ago: that is no sign of a leader, and
- * it answers no round.
+ * Handles a snapshot that has been completely received and stored (paper figure 13). A snapshot
+ * holds committed state, so it is valid regardless of which leader sent it and when. For the same
+ * reason it does not show that a leader is alive, and the response belongs to no round.
  */
 export function onSnapshotInstalled(core: Core, { from, term, meta }: SnapshotInstalled): void {
-  // A leader's own log holds what is committed, and it only ever appends to it.
+  // A leader's log already contains all committed entries, and a leader only appends to it.
   if (core.role === "leader") return;
   if (meta.last.index > core.log.commit) adoptSnapshot(core, meta);
   if (term !== core.term) return;
@@ -139,15 +144,15 @@ export function onSnapshotInstalled(core: Core, { from, term, meta }: SnapshotIn
 }
 
 function adoptSnapshot(core: Core, meta: SnapshotInstalled["meta"]): void {
-  // The votes under way were asked for with a log that may be cut now.
+  // The current campaign's votes were requested with a log that may be truncated now.
   if (core.role !== "follower") core.becomeFollower(core.term, null);
   const committedBefore = core.log.commit;
-  const kept = core.log.restore(meta);
-  if (kept) core.memberships.compact(meta.last.index, meta.membership);
+  const keptSuffix = core.log.restore(meta);
+  if (keptSuffix) core.memberships.compact(meta.last.index, meta.membership);
   else {
     core.durability.truncate(committedBefore);
     core.memberships.compact(Infinity, meta.membership);
   }
-  core.fetchedSelf = [];
+  core.fetchedToApply = [];
   core.out.snapshot = meta;
 }

@@ -1,69 +1,79 @@
 /**
- * Heartbeats: each opens a round (rounds.ts), whose answers confirm reads, leases and leadership,
- * and carries the commit index (paper 5.2, thesis 6.4). In a busy group entries do most of that.
+ * This module sends heartbeats. Each heartbeat carries the commit index and opens a round
+ * (rounds.ts), whose responses confirm reads, leases and leadership (paper 5.2, thesis 6.4). In a
+ * busy group, AppendEntries messages do most of this work.
+ *
+ * The host is the code that drives the core and performs its I/O.
  */
 
 import type { Core, Leadership } from "./core.ts";
-import { askedLeaseMs } from "./lease.ts";
+import { requestedLeaseMs } from "./lease.ts";
 import type { Progress } from "./progress.ts";
 import { quorumValue } from "./quorum.ts";
 import { confirmReads } from "./reads.ts";
 import type { RaftOptions } from "./types.ts";
 
-const LEAST_HEARTBEATS_PER_TIMEOUT = 3;
+const MIN_HEARTBEATS_PER_TIMEOUT = 3;
 
-/** Time between heartbeats where they would be much of a process's work. */
-export function sparingPauseMs(
+/**
+ * Returns the longer heartbeat interval for a process in which heartbeats would be a large part of
+ * the load.
+ */
+export function relaxedHeartbeatMs(
   { heartbeatMs, electionTimeoutMs }: Pick<RaftOptions, "heartbeatMs" | "electionTimeoutMs">,
 ): number {
-  const longestMs = electionTimeoutMs / LEAST_HEARTBEATS_PER_TIMEOUT;
+  const longestMs = electionTimeoutMs / MIN_HEARTBEATS_PER_TIMEOUT;
   return Math.max(heartbeatMs, Math.min(2 * heartbeatMs, longestMs));
 }
 
-/** Rounds that may be under way before heartbeats become rarer. */
-const ROUNDS_UNDER_WAY = 3;
+/** The number of unanswered rounds above which heartbeats are sent less often. */
+const MAX_ROUNDS_IN_FLIGHT = 3;
 
 /**
- * Time to the next heartbeat. Among hundreds of groups it is longer, though not for a new leader, who
- * is to get its followers level. Where a quorum is behind with its answers, the next ones only wait in
- * the same queue: then half of the time that an answer takes, and half an election timeout at most.
+ * Returns the delay until the next heartbeat. It is longer on a host with hundreds of groups,
+ * except for a new leader, which needs its followers to catch up. If a quorum is slow to respond,
+ * more heartbeats would only wait in the same queue. The delay is then half the response time, up
+ * to half an election timeout.
  */
-function pauseMs(core: Core, { rounds, noop }: Leadership): number {
-  const { options, membership, roundOf, nowMs, crowdMs, log } = core;
-  const isSparing = crowdMs > 0 && log.last.index > noop;
-  const usualMs = isSparing ? sparingPauseMs(options) : options.heartbeatMs;
-  const answered = quorumValue(membership, roundOf);
-  if (rounds.latest - answered <= ROUNDS_UNDER_WAY) return usualMs;
-  const waitedMs = Math.min(nowMs - rounds.sentMs(answered + 1), options.electionTimeoutMs);
-  return Math.max(usualMs, waitedMs / 2);
+function heartbeatDelayMs(core: Core, { rounds, noop }: Leadership): number {
+  const { options, membership, roundOf, nowMs, loadExtensionMs, log } = core;
+  const isRelaxed = loadExtensionMs > 0 && log.last.index > noop;
+  const baseMs = isRelaxed ? relaxedHeartbeatMs(options) : options.heartbeatMs;
+  const confirmedRound = quorumValue(membership, roundOf);
+  if (rounds.latest - confirmedRound <= MAX_ROUNDS_IN_FLIGHT) return baseMs;
+  const waitedMs = Math.min(nowMs - rounds.sentMs(confirmedRound + 1), options.electionTimeoutMs);
+  return Math.max(baseMs, waitedMs / 2);
 }
 
 /**
- * Whether a member's last heartbeat most likely still waits behind those of other groups. More of
- * them would make that queue longer, until none is answered in time.
+ * Whether a member's last heartbeat is probably still queued behind those of other groups. Sending
+ * more would lengthen that queue until none is answered in time.
  */
-function isBehind({ nowMs, crowdMs }: Core, { round, askedRound, askedMs }: Progress): boolean {
-  return round < askedRound && nowMs - askedMs < crowdMs / 2;
+function hasQueuedHeartbeat(
+  { nowMs, loadExtensionMs }: Core,
+  { round, heartbeatRound, heartbeatSentMs }: Progress,
+): boolean {
+  return round < heartbeatRound && nowMs - heartbeatSentMs < loadExtensionMs / 2;
 }
 
 /**
- * Opens a round and sends it to every other member. `isRoutine`: only the time has come, and
- * members that are behind are left out.
+ * Opens a round and sends a heartbeat to every other member. If `isRoutine` is true, the heartbeat
+ * is merely periodic, and members with a queued heartbeat are skipped.
  */
 export function broadcastHeartbeat(core: Core, leadership: Leadership, isRoutine = false): void {
   const { progress } = leadership;
   const { log, durability } = core;
   const synced = durability.term === core.term ? durability.index : 0;
   const round = openRound(core, leadership);
-  leadership.roundWanted = false;
-  leadership.heartbeatDueMs = core.nowMs + pauseMs(core, leadership);
-  const leaseMs = askedLeaseMs(core, leadership);
+  leadership.needsNewRound = false;
+  leadership.heartbeatDueMs = core.nowMs + heartbeatDelayMs(core, leadership);
+  const leaseMs = requestedLeaseMs(core, leadership);
   for (const follower of progress.values()) {
-    if (isRoutine && isBehind(core, follower)) continue;
-    follower.askedRound = round;
-    follower.askedMs = core.nowMs;
+    if (isRoutine && hasQueuedHeartbeat(core, follower)) continue;
+    follower.heartbeatRound = round;
+    follower.heartbeatSentMs = core.nowMs;
     const commit = Math.min(log.commit, follower.match);
-    follower.informed(commit, round);
+    follower.recordCommitSent(commit, round);
     core.send({
       kind: "heartbeat_request",
       from: core.id,
@@ -79,31 +89,39 @@ export function broadcastHeartbeat(core: Core, leadership: Leadership, isRoutine
 }
 
 /**
- * Entries that are about to leave for every member open the next round, and so put the heartbeat off
- * (paper 5.2). Their answers wait for disks and show no loss: so only while all answer, without a
- * lease to renew, and where the heartbeat would still be in time for check-quorum. And not for ever,
- * since only a heartbeat says what is synced here.
+ * Postpones the heartbeat if entries are about to be sent to every member. The AppendEntries
+ * messages then open the next round (paper 5.2).
+ *
+ * Responses to entries wait for disk syncs and do not reveal lost messages. The heartbeat is
+ * therefore postponed only if all members are responding, no lease needs renewal, and the later
+ * heartbeat would still be in time for check-quorum. It is never postponed for longer than an
+ * election timeout, because only heartbeats report the leader's durable index.
  */
-export function spareHeartbeat(core: Core, leadership: Leadership): void {
+export function postponeHeartbeat(core: Core, leadership: Leadership): void {
   const { nowMs, options, log } = core;
   const { rounds, progress, sendPending } = leadership;
   if (!sendPending || progress.size === 0 || options.leaseMs > 0) return;
   if (nowMs - rounds.sentMs(rounds.latest) < options.heartbeatMs / 2) return;
-  const timeoutMs = options.electionTimeoutMs + core.crowdMs;
+  const timeoutMs = options.electionTimeoutMs + core.loadExtensionMs;
   for (const follower of progress.values()) {
-    const { state, next, round, askedMs, inflightMessages, inflightBytes } = follower;
+    const { state, next, round, heartbeatSentMs, inflightMessages, inflightBytes } = follower;
     const getsEntries = state === "replicate" && next <= log.last.index && log.isCached(next) &&
       inflightMessages < options.maxInflightMessages && inflightBytes < options.maxInflightBytes;
-    if (!getsEntries || round < rounds.latest || nowMs - askedMs >= timeoutMs) return;
+    if (!getsEntries || round < rounds.latest || nowMs - heartbeatSentMs >= timeoutMs) return;
   }
-  const delayMs = pauseMs(core, leadership);
-  if (delayMs * LEAST_HEARTBEATS_PER_TIMEOUT > timeoutMs) return;
+  const delayMs = heartbeatDelayMs(core, leadership);
+  if (delayMs * MIN_HEARTBEATS_PER_TIMEOUT > timeoutMs) return;
   openRound(core, leadership);
   leadership.heartbeatDueMs = nowMs + delayMs;
 }
 
-function openRound({ nowMs, options, crowdMs }: Core, { rounds }: Leadership): number {
+function openRound(
+  { nowMs, options, loadExtensionMs }: Core,
+  { rounds }: Leadership,
+): number {
   const round = rounds.open(nowMs);
-  rounds.forget(nowMs - 2 * Math.max(options.electionTimeoutMs, options.leaseMs) - crowdMs);
+  rounds.discardBefore(
+    nowMs - 2 * Math.max(options.electionTimeoutMs, options.leaseMs) - loadExtensionMs,
+  );
   return round;
 }

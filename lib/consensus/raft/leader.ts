@@ -1,30 +1,35 @@
 /**
- * The leader's term: how it begins, what clients and operators ask of it, and when it must end
- * (check-quorum, lease, stalled disk). Its log is in commit.ts, its followers in replication.ts.
+ * This module implements a leader's term: how it starts, how the leader handles requests from
+ * clients and operators, and when it must step down (check-quorum, lease expiry or a stalled disk).
+ * See commit.ts for the leader's log and replication.ts for its followers.
+ *
+ * A Ready is one batch of work that the core returns, such as entries to store and messages to
+ * send.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { advanceCommit, appendEntry, appendMembership, uncommittedBytes } from "./commit.ts";
 import { type Core, Leadership } from "./core.ts";
-import { broadcastHeartbeat, spareHeartbeat } from "./heartbeat.ts";
+import { broadcastHeartbeat, postponeHeartbeat } from "./heartbeat.ts";
 import { renewDeadlineMs } from "./lease.ts";
-import { enterMembership, isJoint, targetFault } from "./membership.ts";
+import { enterMembership, isJoint, validateTarget } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
 import { needsRound } from "./reads.ts";
 import { continueTransfer, replicate } from "./replication.ts";
 import { EntryKind, type MembershipTarget, type ReplicaId } from "./types.ts";
 
 /**
- * The election is won. The new leader appends a no-op: its commit index is complete only
- * when an entry of its own term is committed (paper 5.4.2).
+ * Becomes the leader and appends a no-op entry, because the commit index is up to date only once an
+ * entry of the leader's own term is committed (paper 5.4.2).
  */
 export function becomeLeader(core: Core): void {
   core.role = "leader";
   core.leader = core.id;
   core.votes.clear();
-  core.endHint();
-  // Votes carry the promises of nodes that may use leases although this one does not.
-  const leadership = new Leadership(core.log.last.index + 1, core.nowMs, core.votesLeaseUntilMs);
+  core.clearFailureHint();
+  // The leader waits for the leases that its voters reported, even if its own leases are disabled,
+  // because the earlier leader may have used them.
+  const leadership = new Leadership(core.log.last.index + 1, core.nowMs, core.reportedLeaseUntilMs);
   core.leadership = leadership;
   leadership.uncommittedBytes = uncommittedBytes(core);
   core.membershipChanged();
@@ -32,13 +37,13 @@ export function becomeLeader(core: Core): void {
   broadcastHeartbeat(core, leadership);
 }
 
-/** A command of the application. */
+/** Proposes a command of the application. */
 export function propose(core: Core, requestId: number, data: Uint8Array, timeMs: number): void {
   const leadership = core.leadership;
   if (leadership === null) return core.reject(requestId, "not_leader");
   if (leadership.transfer !== null) return core.reject(requestId, "transferring");
-  const waiting = leadership.uncommittedBytes;
-  if (waiting > 0 && waiting + data.length > core.options.maxUncommittedBytes) {
+  const pendingBytes = leadership.uncommittedBytes;
+  if (pendingBytes > 0 && pendingBytes + data.length > core.options.maxUncommittedBytes) {
     return core.reject(requestId, "overloaded");
   }
   const id = appendEntry(core, leadership, EntryKind.command, timeMs, data);
@@ -46,9 +51,10 @@ export function propose(core: Core, requestId: number, data: Uint8Array, timeMs:
 }
 
 /**
- * A change of members. One at a time, and none before the no-op is committed: until then an
- * older leader's change may be committed without this leader's knowledge (the bug found in
- * single-server changes after the thesis was published; joint changes need the same rule).
+ * Proposes a membership change. Only one change may be in progress, and none is accepted before the
+ * no-op is committed. Until then, an earlier leader's change could be committed without this
+ * leader's knowledge. This bug was found in single-server changes after the thesis was published,
+ * and joint changes need the same rule.
  */
 export function changeMembers(
   core: Core,
@@ -63,47 +69,52 @@ export function changeMembers(
   const busy = core.memberships.index > commit || isJoint(core.membership);
   if (commit < leadership.noop && !busy) return core.reject(requestId, "not_ready");
   if (busy) return core.reject(requestId, "membership_change_in_progress");
-  if (targetFault(target) !== null) return core.reject(requestId, "invalid_membership");
+  if (validateTarget(target) !== null) return core.reject(requestId, "invalid_membership");
   const id = appendMembership(core, leadership, enterMembership(core.membership, target), timeMs);
   core.out.outcomes.push({ kind: "accepted", requestId, id });
 }
 
-/** When the latest round was sent that a quorum answered. */
+/** Returns the send time of the latest round that a quorum responded to. */
 export function quorumContactMs(core: Core, leadership: Leadership): number {
   const contact = quorumValue(core.membership, core.graceContactOf);
-  return Math.max(contact, leadership.watchedFromMs);
-}
-
-/** Check-quorum: whether a quorum answered something sent within an election timeout. */
-export function hearsQuorum(core: Core, leadership: Leadership): boolean {
-  return core.nowMs < silenceDeadlineMs(core, leadership);
-}
-
-/** When a leader that hears nothing more has heard no quorum for an election timeout. */
-function silenceDeadlineMs(core: Core, leadership: Leadership): number {
-  return quorumContactMs(core, leadership) + core.options.electionTimeoutMs + core.patienceMs;
+  return Math.max(contact, leadership.quorumCheckStartMs);
 }
 
 /**
- * When this leader's disk will have been silent for too long while the others commit without it.
- * Where the others do not commit either (every disk is full), no other leader could do better,
- * and this one at least answers reads.
+ * Implements check-quorum. Returns whether a quorum responded to a round sent within the last
+ * election timeout.
+ */
+export function hasActiveQuorum(core: Core, leadership: Leadership): boolean {
+  return core.nowMs < checkQuorumDeadlineMs(core, leadership);
+}
+
+/** Returns the time at which check-quorum fails if no further response arrives. */
+function checkQuorumDeadlineMs(core: Core, leadership: Leadership): number {
+  return quorumContactMs(core, leadership) + core.options.electionTimeoutMs +
+    core.timeoutExtensionMs;
+}
+
+/**
+ * Returns the time at which the leader's disk counts as stalled. A disk counts as stalled only
+ * while the followers commit entries without it. If they cannot commit either, for example because
+ * every disk is full, another leader would do no better, and this leader can at least serve reads.
  */
 function stallDeadlineMs(core: Core): number {
   const since = core.durability.stalledSinceMs;
-  const outrun = core.log.commit > core.durability.index;
-  return since === null || !outrun ? Infinity : since + core.options.diskStallMs;
+  const othersAreAhead = core.log.commit > core.durability.index;
+  return since === null || !othersAreAhead ? Infinity : since + core.options.diskStallMs;
 }
 
 /**
- * Steps down where it has lost the right to lead: it cannot hear a quorum (thesis 6.2), cannot
- * renew its lease, or its own disk is stalled. Returns whether it still leads.
+ * Steps down if the leader cannot reach a quorum (thesis 6.2), cannot renew its lease, or has a
+ * stalled disk. Returns whether it is still the leader.
  */
 export function checkLeadership(core: Core, leadership: Leadership): boolean {
-  const stays = hearsQuorum(core, leadership) && core.nowMs < renewDeadlineMs(core, leadership) &&
+  const remainsLeader = hasActiveQuorum(core, leadership) &&
+    core.nowMs < renewDeadlineMs(core, leadership) &&
     core.nowMs < stallDeadlineMs(core);
-  if (!stays) core.becomeFollower(core.term, null);
-  return stays;
+  if (!remainsLeader) core.becomeFollower(core.term, null);
+  return remainsLeader;
 }
 
 export function tickLeader(core: Core, leadership: Leadership): void {
@@ -117,32 +128,34 @@ export function tickLeader(core: Core, leadership: Leadership): void {
 }
 
 /**
- * Hands leadership over (thesis 3.10); ignored where `to` cannot lead, and while an older leader may
- * still hold a lease: the next one would not wait for its end.
+ * Starts a leadership transfer (thesis 3.10). The request is ignored if `to` is not a voter. It is
+ * also ignored while an earlier leader may still hold a lease, because the next leader would not
+ * wait for that lease to expire.
  */
 export function transferLeadership(core: Core, to: ReplicaId): void {
   const leadership = core.leadership;
   if (leadership === null || to === core.id || !core.membership.voters.includes(to)) return;
   if (core.nowMs < leadership.leaseWaitUntilMs) return;
   const deadlineMs = core.nowMs + core.options.electionTimeoutMs;
-  leadership.leaseGivenUp = true;
+  leadership.leaseReleased = true;
   leadership.transfer = { to, deadlineMs, requested: false };
   continueTransfer(core, leadership);
 }
 
-/** Everything that this turn's inputs make the leader send. */
+/** Sends all messages that result from the inputs since the last Ready. */
 export function flushLeader(core: Core, leadership: Leadership): void {
-  if (leadership.roundWanted || needsRound(core, leadership)) broadcastHeartbeat(core, leadership);
-  else spareHeartbeat(core, leadership);
+  if (leadership.needsNewRound || needsRound(core, leadership)) {
+    broadcastHeartbeat(core, leadership);
+  } else postponeHeartbeat(core, leadership);
   replicate(core, leadership);
 }
 
-/** When a tick has something to do for a leader. */
+/** Returns the next time at which a leader needs a tick. */
 export function leaderDeadlineMs(core: Core, leadership: Leadership): number {
   const { transfer, leaseWaitUntilMs, noop } = leadership;
   return Math.min(
     leadership.heartbeatDueMs,
-    silenceDeadlineMs(core, leadership),
+    checkQuorumDeadlineMs(core, leadership),
     renewDeadlineMs(core, leadership),
     stallDeadlineMs(core),
     transfer?.deadlineMs ?? Infinity,

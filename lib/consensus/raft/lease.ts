@@ -1,40 +1,41 @@
 /**
- * Leader leases (thesis 6.4.1), if `leaseMs` asks for them. The leader counts its lease from the
- * sending of the round that a quorum answered, by its own monotonic clock, shortened by the
- * assumed error between clocks. A follower that answered may still elect another leader, but its
- * vote carries how long the old lease may last, and the new leader commits nothing before that.
+ * This module implements leader leases (thesis 6.4.1), which `leaseMs` enables. A lease starts when
+ * the leader sends a round that a quorum then responds to. It is measured by the leader's monotonic
+ * clock and shortened by the assumed clock error. A follower that responded may still elect another
+ * leader, but its vote reports how long the old lease may last, and the new leader commits nothing
+ * until then.
  *
- * - The lease is computed when asked for, from the present membership: the voters of a new one
- *   might not know an older lease. Ask `leaseValid(nowMs)` at the moment of serving, so that a
- *   pause shows.
- * - From its start a node reports the full lease, since it may have forgotten a promise
- *   (`formerLeaseMs`). It honours the leases of others even where its own are off, so they can be
- *   switched off node by node.
- * - A transfer ends the lease for the term, even if it fails: the request to campaign may still be
- *   under way, and votes for it report no lease.
+ * - The lease is computed on demand from the current membership, because the voters of a new
+ *   membership might not know about an older lease. Call `leaseValid(nowMs)` at the moment of
+ *   serving a read, so that a process pause is detected.
+ * - After a start, a node reports a full lease, because it may have forgotten a promise
+ *   (`formerLeaseMs`). It honors the leases of others even if its own are disabled, so leases can
+ *   be disabled one node at a time.
+ * - A leadership transfer ends the lease for the rest of the term, even if it fails. The request to
+ *   campaign may still be in flight, and the votes in that campaign report no lease.
  * - A leader that cannot renew its lease steps down.
  */
 
 import type { Core, Leadership } from "./core.ts";
 import { quorumValue } from "./quorum.ts";
 
-/** How long a leader may rely on a round, by its own clock. */
+/** Returns how long a leader may rely on a round, measured by its own clock. */
 function leaseSpanMs(core: Core): number {
   return core.options.leaseMs * (1 - core.options.clockErrorRatio);
 }
 
-/** Whether this leader holds leases at all in this term by now. */
-function takesLease(core: Core): boolean {
+/** Whether this leader currently uses leases. */
+function usesLease(core: Core): boolean {
   const leadership = core.leadership;
-  return core.options.leaseMs > 0 && leadership !== null && !leadership.leaseGivenUp &&
+  return core.options.leaseMs > 0 && leadership !== null && !leadership.leaseReleased &&
     core.log.commit >= leadership.noop;
 }
 
-/** Time until which the leader may answer reads alone; null: it has no lease. */
+/** Returns the time until which the leader may serve reads locally, or null if it has no lease. */
 export function leaseUntilMs(core: Core): number | null {
-  if (!takesLease(core)) return null;
-  // The membership of this moment decides: one that an older quorum granted would not be seen
-  // by voters of the new one.
+  if (!usesLease(core)) return null;
+  // The current membership is used, because its voters would not know about a lease that an older
+  // quorum granted.
   const until = quorumValue(core.membership, core.contactOf) + leaseSpanMs(core);
   return Number.isFinite(until) ? until : null;
 }
@@ -44,15 +45,15 @@ export function leaseValid(core: Core, nowMs: number): boolean {
   return until !== null && nowMs < until;
 }
 
-/** A leader in whose term a lease ran out without being renewed must step down by this time. */
+/** Returns the time at which the leader must step down unless its lease is renewed. */
 export function renewDeadlineMs(core: Core, leadership: Leadership): number {
-  if (!takesLease(core)) return Infinity;
+  if (!usesLease(core)) return Infinity;
   const contact = quorumValue(core.membership, core.graceContactOf);
-  return Math.max(contact, leadership.watchedFromMs, leadership.leaseWaitUntilMs) +
+  return Math.max(contact, leadership.quorumCheckStartMs, leadership.leaseWaitUntilMs) +
     leaseSpanMs(core);
 }
 
-/** This node answers a leader that asked for a lease. */
+/** Records this node's promise to a leader that requested a lease. */
 export function grantLease(core: Core, leaseMs: number): void {
   if (leaseMs > 0) {
     core.grantedLeaseUntilMs = Math.max(core.grantedLeaseUntilMs, core.nowMs + leaseMs);
@@ -60,19 +61,20 @@ export function grantLease(core: Core, leaseMs: number): void {
 }
 
 /**
- * How long a lease that this node helped to grant may still last. In a transfer none does: the
- * leader that asks for it gave its lease up, and waited for all older ones before.
+ * Returns how long a lease that this node helped to grant may still last. In a leadership transfer
+ * this is 0, because the requesting leader released its own lease and had waited for all older
+ * ones.
  */
 export function remainingLeaseMs(core: Core, transfer: boolean): number {
   return transfer ? 0 : Math.max(0, core.grantedLeaseUntilMs - core.nowMs);
 }
 
-/** When a lease of which a voter reported `remainingMs` more ends at the latest, by this node's clock. */
+/** Converts a voter's remaining lease time to the latest possible expiry on this node's clock. */
 export function leaseEndMs(core: Core, remainingMs: number): number {
   return core.nowMs + remainingMs * (1 + core.options.clockErrorRatio);
 }
 
-/** The lease that this leader asks others to honour. */
-export function askedLeaseMs(core: Core, leadership: Leadership): number {
-  return leadership.leaseGivenUp ? 0 : core.options.leaseMs;
+/** Returns the lease duration that this leader asks its followers to honor. */
+export function requestedLeaseMs(core: Core, leadership: Leadership): number {
+  return leadership.leaseReleased ? 0 : core.options.leaseMs;
 }

@@ -1,45 +1,57 @@
 /**
- * The log as the core sees it: the terms of everything in it, and the newest entries themselves.
- * Entries that are durable and applied leave the memory unless they are about to be sent; the host
- * reads them from its store when a follower, or this node itself, needs them.
+ * This module holds the core's view of the log, which consists of the terms of all entries and a
+ * cache of the newest entries. Entries that are durable and applied are evicted from the cache
+ * unless they are about to be sent. The host reads them from storage when a follower or this node
+ * needs them.
  *
  *     base        cacheFirst                taken        last
  *      |--- terms only ---|------- entries in memory -------|
  *              applied <= applying <= commit        (commit and taken in either order)
+ *
+ * The host is the code that drives the core and performs its I/O. The base of a log is the snapshot
+ * after which the log starts. A term run is a range of consecutive entries that have the same term.
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Entry, Index, InitialState, LogId, SnapshotMeta, Term, TermRun } from "./types.ts";
 
-/** What an entry costs beside its data, so that empty ones are not free. */
+/**
+ * The size that is counted for each entry in addition to its data, so that empty entries count too.
+ */
 const ENTRY_OVERHEAD_BYTES = 32;
 
-/** Evicted slots that are tolerated at the front of the cache before it is copied together. */
-const SLACK_SLOTS = 1024;
+/**
+ * The number of evicted entries that may remain at the front of the cache array before the array is
+ * compacted.
+ */
+const MAX_EVICTED_IN_CACHE = 1024;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
 
 export class Log {
-  /** Last entry of the snapshot that this log follows. */
+  /** The last entry of the snapshot that this log follows. */
   base: LogId;
   last: LogId;
   commit: Index;
-  /** Highest index that the state machine is known to have applied. */
+  /** The highest index that the state machine is known to have applied. */
   applied: Index;
-  /** Highest index that was handed out for applying. */
+  /** The highest index that was passed to the state machine. */
   applying: Index;
-  /** Highest index that was handed to storage, durable or not. */
-  taken: Index;
-  /** Latest stamp in the log: later entries are never stamped earlier. */
+  /** The highest index that was passed to storage, whether or not it is durable. */
+  submitted: Index;
+  /** The latest timestamp in the log. New entries never get an earlier one. */
   lastTimeMs: number;
-  /** `[term, first index]`, ascending. */
+  /** The term runs as `[term, first index]`, in ascending order. */
   private runs: TermRun[];
   private cache: Entry[] = [];
-  /** Slot of the entry `cacheFirst`; those before it are evicted. */
+  /**
+   * The position in `cache` of the entry with the log index `cacheFirst`. Earlier elements are
+   * evicted.
+   */
   private head = 0;
   cacheFirst: Index;
   cacheBytes = 0;
@@ -48,7 +60,7 @@ export class Log {
     const { snapshot, last, hardState, termRuns, applied } = initial;
     this.base = snapshot?.last ?? { index: 0, term: 0 };
     this.last = last;
-    this.taken = last.index;
+    this.submitted = last.index;
     this.cacheFirst = last.index + 1;
     this.lastTimeMs = initial.lastTimeMs;
     this.applied = Math.max(applied, this.base.index);
@@ -68,7 +80,10 @@ export class Log {
     return this.base.index + 1;
   }
 
-  /** Term of the entry at `index` or of the snapshot that ends there; null where unknown. */
+  /**
+   * Returns the term of the entry at `index`, or of the snapshot that ends there, or null if it is
+   * unknown.
+   */
   termAt(index: Index): Term | null {
     if (index === this.last.index) return this.last.term;
     if (index < this.base.index || index > this.last.index) return null;
@@ -76,26 +91,31 @@ export class Log {
     return this.runs[this.runAt(index)][0];
   }
 
-  /** Position of the run that holds `index`, which lies between base and last. */
+  /**
+   * Returns the position in `runs` of the run that contains `index`, which must be between base and
+   * last.
+   */
   private runAt(index: Index): number {
-    return firstPlace(1, this.runs.length, (at) => this.runs[at][1] > index) - 1;
+    return binarySearch(1, this.runs.length, (at) => this.runs[at][1] > index) - 1;
   }
 
-  /** Whether this log holds the entry named, and so the same prefix (log matching, paper 5.3). */
+  /**
+   * Whether this log contains the entry, and therefore the same prefix (log matching, paper 5.3).
+   */
   matches(id: LogId): boolean {
     return this.termAt(id.index) === id.term;
   }
 
-  /** Whether a candidate whose log ends with `other` may be voted for (paper 5.4.1). */
+  /** Whether a log that ends with `other` is at least as up to date as this one (paper 5.4.1). */
   isUpToDate(other: LogId): boolean {
     return other.term > this.last.term ||
       (other.term === this.last.term && other.index >= this.last.index);
   }
 
   /**
-   * The highest log id at or below `index` whose term is at most `term`: where two logs that
-   * conflict above it may still match, a whole term further down per question (paper 5.3).
-   * Below the base nothing is known; the answer then lies before it and calls for a snapshot.
+   * Returns the highest log id at or below `index` whose term is at most `term`. Two logs that
+   * conflict above it may still match there, so each probe skips a whole term (paper 5.3). If the
+   * search passes the base, the result lies before the base, which means that a snapshot is needed.
    */
   lastAtMost(index: Index, term: Term): LogId {
     let at = Math.min(index, this.last.index);
@@ -108,7 +128,7 @@ export class Log {
     return { index: Math.max(0, this.base.index - 1), term: 0 };
   }
 
-  /** Adds an entry that follows the last one. */
+  /** Appends an entry that directly follows the last one. */
   append(entry: Entry): void {
     assert(entry.index === this.last.index + 1, "entries follow each other");
     assert(entry.term >= this.last.term, "terms never go back along a log");
@@ -125,24 +145,27 @@ export class Log {
   /** Drops the entries from `from` on, which conflict with the leader's (paper 5.3). */
   truncate(from: Index): void {
     assert(from > this.commit, "committed entries are never removed");
-    assert(from > this.base.index && from <= this.last.index, "only what is there can go");
+    assert(
+      from > this.base.index && from <= this.last.index,
+      "the truncation point must be within the log",
+    );
     const term = this.termAt(from - 1)!;
     while (this.runs.length > 1 && this.runs[this.runs.length - 1][1] >= from) this.runs.pop();
     if (this.runs[0][1] >= from) this.runs[0] = [this.base.term, this.base.index + 1];
     this.last = { index: from - 1, term };
-    this.taken = Math.min(this.taken, from - 1);
+    this.submitted = Math.min(this.submitted, from - 1);
     if (from <= this.cacheFirst) {
       this.clearCache(from);
       return;
     }
-    const keep = this.head + (from - this.cacheFirst);
-    for (let slot = keep; slot < this.cache.length; slot += 1) {
-      this.cacheBytes -= entryBytes(this.cache[slot]);
+    const retainedLength = this.head + (from - this.cacheFirst);
+    for (let position = retainedLength; position < this.cache.length; position += 1) {
+      this.cacheBytes -= entryBytes(this.cache[position]);
     }
-    this.cache.length = keep;
+    this.cache.length = retainedLength;
   }
 
-  /** Moves the commit index forward; never back, never beyond the last entry. */
+  /** Advances the commit index. It never decreases or passes the last entry. */
   commitTo(index: Index): boolean {
     const next = Math.min(index, this.last.index);
     if (next <= this.commit) return false;
@@ -154,13 +177,13 @@ export class Log {
     return index >= this.cacheFirst;
   }
 
-  /** An entry in memory; null where it was evicted or never was. */
+  /** Returns a cached entry, or null if it is not in memory. */
   cached(index: Index): Entry | null {
     if (index < this.cacheFirst || index > this.last.index) return null;
     return this.cache[this.head + (index - this.cacheFirst)];
   }
 
-  /** Cached entries from `from` to `to`: at least one, then while they fit in `maxBytes`. */
+  /** Returns the cached entries from `from` to `to` that fit into `maxBytes`, but at least one. */
   slice(from: Index, to: Index, maxBytes: number): Entry[] {
     const start = this.head + (from - this.cacheFirst);
     const stop = this.head + (to - this.cacheFirst) + 1;
@@ -174,17 +197,22 @@ export class Log {
     return this.cache.slice(start, end);
   }
 
-  /** Entries that storage has not been given yet; it has them from now on. */
+  /** Returns the entries that have not been passed to storage yet, and marks them as passed. */
   takeUnstored(): Entry[] {
-    const entries = this.slice(this.taken + 1, this.last.index, Infinity);
-    this.taken = this.last.index;
+    const entries = this.slice(this.submitted + 1, this.last.index, Infinity);
+    this.submitted = this.last.index;
     return entries;
   }
 
-  /** Lets go of entries that are durable and applied, but for `keepBytes` of those from `wanted` on. */
-  evict(synced: Index, wanted: Index, keepBytes: number): void {
+  /**
+   * Evicts entries that are durable and applied, but keeps up to `keepBytes` of those from `firstNeeded`
+   * on.
+   */
+  evict(synced: Index, firstNeeded: Index, keepBytes: number): void {
     const limit = Math.min(synced, this.applied);
-    while (this.cacheFirst <= limit && (this.cacheFirst < wanted || this.cacheBytes > keepBytes)) {
+    while (
+      this.cacheFirst <= limit && (this.cacheFirst < firstNeeded || this.cacheBytes > keepBytes)
+    ) {
       this.dropFirst();
     }
     this.shrink();
@@ -196,12 +224,16 @@ export class Log {
     this.cacheFirst += 1;
   }
 
-  /** Copies the cache together once its evicted front has become the larger part. */
+  /** Compacts the cache array once more than half of it is evicted. */
   private shrink(): void {
-    if (this.head < SLACK_SLOTS || this.head * 2 < this.cache.length) {
-      // Slots that wait to be cut must not keep their entries alive.
-      for (let slot = this.head - 1; slot >= 0 && this.cache[slot] !== GONE; slot -= 1) {
-        this.cache[slot] = GONE;
+    if (this.head < MAX_EVICTED_IN_CACHE || this.head * 2 < this.cache.length) {
+      // The array must not keep evicted entries in memory until it is compacted.
+      for (
+        let position = this.head - 1;
+        position >= 0 && this.cache[position] !== EVICTED;
+        position -= 1
+      ) {
+        this.cache[position] = EVICTED;
       }
       return;
     }
@@ -216,10 +248,10 @@ export class Log {
     this.cacheFirst = first;
   }
 
-  /** The log now starts after `last`, which is applied here. */
+  /** Moves the start of the log to just after `last`, which must be applied. */
   compact(last: LogId): void {
-    assert(last.index <= this.applied, "only what is applied is compacted");
-    assert(this.matches(last), "a log is compacted up to an entry of its own");
+    assert(last.index <= this.applied, "only applied entries are compacted");
+    assert(this.matches(last), "a log is compacted up to an entry that it contains");
     while (this.cacheFirst <= last.index && this.cacheFirst <= this.last.index) this.dropFirst();
     this.shrink();
     this.rebase(last);
@@ -233,19 +265,20 @@ export class Log {
   }
 
   /**
-   * Takes over a snapshot newer than the commit index. What follows its last entry is kept if
-   * that entry is in this log, else nothing is (paper figure 13, steps 6 and 7). Returns which.
+   * Adopts a snapshot that is newer than the commit index. The entries after it are kept if this
+   * log contains the snapshot's last entry, and are otherwise discarded (paper figure 13, steps 6
+   * and 7). Returns whether they were kept.
    */
   restore(meta: SnapshotMeta): boolean {
     const { last } = meta;
-    assert(last.index > this.commit, "a snapshot restores what is newer than the commit index");
-    const kept = this.matches(last);
+    assert(last.index > this.commit, "a restored snapshot must be newer than the commit index");
+    const keepsSuffix = this.matches(last);
     this.commit = last.index;
     this.applied = last.index;
     this.applying = last.index;
     this.lastTimeMs = Math.max(this.lastTimeMs, meta.timeMs);
-    this.taken = Math.max(this.taken, last.index);
-    if (kept) {
+    this.submitted = Math.max(this.submitted, last.index);
+    if (keepsSuffix) {
       while (this.cacheFirst <= last.index && this.cacheFirst <= this.last.index) this.dropFirst();
       this.shrink();
       this.rebase(last);
@@ -255,11 +288,11 @@ export class Log {
     this.runs = [[last.term, last.index + 1]];
     this.base = last;
     this.last = last;
-    this.taken = last.index;
+    this.submitted = last.index;
     return false;
   }
 
-  /** Entries of the next batch to apply, if they are in memory. */
+  /** Returns the next batch of entries to apply. They must be in the cache. */
   takeCommitted(limit: Index, maxBytes: number): Entry[] {
     const entries = this.slice(this.applying + 1, limit, maxBytes);
     this.applying = entries[entries.length - 1].index;
@@ -267,5 +300,5 @@ export class Log {
   }
 }
 
-/** Fills evicted slots. */
-const GONE: Entry = { index: 0, term: 0, kind: 0, timeMs: 0, data: EMPTY_BYTES };
+/** The placeholder for an evicted entry in the cache array. */
+const EVICTED: Entry = { index: 0, term: 0, kind: 0, timeMs: 0, data: EMPTY_BYTES };

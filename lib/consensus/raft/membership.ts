@@ -1,14 +1,14 @@
 /**
- * Memberships as values: what is valid, the joint step towards a target, the step out of it, and
- * the bytes of a membership entry. Nothing here depends on logs or roles.
+ * This module validates and encodes memberships, and computes the steps into and out of a joint
+ * configuration. It does not depend on logs or roles.
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL, levelOf, newerLevel } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL, levelOf, newerLevelError } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { Index, Membership, MembershipTarget, NodeInfo, ReplicaId } from "./types.ts";
 
-/** Members of one configuration; hostile or mistaken lists end here. */
+/** The maximum number of members, which guards against hostile or mistaken input. */
 const MAX_MEMBERS = 255;
 
 export const NO_MEMBERS: Membership = {
@@ -19,7 +19,7 @@ export const NO_MEMBERS: Membership = {
   nodes: {},
 };
 
-/** Whether a change to another configuration is under way. */
+/** Whether a change to another configuration is in progress. */
 export function isJoint(membership: Membership): boolean {
   return membership.outgoing.length > 0;
 }
@@ -29,18 +29,18 @@ export function isVoter(membership: Membership, id: ReplicaId): boolean {
   return membership.voters.includes(id) || membership.outgoing.includes(id);
 }
 
-/** All members that receive entries, sorted, each once. */
+/** Returns all members that receive entries, sorted and without duplicates. */
 export function membersOf(membership: Membership): ReplicaId[] {
   return sortedUnion(membership.voters, membership.outgoing, membership.learners);
 }
 
-/** What is wrong with a target, or null where nothing is. */
-export function targetFault(target: MembershipTarget): string | null {
+/** Returns the reason why a target membership is invalid, or null if it is valid. */
+export function validateTarget(target: MembershipTarget): string | null {
   const { voters, learners, nodes } = target;
   const all = [...voters, ...learners];
   if (voters.length === 0) return "it has no voters";
   if (all.length > MAX_MEMBERS) return `it has more than ${MAX_MEMBERS} members`;
-  if (!all.every(isId)) return "an id is not a text";
+  if (!all.every(isId)) return "an id is not a string";
   if (new Set(all).size !== all.length) return "a member is named twice";
   const names = new Set<string>();
   for (const id of all) {
@@ -51,8 +51,8 @@ export function targetFault(target: MembershipTarget): string | null {
 }
 
 /**
- * The first step from `current` to `target`. A change of voters goes through a joint
- * configuration (paper 6); one of learners or addresses alone needs none, because no majority
+ * Returns the first step from `current` to `target`. A change of voters goes through a joint
+ * configuration (paper 6). A change of only learners or addresses does not, because no majority
  * changes.
  */
 export function enterMembership(current: Membership, target: MembershipTarget): Membership {
@@ -61,8 +61,8 @@ export function enterMembership(current: Membership, target: MembershipTarget): 
 }
 
 /**
- * The joint configuration between the two. Voters that become learners go on voting until it is
- * left, and are learners only then.
+ * Returns the joint configuration of `current` and `target`. Voters that become learners keep
+ * voting until the joint configuration is left.
  */
 export function jointMembership(current: Membership, target: MembershipTarget): Membership {
   const voters = [...target.voters].sort();
@@ -74,7 +74,7 @@ export function jointMembership(current: Membership, target: MembershipTarget): 
   return withNodes({ voters, outgoing, learners, learnersNext }, nodes, level);
 }
 
-/** The configuration after a joint one. */
+/** Returns the configuration that follows a joint one. */
 export function leaveMembership(joint: Membership): Membership {
   const learners = sortedUnion(joint.learners, joint.learnersNext);
   const next = { voters: joint.voters, outgoing: [], learners, learnersNext: [] };
@@ -83,17 +83,20 @@ export function leaveMembership(joint: Membership): Membership {
 
 function withNodes(
   lists: Omit<Membership, "nodes" | "level">,
-  known: Readonly<Record<ReplicaId, NodeInfo>>,
+  nodesById: Readonly<Record<ReplicaId, NodeInfo>>,
   level: number,
 ): Membership {
   const nodes: Record<ReplicaId, NodeInfo> = {};
   const members = sortedUnion(lists.voters, lists.outgoing, lists.learners, lists.learnersNext);
-  for (const id of members) nodes[id] = known[id];
-  return atLevel({ ...lists, nodes }, level);
+  for (const id of members) nodes[id] = nodesById[id];
+  return withLevel({ ...lists, nodes }, level);
 }
 
-/** A membership with a level; the first one is not stated, as in memberships of the first releases. */
-export function atLevel({ level: _, ...membership }: Membership, level: number): Membership {
+/**
+ * Returns the membership with a feature level. The first level is omitted, as in the memberships of
+ * the first releases.
+ */
+export function withLevel({ level: _, ...membership }: Membership, level: number): Membership {
   return level === FIRST_LEVEL ? membership : { ...membership, level };
 }
 
@@ -102,8 +105,8 @@ function sortedUnion(...lists: readonly (readonly ReplicaId[])[]): ReplicaId[] {
 }
 
 /**
- * A membership as it travels and is stored: `[voters, outgoing, learners, learnersNext, nodes]`, and
- * behind them the level, unless that is the first.
+ * Converts a membership to its wire and storage form, `[voters, outgoing, learners, learnersNext,
+ * nodes]`. The feature level is appended unless it is the first.
  */
 export function membershipToWire(membership: Membership): Packable {
   const nodes = Object.keys(membership.nodes).sort().map((id) => {
@@ -116,48 +119,48 @@ export function membershipToWire(membership: Membership): Packable {
 }
 
 /**
- * Reads the form of {@link membershipToWire}; throws `malformed` on anything else, and
- * `unsupported_version` where a newer trilog wrote it.
+ * Decodes the output of {@link membershipToWire}. Throws `unsupported_version` if a newer trilog
+ * wrote it, and `malformed` if it is invalid.
  */
 export function membershipFromWire(wire: Packable): Membership {
   if (!Array.isArray(wire)) throw malformed("it is not a list");
   const level = levelFromWire(wire);
   const [voters, outgoing, learners, learnersNext] = wire.slice(0, 4).map(idsFromWire);
   const lists = { voters, outgoing, learners, learnersNext };
-  const known = nodesFromWire(wire[4]);
-  const membership = withNodes(lists, known, level);
+  const nodesById = nodesFromWire(wire[4]);
+  const membership = withNodes(lists, nodesById, level);
   for (const id of Object.keys(membership.nodes)) {
     if (membership.nodes[id] === undefined) throw malformed(`member ${id} has no address`);
   }
-  if (Object.keys(known).length !== Object.keys(membership.nodes).length) {
-    throw malformed("it names a node that is no member");
+  if (Object.keys(nodesById).length !== Object.keys(membership.nodes).length) {
+    throw malformed("it names a node that is not a member");
   }
   const isLearner = (id: ReplicaId) => learners.includes(id);
   if (voters.some(isLearner) || outgoing.some(isLearner)) throw malformed("a voter is a learner");
   if (learnersNext.some((id) => !outgoing.includes(id) || voters.includes(id))) {
-    throw malformed("a next learner is no outgoing voter");
+    throw malformed("a future learner is not an outgoing voter");
   }
   return membership;
 }
 
-/** The level is looked at first: later ones may have other fields behind it. */
+/** The feature level is checked first, because later levels may add fields after it. */
 function levelFromWire(wire: readonly Packable[]): number {
   if (wire.length === 5) return FIRST_LEVEL;
   const level = wire[5];
   if (!Number.isSafeInteger(level) || level as number <= FIRST_LEVEL) {
     throw malformed("it has neither five fields nor a level");
   }
-  if (level as number > HIGHEST_LEVEL) throw newerLevel("read membership", level as number);
+  if (level as number > HIGHEST_LEVEL) throw newerLevelError("read membership", level as number);
   if (wire.length > 6) throw malformed("fields follow its level");
   return level as number;
 }
 
-/** Data of an entry of kind `membership`. */
+/** Encodes the data of a `membership` entry. */
 export function encodeMembership(membership: Membership): Uint8Array {
   return pack(membershipToWire(membership));
 }
 
-/** The membership in an entry's data; throws as {@link membershipFromWire}. */
+/** Decodes the data of a `membership` entry. Throws like {@link membershipFromWire}. */
 export function decodeMembership(data: Uint8Array): Membership {
   return membershipFromWire(unpack(data));
 }
@@ -165,25 +168,27 @@ export function decodeMembership(data: Uint8Array): Membership {
 function idsFromWire(wire: Packable): ReplicaId[] {
   if (!Array.isArray(wire) || wire.length > MAX_MEMBERS) throw malformed("ids are not a list");
   for (let at = 0; at < wire.length; at += 1) {
-    if (!isId(wire[at])) throw malformed("an id is not a text");
+    if (!isId(wire[at])) throw malformed("an id is not a string");
     if (at > 0 && wire[at - 1] >= wire[at]) throw malformed("ids are not sorted");
   }
   return wire as ReplicaId[];
 }
 
-/** Any short text will do, except for the one that objects do not take as a plain name. */
+/** Any non-empty string is a valid id except `__proto__`, which cannot be used as an object key. */
 function isId(value: Packable): value is ReplicaId {
   return typeof value === "string" && value !== "" && value !== "__proto__";
 }
 
 function nodesFromWire(wire: Packable): Record<ReplicaId, NodeInfo> {
-  if (!Array.isArray(wire) || wire.length > 4 * MAX_MEMBERS) throw malformed("nodes are no list");
+  if (!Array.isArray(wire) || wire.length > 4 * MAX_MEMBERS) {
+    throw malformed("nodes are not a list");
+  }
   const nodes: Record<ReplicaId, NodeInfo> = {};
   for (const node of wire) {
     if (!Array.isArray(node) || node.length !== 3) throw malformed("a node is not a list of three");
     const [id, name, address] = node;
     if (!isId(id) || typeof name !== "string" || typeof address !== "string") {
-      throw malformed("a node is not three texts");
+      throw malformed("a node does not consist of three strings");
     }
     if (Object.hasOwn(nodes, id)) throw malformed("a node is named twice");
     nodes[id] = { name, address };
@@ -191,11 +196,11 @@ function nodesFromWire(wire: Packable): Record<ReplicaId, NodeInfo> {
   return nodes;
 }
 
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode membership: ${state}`);
+function malformed(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode membership: ${reason}`);
 }
 
-/** The memberships of a log, newest last: each is effective from its entry on (paper 6). */
+/** The memberships in a log, oldest first. Each takes effect from its entry on (paper 6). */
 export class MembershipHistory {
   private base: Membership;
   private readonly changes: { readonly index: Index; readonly membership: Membership }[];
@@ -213,17 +218,17 @@ export class MembershipHistory {
     return this.changes.length === 0 ? this.base : this.changes[this.changes.length - 1].membership;
   }
 
-  /** What was in force before {@link current}. */
+  /** The membership that preceded {@link current}. */
   get previous(): Membership {
     return this.changes.length < 2 ? this.base : this.changes[this.changes.length - 2].membership;
   }
 
-  /** Index of the entry that set {@link current}; 0 for the base. */
+  /** The index of the entry that set {@link current}, or 0 for the base membership. */
   get index(): Index {
     return this.changes.length === 0 ? 0 : this.changes[this.changes.length - 1].index;
   }
 
-  /** The newest membership at or before `commit`; index 0 for the base. */
+  /** Returns the newest membership at or before `commit`. The base membership has index 0. */
   committedAt(commit: Index): { readonly index: Index; readonly membership: Membership } {
     const committed = this.changes.findLast(({ index }) => index <= commit);
     return committed ?? { index: 0, membership: this.base };
@@ -233,14 +238,16 @@ export class MembershipHistory {
     this.changes.push({ index, membership });
   }
 
-  /** Falls back on what was in force before the entry `from`; returns whether that changed it. */
+  /**
+   * Reverts to the membership before the entry `from`, and returns whether the membership changed.
+   */
   truncate(from: Index): boolean {
     const before = this.changes.length;
     while (this.changes.length > 0 && this.index >= from) this.changes.pop();
     return this.changes.length !== before;
   }
 
-  /** Forgets changes up to `index`: the newest of them, or `base` where given, is the new base. */
+  /** Discards the changes up to `index` and makes `base` the new base membership. */
   compact(index: Index, base: Membership): void {
     while (this.changes.length > 0 && this.changes[0].index <= index) this.changes.shift();
     this.base = base;

@@ -1,7 +1,7 @@
 /**
- * Messages on the wire: one array each, `[kind, term, ...]`. `from` and `to` travel in the frame.
- * What arrives is checked field by field: a body that is off in any way is refused whole, before
- * the core sees any of it.
+ * This module encodes Raft messages. Each is one array, `[kind, term, ...]`, and `from` and `to`
+ * are carried by the frame. Incoming messages are validated field by field, and an invalid message
+ * is refused entirely before the core sees it.
  *
  *     0 vote_request          [0, term, preVote, last, transfer]
  *     1 vote_response         [1, term, preVote, requestTerm, granted, remainingLeaseMs]
@@ -14,8 +14,8 @@
  *     8 timeout_now           [8, term]
  *     9 removal_notice        [9, term, membership]
  *
- * A log id is two fields, `index, term`. Entries are one flat list of five fields each: `index,
- * term, kind, timeMs, data`. `snapshot_installed` is never sent.
+ * A log id takes two fields, `index, term`. Entries are one flat list with five fields per entry,
+ * `index, term, kind, timeMs, data`. `snapshot_installed` is never sent.
  */
 
 import { assert, unreachable } from "../../base/assert.ts";
@@ -25,7 +25,7 @@ import type { Packable } from "../../base/msgpack.ts";
 import { decodeMembership } from "./membership.ts";
 import { type Entry, EntryKind, type LogId, type Message, type ReplicaId } from "./types.ts";
 
-/** Numbers of the kinds on the wire: never reuse one. */
+/** The wire number of each message kind. Never reuse a number. */
 const Kind = {
   voteRequest: 0,
   voteResponse: 1,
@@ -39,10 +39,10 @@ const Kind = {
   removalNotice: 9,
 } as const;
 
-/** Fields of an entry in the flat list. */
+/** The number of fields per entry in the flat list. */
 const ENTRY_FIELDS = 5;
 
-/** The body of a message's frame. */
+/** Converts a message to the body of its frame. */
 export function messageToWire(message: Message): Packable {
   const { term } = message;
   switch (message.kind) {
@@ -88,7 +88,9 @@ export function messageToWire(message: Message): Packable {
   }
 }
 
-/** The message in a frame's body; throws `malformed`. Entries' data are views, not copies. */
+/**
+ * Decodes the body of a frame, or throws `malformed`. The data of entries are views, not copies.
+ */
 export function messageFromWire(from: ReplicaId, to: ReplicaId, wire: Packable): Message {
   const fields = new Fields(wire);
   const kind = fields.whole();
@@ -97,7 +99,10 @@ export function messageFromWire(from: ReplicaId, to: ReplicaId, wire: Packable):
   return message;
 }
 
-/** Every field is named: to spread an object takes longer than all the rest. */
+/**
+ * Every field is listed explicitly, because an object spread would take longer than the rest of the
+ * decoding.
+ */
 function readBody(
   kind: number,
   { from, to, term }: { from: ReplicaId; to: ReplicaId; term: number },
@@ -170,8 +175,8 @@ function readAppendResponse(
   const match = fields.wholeOrNull();
   const index = fields.wholeOrNull();
   const hintTerm = fields.wholeOrNull();
-  if ((index === null) !== (hintTerm === null)) throw malformed("half a hint is none");
-  if (match !== null && index !== null) throw malformed("an accepted append has no hint");
+  if ((index === null) !== (hintTerm === null)) throw malformed("the hint is incomplete");
+  if (match !== null && index !== null) throw malformed("an accepted append must not have a hint");
   const hint = index === null || hintTerm === null ? null : { index, term: hintTerm };
   return { kind: "append_response", from, to, term, round, prevIndex, match, hint };
 }
@@ -190,7 +195,10 @@ function entriesToWire(entries: readonly Entry[]): Packable[] {
   return flat;
 }
 
-/** The highest level that a message brings into its receiver's log; the first where it brings none. */
+/**
+ * Returns the highest feature level that a message adds to the receiver's log, or the first level
+ * if it adds no membership.
+ */
 export function levelIn(message: Message): number {
   if (message.kind === "snapshot_installed") return levelOf(message.meta.membership);
   if (message.kind !== "append_request") return FIRST_LEVEL;
@@ -201,7 +209,10 @@ export function levelIn(message: Message): number {
   return level;
 }
 
-/** Entries follow `prev` and each other, and no term in them is above the leader's. */
+/**
+ * Decodes entries and checks that they follow `prev` consecutively and that no term exceeds the
+ * leader's.
+ */
 function entriesFromWire(wire: Packable, prev: LogId, leaderTerm: number): Entry[] {
   if (!Array.isArray(wire) || wire.length % ENTRY_FIELDS !== 0) throw malformed("no entry list");
   const entries: Entry[] = [];
@@ -278,6 +289,6 @@ class Fields {
   }
 }
 
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode Raft message: ${state}`);
+function malformed(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode Raft message: ${reason}`);
 }

@@ -1,9 +1,10 @@
 /**
- * A leader's view of one other replica, and how fast it may send to it (thesis 10.2.1).
+ * This module tracks a leader's view of one follower and controls the flow of messages to it
+ * (thesis 10.2.1). A follower is in one of three states:
  *
- * - `probe`: where the logs match is not known; one message at a time.
- * - `replicate`: they match; messages are pipelined up to the inflight limits.
- * - `snapshot`: the replica needs entries that are compacted; nothing is sent until it has the
+ * - In `probe`, the leader does not know where the logs match and sends one message at a time.
+ * - In `replicate`, the logs match and messages are pipelined up to the in-flight limits.
+ * - In `snapshot`, the follower needs compacted entries, and no entries are sent until it has the
  *   snapshot.
  */
 
@@ -18,35 +19,46 @@ interface Inflight {
 
 export class Progress {
   readonly id: ReplicaId;
-  /** Highest index known to be durable there and equal to the leader's. */
+  /**
+   * The highest index that is known to be durable on the follower and to match the leader's log.
+   */
   match: Index = 0;
-  /** Next index to send. Always above `match`. */
+  /** The next index to send. It is always above `match`. */
   next: Index;
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** Probe: a message is under way; another goes out when it is answered or seems lost. */
+  /**
+   * Whether a probe is in flight. The next one is sent when it is answered or appears to be lost.
+   */
   paused = false;
-  /** Round and time at which the last probe was sent. */
+  /** The round and time at which the last probe was sent. */
   probeRound = 0;
   probeSentMs = 0;
-  /** Snapshot: index of the snapshot being sent. */
+  /** The index of the snapshot that is being sent, in the `snapshot` state. */
   snapshotIndex: Index = 0;
-  /** Highest round it answered, and when that round was sent. */
+  /** The highest round that the follower responded to, and the send time of that round. */
   round = 0;
   roundSentMs = -Infinity;
+  /** The time of the follower's last response in this term, or null if it has not responded. */
   lastHeardMs: number | null = null;
-  /** Round and time of the last heartbeat that it was sent. */
-  askedRound = 0;
-  askedMs = -Infinity;
-  /** When the leader began to track it: it cannot have answered before. */
+  /** The round and time of the last heartbeat sent to the follower. */
+  heartbeatRound = 0;
+  heartbeatSentMs = -Infinity;
+  /**
+   * The time at which the leader started to track the follower, which cannot have responded
+   * earlier.
+   */
   readonly sinceMs: number;
   /**
-   * First round of this tracking. An answer to an earlier one was given by a replica that was a
-   * member before, was removed and may have been created again since: it proves nothing about this one.
+   * The first round since tracking started. A response to an earlier round proves nothing, because
+   * it came from a replica that was removed and may have been recreated since.
    */
   readonly sinceRound: number;
-  /** Highest commit index that it has acknowledged. */
-  commitKnown: Index = 0;
-  /** A commit index that it has once it answers `commitRound`; 0: none is under way. */
+  /** The highest commit index that the follower has acknowledged. */
+  acknowledgedCommit: Index = 0;
+  /**
+   * The commit index that the follower will have once it responds to `commitRound`, or 0 if none is
+   * in flight.
+   */
   private commitSent: Index = 0;
   private commitRound = 0;
 
@@ -70,22 +82,24 @@ export class Progress {
     return this.inflights[this.inflightHead];
   }
 
-  /** Entries up to `last` were sent: `next` runs ahead without waiting for the answer. */
-  sent(last: Index, bytes: number, round: number, nowMs: number): void {
+  /**
+   * Records that entries up to `last` were sent. `next` advances without waiting for the response.
+   */
+  recordSent(last: Index, bytes: number, round: number, nowMs: number): void {
     this.inflights.push({ last, bytes, round, sentMs: nowMs });
     this.inflightBytes += bytes;
     this.next = last + 1;
   }
 
-  /** A probe was sent; nothing else goes out until it is answered or a later round is. */
-  probed(round: number, nowMs: number): void {
+  /** Records that a probe was sent. Nothing else is sent until it or a later round is answered. */
+  recordProbe(round: number, nowMs: number): void {
     this.paused = true;
     this.probeRound = round;
     this.probeSentMs = nowMs;
   }
 
-  /** It acknowledged everything up to `index`; returns whether that is news. */
-  acknowledged(index: Index): boolean {
+  /** Records an acknowledgement up to `index`, and returns whether `match` advanced. */
+  recordAck(index: Index): boolean {
     while (this.inflightHead < this.inflights.length && this.oldest!.last <= index) {
       this.inflightBytes -= this.oldest!.bytes;
       this.inflightHead += 1;
@@ -101,21 +115,21 @@ export class Progress {
     return true;
   }
 
-  /** It answered a round; an older one than before adds nothing. */
-  answered(round: number, sentMs: number): boolean {
+  /** Records a response to a round. A round that is not newer than the last one is ignored. */
+  recordResponse(round: number, sentMs: number): boolean {
     if (round <= this.round) return false;
     this.round = round;
     this.roundSentMs = Math.max(this.roundSentMs, sentMs);
     if (this.commitSent > 0 && round >= this.commitRound) {
-      this.commitKnown = Math.max(this.commitKnown, this.commitSent);
+      this.acknowledgedCommit = Math.max(this.acknowledgedCommit, this.commitSent);
       this.commitSent = 0;
     }
     return true;
   }
 
-  /** Heartbeat `round` carries `commit`. */
-  informed(commit: Index, round: number): void {
-    if (this.commitSent > 0 || commit <= this.commitKnown) return;
+  /** Records that the heartbeat of `round` carries the commit index `commit`. */
+  recordCommitSent(commit: Index, round: number): void {
+    if (this.commitSent > 0 || commit <= this.acknowledgedCommit) return;
     this.commitSent = commit;
     this.commitRound = round;
   }

@@ -1,19 +1,22 @@
 /**
- * Majorities, simple and joint (paper 6). Commit index, confirmed round, check-quorum and leases
- * are all the same question: which value has a majority reached? Votes are its yes-or-no form.
+ * This module computes simple and joint majorities (paper 6). The commit index, the confirmed
+ * round, check-quorum and leases all depend on the highest value that a majority has reached. Vote
+ * counting is the yes-or-no case.
  */
 
 import type { Membership, ReplicaId } from "./types.ts";
 
-/** The two voter lists that decide; `outgoing` is empty outside a joint configuration. */
-export type Electorate = Pick<Membership, "voters" | "outgoing">;
+/**
+ * The two voter lists of a configuration. `outgoing` is empty unless it is a joint configuration.
+ */
+export type VoterConfig = Pick<Membership, "voters" | "outgoing">;
 
-/** Reused by every call, so that counting a commit index allocates nothing. */
+/** A buffer that every call reuses, so that computing a commit index allocates nothing. */
 let scratch = new Float64Array(16);
 
 /**
- * The highest value that a majority of `voters` has reached. An empty list has reached
- * everything: it then does not weigh on the other half of a joint decision.
+ * Returns the highest value that a majority of `voters` has reached. An empty list yields Infinity,
+ * so that it does not affect the other half of a joint decision.
  */
 export function majorityValue(
   voters: readonly ReplicaId[],
@@ -24,29 +27,32 @@ export function majorityValue(
   if (count > scratch.length) scratch = new Float64Array(count * 2);
   for (let filled = 0; filled < count; filled += 1) {
     const value = valueOf(voters[filled]);
-    let slot = filled;
-    while (slot > 0 && scratch[slot - 1] < value) {
-      scratch[slot] = scratch[slot - 1];
-      slot -= 1;
+    let position = filled;
+    while (position > 0 && scratch[position - 1] < value) {
+      scratch[position] = scratch[position - 1];
+      position -= 1;
     }
-    scratch[slot] = value;
+    scratch[position] = value;
   }
   return scratch[count >> 1];
 }
 
-/** The highest value that a quorum has reached: a majority of both lists. */
+/** Returns the highest value that a majority of both lists has reached. */
 export function quorumValue(
-  electorate: Electorate,
+  config: VoterConfig,
   valueOf: (id: ReplicaId) => number,
 ): number {
-  const incoming = majorityValue(electorate.voters, valueOf);
-  if (electorate.outgoing.length === 0) return incoming;
-  return Math.min(incoming, majorityValue(electorate.outgoing, valueOf));
+  const incoming = majorityValue(config.voters, valueOf);
+  if (config.outgoing.length === 0) return incoming;
+  return Math.min(incoming, majorityValue(config.outgoing, valueOf));
 }
 
 export type VoteResult = "won" | "lost" | "pending";
 
-/** The result of an election among one list so far; undefined: that voter has not answered. */
+/**
+ * Returns the current result of an election in one list. `voteOf` returns undefined for a voter
+ * that has not responded.
+ */
 function majorityVote(
   voters: readonly ReplicaId[],
   voteOf: (id: ReplicaId) => boolean | undefined,
@@ -64,13 +70,16 @@ function majorityVote(
   return voters.length - denied < needed ? "lost" : "pending";
 }
 
-/** The result of an election so far: won in both lists, or lost in either. */
+/**
+ * Returns the current result of an election. It is won if both lists are won, and lost if either is
+ * lost.
+ */
 export function quorumVote(
-  electorate: Electorate,
+  config: VoterConfig,
   voteOf: (id: ReplicaId) => boolean | undefined,
 ): VoteResult {
-  const incoming = majorityVote(electorate.voters, voteOf);
-  const outgoing = majorityVote(electorate.outgoing, voteOf);
+  const incoming = majorityVote(config.voters, voteOf);
+  const outgoing = majorityVote(config.outgoing, voteOf);
   if (incoming === "lost" || outgoing === "lost") return "lost";
   return incoming === "won" && outgoing === "won" ? "won" : "pending";
 }

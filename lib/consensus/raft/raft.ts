@@ -1,7 +1,10 @@
 /**
- * The Raft core: one way in, {@link Raft.step}, and one way out, {@link Raft.takeReady}. Pure and
- * synchronous: the same inputs at the same times with the same random source give the same
- * outputs. DESIGN.md beside this file has the decisions.
+ * This module is the interface of the Raft core. All input goes through {@link Raft.step}, and all
+ * output comes from {@link Raft.takeReady}. The core is pure and synchronous, so the same inputs,
+ * times and random source give the same outputs. DESIGN.md in this folder explains the design
+ * decisions.
+ *
+ * The host is the code that drives the core and performs its I/O.
  */
 
 import { unreachable } from "../../base/assert.ts";
@@ -9,13 +12,13 @@ import type { Random } from "../../base/prng.ts";
 import { advanceCommit } from "./commit.ts";
 import { Core, emptyOutbox } from "./core.ts";
 import {
-  hastenElection,
   isCampaignDue,
   leaderUnreachable,
   onTimeoutNow,
   onVoteRequest,
   onVoteResponse,
   ownVoteSynced,
+  scheduleEarlyElection,
   tickElection,
 } from "./election.ts";
 import { onAppendRequest, onHeartbeatRequest, onSnapshotInstalled } from "./follower.ts";
@@ -31,7 +34,7 @@ import {
 import { leaseValid } from "./lease.ts";
 import { assembleReady } from "./ready.ts";
 import { onRemovalNotice } from "./removal.ts";
-import { askLeader, onReadIndexRequest, onReadIndexResponse, read, tickReads } from "./reads.ts";
+import { forwardReads, onReadIndexRequest, onReadIndexResponse, read, tickReads } from "./reads.ts";
 import {
   evictEntries,
   followerUnreachable,
@@ -40,7 +43,7 @@ import {
   onHeartbeatResponse,
   onSnapshotSent,
 } from "./replication.ts";
-import { isIdle, levelMembers, nextDeadlineMs, statusOf } from "./status.ts";
+import { caughtUpMembers, isIdle, nextDeadlineMs, statusOf } from "./status.ts";
 import type {
   Entry,
   Index,
@@ -63,14 +66,15 @@ export class Raft {
   private readonly core: Core;
   private sequence = 0;
 
-  /** `initial` is what storage recovered; everything in it is durable. */
+  /** `initial` is the state that storage recovered, all of which is durable. */
   constructor(options: RaftOptions, initial: InitialState, random: Random) {
     this.core = new Core(options, initial, random);
   }
 
   /**
-   * Takes one input. `nowMs` is monotonic time; a smaller value than before counts as no time
-   * passed. Throws `InvariantError` where continuing could break a promise of Raft.
+   * Processes one input. `nowMs` is monotonic time, and a value below the previous one is treated
+   * as no time having passed. Throws `AssertionError` if continuing could violate Raft's safety
+   * properties.
    */
   step(input: Input, nowMs: number): void {
     const { core } = this;
@@ -108,20 +112,24 @@ export class Raft {
       case "peer_unreachable":
         return onPeerUnreachable(core, input.peer);
       case "campaign":
-        if (core.leader === null && core.leadership === null) hastenElection(core);
+        if (core.leader === null && core.leadership === null) scheduleEarlyElection(core);
         return;
       case "resume":
+        // `heardMs` is the last time at which the host knew that the leader was active.
         return onResume(core, input.heardMs ?? core.nowMs);
       default:
         return unreachable(input);
     }
   }
 
-  /** What the host must do about all inputs since the last call; null: nothing. */
+  /**
+   * Returns the work that the host must do for all inputs since the last call, or null if there is
+   * none.
+   */
   takeReady(): Ready | null {
     const { core } = this;
     if (core.leadership !== null) flushLeader(core, core.leadership);
-    else askLeader(core);
+    else forwardReads(core);
     const ready = assembleReady(core, this.sequence + 1);
     if (ready === null) return null;
     this.sequence = ready.sequence;
@@ -146,17 +154,25 @@ export class Raft {
     return this.core.likelyLeader;
   }
 
-  /** Whom this node has given its vote in the present term: most likely the leader that it had. */
+  /**
+   * The node that this node voted for in the current term, which is most likely its last leader.
+   */
   get vote(): ReplicaId | null {
     return this.core.vote;
   }
 
-  /** Voters whose promotion is not complete: the group may still depend on the former voters. */
+  /**
+   * The voters that the current membership change adds. The list is empty once the final
+   * configuration of that change is committed. Until then, the group may still need the old voters
+   * for a quorum.
+   */
   get pendingVoters(): readonly ReplicaId[] {
     const { membership, memberships, log } = this.core;
     const isCommitted = memberships.index <= log.commit;
-    const known = isCommitted || membership.outgoing.length > 0 ? membership : memberships.previous;
-    const former = known.outgoing.length > 0 ? known.outgoing : known.voters;
+    const effective = isCommitted || membership.outgoing.length > 0
+      ? membership
+      : memberships.previous;
+    const former = effective.outgoing.length > 0 ? effective.outgoing : effective.voters;
     return membership.voters.filter((id) => !former.includes(id));
   }
 
@@ -169,12 +185,12 @@ export class Raft {
     return this.core.log.last.index;
   }
 
-  /** Position of the log's last entry. */
+  /** The log id of the last entry. */
   get last(): LogId {
     return this.core.log.last;
   }
 
-  /** Stamp of the log's last entry, milliseconds since 1970; 0 before the first. */
+  /** The timestamp of the last entry in milliseconds since 1970, or 0 if there is none. */
   get lastTimeMs(): number {
     return this.core.log.lastTimeMs;
   }
@@ -184,69 +200,85 @@ export class Raft {
     return this.core.removed;
   }
 
-  /** Highest index known here to be committed. */
+  /** The highest index that this node knows to be committed. */
   get commitIndex(): Index {
     return this.core.log.commit;
   }
 
-  /** Leader: until when an older leader's lease may last; nothing is committed before. Else null. */
+  /**
+   * The time by which any lease of an earlier leader has expired. This leader commits nothing
+   * before that time. The value is null unless this node is the leader.
+   */
   get leaseWaitUntilMs(): number | null {
     return this.core.leadership?.leaseWaitUntilMs ?? null;
   }
 
-  /** See {@link RaftStatus.idle}; costs little. */
+  /** A cheap way to read {@link RaftStatus.idle}. */
   get isIdle(): boolean {
     return isIdle(this.core);
   }
 
-  /** See {@link RaftStatus.nextDeadlineMs}; costs little. */
+  /** A cheap way to read {@link RaftStatus.nextDeadlineMs}. */
   get nextDeadlineMs(): number {
     return nextDeadlineMs(this.core);
   }
 
-  /** Whether a tick at `nowMs` begins a campaign, unless it is held. */
+  /** Whether a tick at `nowMs` would start a campaign, unless the host postpones it. */
   isCampaignDue(nowMs: number): boolean {
     return isCampaignDue(this.core, nowMs);
   }
 
-  /** See {@link levelMembers}. */
-  levelMembers(
+  /** See {@link caughtUpMembers}. */
+  caughtUpMembers(
     sinceMs: number,
-    isGone: (id: ReplicaId, sinceMs: number) => boolean,
+    isDown: (id: ReplicaId, sinceMs: number) => boolean,
   ): readonly ReplicaId[] | null {
-    return levelMembers(this.core, sinceMs, isGone);
+    return caughtUpMembers(this.core, sinceMs, isDown);
   }
 
-  /** A picture of the present state; costs more than a step, so not for every message. */
+  /**
+   * Returns the current status. This costs more than a step, so do not call it for every message.
+   */
   status(): RaftStatus {
     return statusOf(this.core);
   }
 
-  /** Index of the no-op that this leader's term began with; infinity where it does not lead. */
+  /**
+   * The index of the no-op that started this leader's term, or Infinity if this node is not the
+   * leader.
+   */
   get noopIndex(): Index {
     return this.core.leadership?.noop ?? Infinity;
   }
 
-  /** Leader: whether a follower is known to have heard that this term's no-op is committed. */
+  /**
+   * Whether this node is the leader and at least one follower has acknowledged that the no-op of
+   * this term is committed. A leader without followers is always established.
+   */
   get isEstablished(): boolean {
     const { leadership } = this.core;
     if (leadership === null) return false;
     const { progress, noop } = leadership;
-    for (const { commitKnown } of progress.values()) if (commitKnown >= noop) return true;
+    for (const { acknowledgedCommit } of progress.values()) {
+      if (acknowledgedCommit >= noop) return true;
+    }
     return progress.size === 0;
   }
 
   /**
-   * Whether reads may be served at `nowMs` from this node's state alone, as soon as it has
-   * applied its commit index. False without leases. Ask at the moment of serving: a pause of the
-   * process between a step and the answer must not go unnoticed.
+   * Whether this node may serve reads locally at `nowMs`, once it has applied its commit index. It
+   * is always false without leases. Call it at the moment of serving, so that a process pause
+   * between a step and the response is detected.
    */
   leaseValid(nowMs: number): boolean {
     return leaseValid(this.core, nowMs);
   }
 }
 
-/** The first input gives the time: timers start, and old promises may still bind this node. */
+/**
+ * Starts the timers at the time of the first input. This node may have promised to honor a lease
+ * before it restarted, so it assumes that such a lease has just begun.
+ */
 function start(core: Core, nowMs: number): void {
   core.started = true;
   core.nowMs = nowMs;
@@ -254,43 +286,47 @@ function start(core: Core, nowMs: number): void {
   core.grantedLeaseUntilMs = nowMs + Math.max(leaseMs, formerLeaseMs ?? 0);
   core.resetElectionTimer();
   const { voters, outgoing } = core.membership;
-  // No other node could win an election: there is nothing to wait for.
+  // The only voter need not wait, because no other node can win an election.
   if (voters.length === 1 && voters[0] === core.id && outgoing.length === 0) {
     core.electionDeadlineMs = nowMs;
   }
 }
 
-function tick(core: Core, starvation: Starvation | undefined, held: boolean): void {
-  core.patienceMs = starvation?.patienceMs ?? 0;
-  core.crowdMs = starvation?.crowdMs ?? 0;
-  if (starvation !== undefined) discount(core, starvation.lateMs);
+function tick(core: Core, starvation: Starvation | undefined, postponeCampaign: boolean): void {
+  // `patienceMs` is the time by which the host currently extends the election timeout.
+  core.timeoutExtensionMs = starvation?.patienceMs ?? 0;
+  core.loadExtensionMs = starvation?.loadExtensionMs ?? 0;
+  if (starvation !== undefined) shiftTimers(core, starvation.pausedMs);
   if (core.leadership !== null) {
     tickLeader(core, core.leadership);
     return;
   }
-  tickElection(core, held);
+  tickElection(core, postponeCampaign);
   tickReads(core);
 }
 
 /**
- * The host did not run for `lateMs`: what the others sent meanwhile may wait unread. Election
- * timeouts and check-quorum measure time in which it could have been heard. Leases are promises in
- * real time and are not touched.
+ * Shifts the timers because the host did not run for `pausedMs`, so messages from that period may
+ * still be unread. Election timeouts and check-quorum count only the time in which messages could
+ * be received. Leases are promises in real time and are not shifted.
  */
-function discount(core: Core, lateMs: number): void {
-  if (lateMs === 0) return;
+function shiftTimers(core: Core, pausedMs: number): void {
+  if (pausedMs === 0) return;
   const { leadership, nowMs } = core;
   if (leadership !== null) {
-    leadership.watchedFromMs = Math.min(nowMs, quorumContactMs(core, leadership) + lateMs);
+    leadership.quorumCheckStartMs = Math.min(nowMs, quorumContactMs(core, leadership) + pausedMs);
     return;
   }
-  if (core.hinted) return;
+  if (core.hasFailureHint) return;
   const latestMs = nowMs + 2 * core.options.electionTimeoutMs;
-  core.electionDeadlineMs = Math.min(core.electionDeadlineMs + lateMs, latestMs);
-  core.leaderContactMs = Math.min(core.leaderContactMs + lateMs, nowMs);
+  core.electionDeadlineMs = Math.min(core.electionDeadlineMs + pausedMs, latestMs);
+  core.leaderContactMs = Math.min(core.leaderContactMs + pausedMs, nowMs);
 }
 
-/** Paper figure 2, "rules for all servers": a higher term is taken over, a lower one is stale. */
+/**
+ * Applies the "rules for all servers" of paper figure 2. A higher term is adopted, and a message
+ * with a lower term is stale.
+ */
 function onMessage(core: Core, message: Message): void {
   switch (message.kind) {
     case "vote_request":
@@ -300,43 +336,44 @@ function onMessage(core: Core, message: Message): void {
       return onSnapshotInstalled(core, message);
     case "append_request":
     case "heartbeat_request":
-      if (message.term < core.term) return answerStale(core, message);
+      if (message.term < core.term) return respondToStaleLeader(core, message);
       if (message.term > core.term) core.becomeFollower(message.term, message.from);
       return message.kind === "append_request"
         ? onAppendRequest(core, message)
         : onHeartbeatRequest(core, message);
     default:
       if (message.term > core.term) core.becomeFollower(message.term, null);
-      return onOther(core, message);
+      return onOtherMessage(core, message);
   }
 }
 
-/** Answers and requests that no leader makes. */
-function onOther(
+/** Handles responses and the remaining kinds of request. */
+function onOtherMessage(
   core: Core,
   message: Exclude<
     Message,
     { kind: "vote_request" | "append_request" | "heartbeat_request" | "snapshot_installed" }
   >,
 ): void {
-  const current = message.term === core.term;
+  const isCurrentTerm = message.term === core.term;
   switch (message.kind) {
     case "vote_response":
-      // It names the campaign that it answers; a voter's own term may be lower than that.
+      // The response is matched by the term of the campaign that it answers. The voter's own term
+      // may be lower, so it is not checked.
       return onVoteResponse(core, message);
     case "append_response":
-      if (current) onAppendResponse(core, message);
+      if (isCurrentTerm) onAppendResponse(core, message);
       return;
     case "heartbeat_response":
-      if (current) onHeartbeatResponse(core, message);
+      if (isCurrentTerm) onHeartbeatResponse(core, message);
       return;
     case "read_index_request":
       return onReadIndexRequest(core, message.from, message.context);
     case "read_index_response":
-      if (current) onReadIndexResponse(core, message.context, message.index);
+      if (isCurrentTerm) onReadIndexResponse(core, message.context, message.index);
       return;
     case "timeout_now":
-      if (current) onTimeoutNow(core);
+      if (isCurrentTerm) onTimeoutNow(core);
       return;
     case "removal_notice":
       return onRemovalNotice(core, message);
@@ -345,8 +382,8 @@ function onOther(
   }
 }
 
-/** The answer carries the new term to a deposed leader, which then steps down. */
-function answerStale(
+/** Responds to a deposed leader with the current term, which makes it step down. */
+function respondToStaleLeader(
   core: Core,
   message: Extract<Message, { kind: "append_request" | "heartbeat_request" }>,
 ): void {
@@ -374,11 +411,11 @@ function onApplied(core: Core, index: Index): void {
 }
 
 function onFetched(core: Core, to: ReplicaId, entries: readonly Entry[]): void {
-  const isLate = entries.length > 0 && entries[0].index !== core.fetching.get(to);
-  if (!isLate) core.fetching.delete(to);
+  const isOutdated = entries.length > 0 && entries[0].index !== core.fetching.get(to);
+  if (!isOutdated) core.fetching.delete(to);
   if (to !== core.id) return onFetchedFor(core, to, entries);
-  // Only what is committed and durable can no longer change. The read may be older than that: it
-  // then shows a tail that was replaced since, at the same indexes but of another term.
+  // Only committed and durable entries are final. The read may have started earlier and returned a
+  // tail that has since been replaced by entries with the same indexes but another term.
   const { log } = core;
   const limit = Math.min(log.commit, core.durability.index);
   if (entries[0]?.index !== log.applying + 1) return;
@@ -386,7 +423,7 @@ function onFetched(core: Core, to: ReplicaId, entries: readonly Entry[]): void {
   while (count < entries.length && entries[count].index <= limit && log.matches(entries[count])) {
     count += 1;
   }
-  core.fetchedSelf = entries.slice(0, count);
+  core.fetchedToApply = entries.slice(0, count);
 }
 
 function onCompacted(core: Core, snapshot: SnapshotMeta): void {
@@ -402,12 +439,12 @@ function onPeerUnreachable(core: Core, peer: ReplicaId): void {
   else if (core.likelyLeader === peer) leaderUnreachable(core);
 }
 
-function onResume(core: Core, heardMs: number): void {
+function onResume(core: Core, lastContactMs: number): void {
   if (core.leadership !== null) {
-    core.leadership.watchedFromMs = core.nowMs;
+    core.leadership.quorumCheckStartMs = core.nowMs;
     core.leadership.heartbeatDueMs = core.nowMs;
   } else {
-    if (core.leader !== null) core.leaderContactMs = Math.min(heardMs, core.nowMs);
+    if (core.leader !== null) core.leaderContactMs = Math.min(lastContactMs, core.nowMs);
     core.resetElectionTimer();
   }
 }

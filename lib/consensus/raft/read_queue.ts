@@ -1,42 +1,47 @@
-/** Reads that wait for a confirmation or for the leader's answer; reads.ts decides about them. */
+/**
+ * This module queues the reads that wait for a quorum's confirmation or for the leader's response.
+ * reads.ts contains the logic.
+ *
+ * A context is the number by which a follower matches the leader's response to its read request.
+ */
 
 import type { Random } from "../../base/prng.ts";
 import type { Index, ReplicaId } from "./types.ts";
 
-/** A read that waits on the leader: its own, or a follower's. */
+/** A read that is waiting on the leader, either a local one or a follower's. */
 interface WaitingRead {
-  /** The follower that asked; null: `number` is a request of this node's own. */
+  /** The follower that sent the read, or null for a local read. */
   readonly from: ReplicaId | null;
-  /** Request id, or the follower's context. */
+  /** The request id of a local read, or the context of a follower's read. */
   readonly number: number;
-  /** Commit index when the read was registered. */
+  /** The commit index when the read was registered. */
   readonly index: Index;
-  /** It is confirmed by a quorum's answers to this round or a later one. */
+  /** The read is confirmed when a quorum responds to this round or a later one. */
   readonly round: number;
 }
 
-/** A follower's question that waits for its leader's answer. */
-export interface AskedBatch {
+/** A follower's ReadIndex request that is waiting for the leader's response. */
+export interface ForwardedBatch {
   readonly context: number;
   readonly requestIds: number[];
   readonly deadlineMs: number;
-  repeatMs: number;
+  retryAtMs: number;
 }
 
 export class ReadQueue {
-  /** Leader: ascending in round. */
+  /** On a leader, the reads that wait for confirmation, in ascending order of round. */
   readonly waiting: WaitingRead[] = [];
-  /** Leader: reads that arrived before its no-op was committed. */
+  /** On a leader, the reads that arrived before its no-op was committed. */
   readonly early: { readonly from: ReplicaId | null; readonly number: number }[] = [];
-  /** Follower: reads of this turn that are not yet asked for. */
-  readonly unasked: number[] = [];
-  /** Follower: questions without an answer, ascending in deadline. */
-  readonly asked: AskedBatch[] = [];
+  /** On a follower, the reads that have not been forwarded to the leader yet. */
+  readonly unforwarded: number[] = [];
+  /** On a follower, the forwarded requests without a response, in ascending order of deadline. */
+  readonly forwarded: ForwardedBatch[] = [];
   private nextContext: number;
 
   /**
-   * Contexts start at a random place: after a restart an answer to the life before must not meet
-   * a question with the same number.
+   * Contexts start at a random number, so that a response to a request from before a restart cannot
+   * match a new request.
    */
   constructor(random: Random) {
     this.nextContext = random.below(2 ** 32) * 2 ** 20 + 1;
@@ -48,6 +53,7 @@ export class ReadQueue {
   }
 
   get idle(): boolean {
-    return this.waiting.length + this.early.length + this.unasked.length + this.asked.length === 0;
+    return this.waiting.length + this.early.length + this.unforwarded.length +
+        this.forwarded.length === 0;
   }
 }

@@ -1,58 +1,68 @@
 /**
- * Linearizable reads without writing (thesis 6.4). A leader remembers its commit index when a
- * read arrives and waits for a quorum to answer a round that was sent after that; a follower asks
- * its leader for such an index. With a valid lease the leader answers from its clock alone.
+ * This module implements linearizable reads that write nothing to the log (ReadIndex, thesis 6.4).
+ * A leader records its commit index when a read arrives, and waits for a quorum to respond to a
+ * round that was sent afterwards. A follower requests such an index from its leader. A leader with
+ * a valid lease responds at once.
+ *
+ * A Ready is one batch of work that the core returns, such as entries to store and messages to
+ * send. A context is the number by which a follower matches the leader's response to its read
+ * request.
  */
 
 import type { Core, Leadership } from "./core.ts";
 import { leaseValid } from "./lease.ts";
 import { quorumValue } from "./quorum.ts";
-import type { AskedBatch } from "./read_queue.ts";
+import type { ForwardedBatch } from "./read_queue.ts";
 import type { Index, Message, ReplicaId } from "./types.ts";
 
-/** A read of this node's own. */
+/** Handles a local read. */
 export function read(core: Core, requestId: number): void {
   if (core.leadership !== null) register(core, core.leadership, null, requestId);
   else if (core.leader === null) core.reject(requestId, "not_leader");
-  else core.reads.unasked.push(requestId);
+  else core.reads.unforwarded.push(requestId);
 }
 
-/** A follower asks for a read index. */
+/** Handles a follower's request for a read index. */
 export function onReadIndexRequest(core: Core, from: ReplicaId, context: number): void {
   if (core.leadership !== null) register(core, core.leadership, from, context);
-  else core.answerRead(from, context, null);
+  else core.respondToRead(from, context, null);
 }
 
 function register(
   core: Core,
   leadership: Leadership,
   from: ReplicaId | null,
-  number: number,
+  requestId: number,
 ): void {
   const { reads, log } = core;
   if (log.commit < leadership.noop) {
-    reads.early.push({ from, number });
+    reads.early.push({ from, number: requestId });
   } else if (leaseValid(core, core.nowMs)) {
-    core.answerRead(from, number, log.commit);
+    core.respondToRead(from, requestId, log.commit);
   } else {
-    reads.waiting.push({ from, number, index: log.commit, round: leadership.rounds.latest + 1 });
+    reads.waiting.push({
+      from,
+      number: requestId,
+      index: log.commit,
+      round: leadership.rounds.latest + 1,
+    });
   }
 }
 
-/** The leader's no-op is committed: what arrived before counts from now. */
+/** Registers the reads that arrived before the leader's no-op was committed. */
 export function releaseEarlyReads(core: Core, leadership: Leadership): void {
-  for (const { from, number } of core.reads.early.splice(0)) {
-    register(core, leadership, from, number);
+  for (const { from, number: requestId } of core.reads.early.splice(0)) {
+    register(core, leadership, from, requestId);
   }
 }
 
-/** Whether a read waits for a round that is not yet sent. */
+/** Whether a read is waiting for a round that has not been sent yet. */
 export function needsRound(core: Core, { rounds }: Leadership): boolean {
   const { waiting } = core.reads;
   return waiting.length > 0 && waiting[waiting.length - 1].round > rounds.latest;
 }
 
-/** Answers the reads that a quorum's answers to rounds have confirmed. */
+/** Answers the reads whose rounds a quorum has confirmed. */
 export function confirmReads(core: Core): void {
   const { waiting } = core.reads;
   if (waiting.length === 0) return;
@@ -60,26 +70,26 @@ export function confirmReads(core: Core): void {
   let count = 0;
   while (count < waiting.length && waiting[count].round <= round) count += 1;
   if (count === 0) return;
-  for (const { from, number, index } of waiting.splice(0, count)) {
-    core.answerRead(from, number, index);
+  for (const { from, number: requestId, index } of waiting.splice(0, count)) {
+    core.respondToRead(from, requestId, index);
   }
 }
 
-/** Follower: asks the leader for one index for all reads of this turn. */
-export function askLeader(core: Core): void {
+/** On a follower, requests one read index for all reads since the last Ready. */
+export function forwardReads(core: Core): void {
   const { reads } = core;
-  if (reads.unasked.length === 0) return;
-  const batch: AskedBatch = {
+  if (reads.unforwarded.length === 0) return;
+  const batch: ForwardedBatch = {
     context: reads.takeContext(),
-    requestIds: reads.unasked.splice(0),
+    requestIds: reads.unforwarded.splice(0),
     deadlineMs: core.nowMs + core.options.electionTimeoutMs,
-    repeatMs: core.nowMs + core.options.heartbeatMs,
+    retryAtMs: core.nowMs + core.options.heartbeatMs,
   };
-  reads.asked.push(batch);
-  core.send(question(core, batch));
+  reads.forwarded.push(batch);
+  core.send(readIndexRequest(core, batch));
 }
 
-function question(core: Core, batch: AskedBatch): Message {
+function readIndexRequest(core: Core, batch: ForwardedBatch): Message {
   return {
     kind: "read_index_request",
     from: core.id,
@@ -89,24 +99,29 @@ function question(core: Core, batch: AskedBatch): Message {
   };
 }
 
-/** Follower: the leader's answer; one to an unknown question is a repeat or too late. */
+/**
+ * On a follower, handles the leader's response. A response with an unknown context is a duplicate
+ * or too late.
+ */
 export function onReadIndexResponse(core: Core, context: number, index: Index | null): void {
-  const at = core.reads.asked.findIndex((batch) => batch.context === context);
+  const at = core.reads.forwarded.findIndex((batch) => batch.context === context);
   if (at < 0) return;
-  const [batch] = core.reads.asked.splice(at, 1);
-  for (const requestId of batch.requestIds) core.answerRead(null, requestId, index);
+  const [batch] = core.reads.forwarded.splice(at, 1);
+  for (const requestId of batch.requestIds) core.respondToRead(null, requestId, index);
 }
 
-/** Follower: repeats lost questions and gives up old ones. */
+/** On a follower, retries unanswered requests and fails those that have timed out. */
 export function tickReads(core: Core): void {
-  const { asked } = core.reads;
-  if (asked.length === 0) return;
-  while (asked.length > 0 && asked[0].deadlineMs <= core.nowMs) {
-    for (const requestId of asked.shift()!.requestIds) core.reject(requestId, "leadership_lost");
+  const { forwarded } = core.reads;
+  if (forwarded.length === 0) return;
+  while (forwarded.length > 0 && forwarded[0].deadlineMs <= core.nowMs) {
+    for (const requestId of forwarded.shift()!.requestIds) {
+      core.reject(requestId, "leadership_lost");
+    }
   }
-  for (const batch of asked) {
-    if (batch.repeatMs > core.nowMs) continue;
-    batch.repeatMs = core.nowMs + core.options.heartbeatMs;
-    core.send(question(core, batch));
+  for (const batch of forwarded) {
+    if (batch.retryAtMs > core.nowMs) continue;
+    batch.retryAtMs = core.nowMs + core.options.heartbeatMs;
+    core.send(readIndexRequest(core, batch));
   }
 }

@@ -1,15 +1,18 @@
 /**
- * How a removed replica is informed of its removal. The leader sends it nothing after the final
- * configuration, so it may never receive that entry; it then campaigns without an end, and leader
- * stickiness refuses it each time (thesis 4.2.3). Any replica that it asks for a vote answers with
- * the position of the committed membership that leaves it out. The notice stops campaigns only: it
- * changes no term, vote or log entry, and a message of a leader cancels it.
+ * This module informs a removed replica of its removal. The leader stops sending to that replica
+ * once the final configuration is appended, so the replica may never receive that entry. It would
+ * then campaign forever and be refused each time by leader stickiness (thesis 4.2.3).
+ *
+ * To prevent this, a node that receives a vote request from a removed replica responds with a
+ * removal notice. The notice holds the log id of the committed membership that excludes the
+ * replica. It only stops campaigns. It changes no term, vote or log entry, and any message from a
+ * leader cancels it.
  */
 
 import type { Core } from "./core.ts";
 import type { LogId, RemovalNotice, ReplicaId } from "./types.ts";
 
-/** Answers a replica that campaigns although the membership committed here leaves it out. */
+/** Sends a removal notice to a candidate that the committed membership excludes. */
 export function notifyIfRemoved(core: Core, candidate: ReplicaId): void {
   const { log, memberships } = core;
   const { index, membership } = memberships.committedAt(log.commit);
@@ -24,8 +27,8 @@ export function notifyIfRemoved(core: Core, candidate: ReplicaId): void {
 }
 
 /**
- * A committed membership leaves this replica out. Ignored where this log holds a later membership:
- * the sender lags, and may not have the entry yet that added this replica again.
+ * Handles a notice that a committed membership excludes this replica. It is ignored if this log has
+ * a later membership, because the sender may lack the entry that added this replica again.
  */
 export function onRemovalNotice(core: Core, notice: RemovalNotice): void {
   if (core.role === "leader" || core.leader !== null) return;
@@ -34,7 +37,7 @@ export function onRemovalNotice(core: Core, notice: RemovalNotice): void {
   core.becomeFollower(core.term, null);
 }
 
-/** Position of a membership: its entry, or the end of the snapshot that holds it. */
+/** Returns the log id of a membership's entry, or of the snapshot that contains it. */
 function idAt(core: Core, index: number): LogId {
   const { log } = core;
   if (index <= log.base.index) return { index: log.base.index, term: log.base.term };

@@ -1,17 +1,20 @@
 /**
- * What a leader sends to each follower, and what the answers say (paper 5.3; pipelining and the
- * three states of a follower: thesis 10.2.1 and progress.ts).
+ * This module sends entries to each follower and handles the responses (paper 5.3). For pipelining
+ * and the three follower states, see thesis 10.2.1 and progress.ts.
+ *
+ * The host is the code that drives the core and performs its I/O. A probe is an AppendEntries
+ * request that tests where a follower's log matches the leader's.
  */
 
 import type { Core, Leadership } from "./core.ts";
 import { advanceCommit } from "./commit.ts";
-import { askedLeaseMs } from "./lease.ts";
+import { requestedLeaseMs } from "./lease.ts";
 import { entryBytes } from "./log.ts";
 import type { Progress } from "./progress.ts";
 import { confirmReads } from "./reads.ts";
 import type { AppendResponse, Entry, HeartbeatResponse, Index, LogId, ReplicaId } from "./types.ts";
 
-/** Sends what followers lack, as far as their limits allow. */
+/** Sends each follower the entries that it lacks, within the flow control limits. */
 export function replicate(core: Core, leadership: Leadership): void {
   if (!leadership.sendPending) return;
   leadership.sendPending = false;
@@ -20,15 +23,15 @@ export function replicate(core: Core, leadership: Leadership): void {
 }
 
 /**
- * Keeps only what followers that take entries have not been sent yet. A process has thousands of
- * groups, and a small entry may keep a large buffer of the network alive.
+ * Evicts all cached entries except those still to be sent to followers in the `replicate` state. A
+ * process has thousands of groups, and a small entry can keep a large network buffer in memory.
  */
 export function evictEntries({ log, leadership, durability, options }: Core): void {
-  let wanted = Infinity;
+  let firstNeeded = Infinity;
   for (const { state, next } of leadership?.progress.values() ?? []) {
-    if (state === "replicate") wanted = Math.min(wanted, next);
+    if (state === "replicate") firstNeeded = Math.min(firstNeeded, next);
   }
-  log.evict(durability.index, wanted, options.entryCacheBytes);
+  log.evict(durability.index, firstNeeded, options.entryCacheBytes);
 }
 
 function sendTo(core: Core, leadership: Leadership, progress: Progress): void {
@@ -37,12 +40,12 @@ function sendTo(core: Core, leadership: Leadership, progress: Progress): void {
     if (progress.next < log.firstIndex) return startSnapshot(core, progress);
     const cached = progress.next <= log.last.index && log.isCached(progress.next);
     if (progress.state === "probe") {
-      // A question about the position alone is enough where the entries are not at hand.
+      // If the entries are not cached, an empty probe is enough to find where the logs match.
       const entries = cached
         ? log.slice(progress.next, log.last.index, options.maxAppendBytes)
         : [];
       sendEntries(core, leadership, progress, entries);
-      progress.probed(leadership.rounds.latest, core.nowMs);
+      progress.recordProbe(leadership.rounds.latest, core.nowMs);
       return;
     }
     if (progress.next > log.last.index) return;
@@ -64,10 +67,10 @@ function sendPipelined(
   let bytes = 0;
   for (const entry of entries) bytes += entryBytes(entry);
   const last = entries[entries.length - 1].index;
-  progress.sent(last, bytes, leadership.rounds.latest, core.nowMs);
+  progress.recordSent(last, bytes, leadership.rounds.latest, core.nowMs);
 }
 
-/** AppendEntries from `progress.next` on. */
+/** Sends AppendEntries starting at `progress.next`. */
 function sendEntries(
   core: Core,
   leadership: Leadership,
@@ -84,7 +87,7 @@ function sendEntries(
     entries,
     commit: core.log.commit,
     round: leadership.rounds.latest,
-    leaseMs: askedLeaseMs(core, leadership),
+    leaseMs: requestedLeaseMs(core, leadership),
   });
 }
 
@@ -98,7 +101,10 @@ function fetchFor(core: Core, progress: Progress): void {
   });
 }
 
-/** Old entries for a follower have been read. They may be late: it may be elsewhere by now. */
+/**
+ * Handles old entries that were read for a follower. The follower's progress may have changed in
+ * the meantime.
+ */
 export function onFetchedFor(core: Core, to: ReplicaId, entries: readonly Entry[]): void {
   const leadership = core.leadership;
   const progress = leadership?.progress.get(to);
@@ -113,35 +119,48 @@ export function onFetchedFor(core: Core, to: ReplicaId, entries: readonly Entry[
   if (count > 0) sendPipelined(core, leadership, progress, entries.slice(0, count));
 }
 
-/** What the follower needs is compacted: it gets the group's snapshot (paper 7). */
+/**
+ * Starts a snapshot transfer because the entries that the follower needs are compacted (paper 7).
+ */
 function startSnapshot(core: Core, progress: Progress): void {
   progress.toSnapshot(core.log.base.index);
   core.out.snapshotsToSend.push(progress.id);
 }
 
-/** A snapshot transfer ended; a failed one is repeated when the follower is heard again. */
+/**
+ * Handles the end of a snapshot transfer. A failed transfer is retried when the follower next
+ * responds.
+ */
 export function onSnapshotSent(core: Core, to: ReplicaId, ok: boolean): void {
   const leadership = core.leadership;
   const progress = leadership?.progress.get(to);
   if (leadership === null || progress?.state !== "snapshot") return;
   progress.toProbe(ok ? progress.snapshotIndex + 1 : progress.match + 1);
-  if (!ok) progress.probed(leadership.rounds.latest, core.nowMs);
+  if (!ok) progress.recordProbe(leadership.rounds.latest, core.nowMs);
   leadership.sendPending = true;
 }
 
-/** A follower's process is gone: what was under way to it is lost. */
+/**
+ * Handles the host's report that a follower's process has probably died, which means that the
+ * messages in flight are lost.
+ */
 export function followerUnreachable(core: Core, leadership: Leadership, id: ReplicaId): void {
   const progress = leadership.progress.get(id);
   if (progress?.state !== "replicate") return;
   progress.toProbe(progress.match + 1);
-  progress.probed(leadership.rounds.latest, core.nowMs);
+  progress.recordProbe(leadership.rounds.latest, core.nowMs);
 }
 
-/** The sender followed this leader when `round` was sent. */
-function heard(core: Core, leadership: Leadership, progress: Progress, round: number): void {
+/** Records a response, which proves that the sender followed this leader when `round` was sent. */
+function recordContact(
+  core: Core,
+  leadership: Leadership,
+  progress: Progress,
+  round: number,
+): void {
   progress.lastHeardMs = core.nowMs;
   if (round <= progress.round || round > leadership.rounds.latest) return;
-  progress.answered(round, leadership.rounds.sentMs(round));
+  progress.recordResponse(round, leadership.rounds.sentMs(round));
   confirmReads(core);
 }
 
@@ -149,36 +168,37 @@ export function onAppendResponse(core: Core, response: AppendResponse): void {
   const leadership = core.leadership;
   const progress = leadership?.progress.get(response.from);
   if (leadership === null || progress === undefined) return;
-  if (response.round === 0) return onSnapshotTaken(core, leadership, progress, response);
+  if (response.round === 0) return onSnapshotAcknowledged(core, leadership, progress, response);
   if (response.round < progress.sinceRound) return;
-  heard(core, leadership, progress, response.round);
+  recordContact(core, leadership, progress, response.round);
   if (response.match === null) onRejected(core, leadership, progress, response);
   else onAccepted(core, leadership, progress, response.match);
 }
 
 /**
- * A follower has installed a snapshot. The answer belongs to no round, so it may come from an
- * earlier life of that replica: it is no acknowledgement, only the place for the next probe.
+ * Handles a follower's report that it installed a snapshot. The response belongs to no round, so it
+ * may come from an earlier incarnation of the replica. It therefore only sets the position of the
+ * next probe and is not an acknowledgement.
  */
-function onSnapshotTaken(
+function onSnapshotAcknowledged(
   core: Core,
   leadership: Leadership,
   progress: Progress,
   { match }: AppendResponse,
 ): void {
   if (progress.state !== "snapshot" || match === null) return;
-  const held = Math.max(Math.min(match, core.log.last.index), progress.snapshotIndex);
-  progress.toProbe(held + 1);
+  const installedIndex = Math.max(Math.min(match, core.log.last.index), progress.snapshotIndex);
+  progress.toProbe(installedIndex + 1);
   leadership.sendPending = true;
 }
 
 function onAccepted(core: Core, leadership: Leadership, progress: Progress, match: Index): void {
-  // A late answer says less than is known; no log can match what this leader does not have.
+  // Ignore a stale response, and one that claims to match entries that this leader does not have.
   if (match < progress.match || match > core.log.last.index) return;
-  const news = progress.acknowledged(match);
+  const matchAdvanced = progress.recordAck(match);
   if (progress.state !== "replicate" && match >= core.log.base.index) progress.toReplicate();
   leadership.sendPending = true;
-  if (!news) return;
+  if (!matchAdvanced) return;
   advanceCommit(core, leadership);
   if (core.leadership === leadership) continueTransfer(core, leadership);
 }
@@ -189,7 +209,7 @@ function onRejected(
   progress: Progress,
   { prevIndex, hint }: AppendResponse,
 ): void {
-  // What is known to match cannot be rejected: the answer is late.
+  // An index that is known to match cannot be rejected, so the response is stale.
   if (prevIndex <= progress.match || progress.state === "snapshot") return;
   leadership.sendPending = true;
   if (progress.state === "replicate") return progress.toProbe(progress.match + 1);
@@ -198,7 +218,9 @@ function onRejected(
   progress.toProbe(Math.min(at.index + 1, prevIndex));
 }
 
-/** Where the logs may match, a whole conflicting term of either side further down (paper 5.3). */
+/**
+ * Returns where the logs may match, skipping a whole conflicting term on either side (paper 5.3).
+ */
 function possibleMatch(core: Core, hint: LogId | null): LogId {
   return hint === null ? { index: 0, term: 0 } : core.log.lastAtMost(hint.index, hint.term);
 }
@@ -208,7 +230,7 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   const progress = leadership?.progress.get(response.from);
   if (leadership === null || progress === undefined) return;
   if (response.round < progress.sinceRound) return;
-  heard(core, leadership, progress, response.round);
+  recordContact(core, leadership, progress, response.round);
   const { oldest, paused, probeRound, probeSentMs } = progress;
   const { heartbeatMs } = core.options;
   if (paused && response.round > probeRound && core.nowMs - probeSentMs >= heartbeatMs) {
@@ -218,8 +240,8 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
     oldest !== undefined && response.round > oldest.round &&
     core.nowMs - oldest.sentMs >= 2 * heartbeatMs
   ) {
-    // It is long in answering: either the message was lost, or the answer was. Its log's durable
-    // end is the likeliest place to go on from.
+    // The response is overdue, so either the message or its response was lost. The follower's last
+    // durable index is the best position from which to resume.
     progress.toProbe(Math.min(response.lastSynced, core.log.last.index) + 1);
     leadership.sendPending = true;
   }

@@ -1,4 +1,8 @@
-/** The core's state as others may see it. */
+/**
+ * This module reports the core's state to its host.
+ *
+ * The host is the code that drives the core and performs its I/O.
+ */
 
 import type { Core } from "./core.ts";
 import { electionDueMs } from "./election.ts";
@@ -41,59 +45,62 @@ export function nextDeadlineMs(core: Core): number {
   if (!core.started) return 0;
   if (core.leadership !== null) return leaderDeadlineMs(core, core.leadership);
   let deadline = electionDueMs(core);
-  for (const batch of core.reads.asked) {
-    deadline = Math.min(deadline, batch.deadlineMs, batch.repeatMs);
+  for (const batch of core.reads.forwarded) {
+    deadline = Math.min(deadline, batch.deadlineMs, batch.retryAtMs);
   }
   return deadline;
 }
 
 /** See `RaftStatus.idle`. */
 export function isIdle(core: Core): boolean {
-  if (!isIdleHere(core)) return false;
+  if (!isLocallyIdle(core)) return false;
   if (core.leadership === null) return core.role === "follower" && core.leader !== null;
   for (const progress of core.leadership.progress.values()) {
-    if (!isLevel(core, progress)) return false;
+    if (!isCaughtUp(core, progress)) return false;
   }
   return true;
 }
 
-/** Whether this node has nothing to do, whatever the others lack. */
-function isIdleHere(core: Core): boolean {
+/** Whether this node has no local work, regardless of what other members lack. */
+function isLocallyIdle(core: Core): boolean {
   const { log, leadership } = core;
   const { commit } = log;
-  const quiet = core.started && commit === log.last.index && log.applied === commit &&
+  const hasNoPendingWork = core.started && commit === log.last.index && log.applied === commit &&
     core.durability.index === commit && !core.durability.waiting && core.reads.idle;
-  if (!quiet || leadership === null) return quiet;
+  if (!hasNoPendingWork || leadership === null) return hasNoPendingWork;
   // A lease must be renewed, so a leader with leases always has something to do.
   if (core.options.leaseMs > 0 || leadership.transfer !== null) return false;
   return commit >= leadership.noop && !isJoint(core.membership);
 }
 
-function isLevel({ log: { commit } }: Core, { match, commitKnown }: Progress): boolean {
-  return match === commit && commitKnown === commit;
+function isCaughtUp({ log: { commit } }: Core, { match, acknowledgedCommit }: Progress): boolean {
+  return match === commit && acknowledgedCommit === commit;
 }
 
 /**
- * The other members that need nothing more of this leader: they have its log and its commit index,
- * and have answered at or after `sinceMs`. Null where something is left to do: here, for a member
- * that answers, or because one is silent that is not gone, as far as the host knows (which is told
- * since when this leader has tracked it); or where those that are left are no quorum with this node.
+ * Returns the other members that are caught up, meaning that they have the leader's log and commit
+ * index and have responded at or after `sinceMs`. Returns null in any of these cases:
+ *
+ * - This node has work left, or a responding member is not caught up.
+ * - A member is not responding, and `isDown` does not report it as down. `isDown` receives the time
+ *   since which this leader has tracked the member.
+ * - The caught-up members and this node do not form a quorum.
  */
-export function levelMembers(
+export function caughtUpMembers(
   core: Core,
   sinceMs: number,
-  isGone: (id: ReplicaId, sinceMs: number) => boolean,
+  isDown: (id: ReplicaId, sinceMs: number) => boolean,
 ): readonly ReplicaId[] | null {
   const { leadership, membership } = core;
-  if (leadership === null || !isIdleHere(core)) return null;
-  const level: ReplicaId[] = [];
+  if (leadership === null || !isLocallyIdle(core)) return null;
+  const caughtUp: ReplicaId[] = [];
   for (const progress of leadership.progress.values()) {
     const { id, lastHeardMs, sinceMs: trackedMs } = progress;
-    const answers = lastHeardMs !== null && lastHeardMs >= sinceMs;
-    if (answers ? !isLevel(core, progress) : !isGone(id, trackedMs)) return null;
-    if (answers) level.push(id);
+    const isResponding = lastHeardMs !== null && lastHeardMs >= sinceMs;
+    if (isResponding ? !isCaughtUp(core, progress) : !isDown(id, trackedMs)) return null;
+    if (isResponding) caughtUp.push(id);
   }
-  if (level.length === leadership.progress.size) return level;
-  const isLeft = (id: ReplicaId) => id === core.id || level.includes(id) || undefined;
-  return quorumVote(membership, isLeft) === "won" ? level : null;
+  if (caughtUp.length === leadership.progress.size) return caughtUp;
+  const isAvailable = (id: ReplicaId) => id === core.id || caughtUp.includes(id) || undefined;
+  return quorumVote(membership, isAvailable) === "won" ? caughtUp : null;
 }

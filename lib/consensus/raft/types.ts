@@ -1,35 +1,40 @@
 /**
- * Types of the Raft core and its one interface: inputs in, {@link Ready} out. "Paper" is Ongaro and
- * Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version); "thesis" is
- * Ongaro's dissertation of 2014.
+ * This module defines the types of the Raft core, which takes inputs and produces a {@link Ready}.
+ * In this folder, "paper" refers to Ongaro and Ousterhout, "In Search of an Understandable
+ * Consensus Algorithm" (extended version), and "thesis" to Ongaro's dissertation of 2014.
+ *
+ * The host is the code that drives the core and performs its I/O. A Ready is one batch of work that
+ * the core returns, such as entries to store and messages to send.
  */
 
-/** Identity of one replica: the random id of its data directory (16 hexadecimal digits). */
+/**
+ * The identity of a replica, which is the random id of its data directory (16 hexadecimal digits).
+ */
 export type ReplicaId = string;
 
-/** Paper 5.1: terms number elections, from 1; 0 is before the first. Below 2^53. */
+/** An election term (paper 5.1), from 1 to below 2^53. It is 0 before the first election. */
 export type Term = number;
 
-/** Position in the log, from 1; 0 is before the first entry. Below 2^53. */
+/** A log index, from 1 to below 2^53. Index 0 precedes the first entry. */
 export type Index = number;
 
-/** Names an entry: two logs that hold the same log id hold the same prefix (paper 5.3). */
+/** Identifies an entry. Two logs that contain the same log id have the same prefix (paper 5.3). */
 export interface LogId {
   readonly index: Index;
   readonly term: Term;
 }
 
-/** What an entry's data means. The numbers are stored and sent: never reuse one. */
+/** The kinds of entry. The numbers are stored and sent, so never reuse one. */
 export const EntryKind = {
-  /** Appended by every new leader (paper 8); `data` is empty. */
+  /** The entry that every new leader appends (paper 8). Its `data` is empty. */
   noop: 0,
-  /** A command of the state machine; `data` is its own. */
+  /** A command whose `data` the state machine interprets. */
   command: 1,
   /** A membership, effective as soon as it is in the log (paper 6). */
   membership: 2,
   /**
-   * A committed command that a later one in the log has made superfluous, and whose data storage
-   * has let go; `data` is empty. No leader appends one.
+   * A committed command that a later command has superseded and whose data storage has discarded.
+   * Its `data` is empty. A leader never appends such an entry.
    */
   emptied: 3,
 } as const;
@@ -40,75 +45,93 @@ export interface Entry {
   readonly term: Term;
   readonly kind: EntryKind;
   /**
-   * Milliseconds since 1970 stamped by the leader that appended it: its own clock, or the previous
-   * entry's time where that is later. Never goes back along a log.
+   * The log append time in milliseconds since 1970. It is the leader's clock, or the previous
+   * entry's time if that is later, so it never decreases along a log.
    */
   readonly timeMs: number;
   readonly data: Uint8Array;
 }
 
-/** Name and address of a replica. */
+/** The name and address of a replica. */
 export interface NodeInfo {
-  /** Node name such as `a1`: unique among the members, kept when a node's identity changes. */
+  /**
+   * The node name, such as `a1`. It is unique among the members and is kept when a node's identity
+   * changes.
+   */
   readonly name: string;
-  /** `host:port` that others dial. */
+  /** The `host:port` that other nodes connect to. */
   readonly address: string;
 }
 
 /**
- * A configuration (paper 6, thesis 4.3). All lists are sorted and without duplicates. Joint while
- * `outgoing` is not empty: then decisions need a majority of `voters` and one of `outgoing`.
+ * A configuration (paper 6, thesis 4.3). All lists are sorted and have no duplicates. The
+ * configuration is joint if `outgoing` is not empty, and decisions then need a majority of both
+ * `voters` and `outgoing`.
  */
 export interface Membership {
   readonly voters: readonly ReplicaId[];
-  /** Voters of the old configuration while a change is under way; else empty. */
+  /** The voters of the old configuration during a change. It is otherwise empty. */
   readonly outgoing: readonly ReplicaId[];
-  /** Receive entries, never count and never campaign. Disjoint from voters and outgoing. */
+  /**
+   * The members that receive entries but never vote or campaign. They are in neither voter list.
+   */
   readonly learners: readonly ReplicaId[];
-  /** Outgoing voters that become learners when the joint configuration is left. */
+  /** The outgoing voters that become learners when the joint configuration is left. */
   readonly learnersNext: readonly ReplicaId[];
-  /** Name and address of every member above. */
+  /** The name and address of every member. */
   readonly nodes: Readonly<Record<ReplicaId, NodeInfo>>;
-  /** What the replicas agree on from here on (`lib/base/levels.ts`); never the first one. */
+  /**
+   * The feature level from this entry on (`lib/base/levels.ts`). It is omitted for the first level.
+   */
   readonly level?: number;
 }
 
-/** The membership that is asked for; the core derives the joint step to it. */
+/** A requested membership. The core derives the joint configuration that leads to it. */
 export interface MembershipTarget {
   readonly voters: readonly ReplicaId[];
   readonly learners: readonly ReplicaId[];
   readonly nodes: Readonly<Record<ReplicaId, NodeInfo>>;
-  /** The group's new level; it is never lowered. */
+  /** The group's new feature level. The level is never lowered. */
   readonly level?: number;
 }
 
-/** Paper figure 2, "persistent state", with the commit index as a hint for a quick restart. */
+/**
+ * The "persistent state" of paper figure 2, plus the commit index as a hint for a faster restart.
+ */
 export interface HardState {
   readonly term: Term;
-  /** Candidate that got this node's vote in `term`, or null. */
+  /** The candidate that this node voted for in `term`, or null. */
   readonly vote: ReplicaId | null;
-  /** Highest index known to be committed; may lag behind, never runs ahead. */
+  /** The highest index known to be committed. It may lag behind but is never too high. */
   readonly commit: Index;
 }
 
-/** Describes a snapshot: the state after applying everything up to and including `last`. */
+/**
+ * Describes a snapshot, which is the state after applying all entries up to and including `last`.
+ */
 export interface SnapshotMeta {
   readonly last: LogId;
-  /** `timeMs` of entry `last.index`, so that time never goes back after the log was cut. */
+  /** The `timeMs` of the entry `last.index`, so that log time cannot go back after compaction. */
   readonly timeMs: number;
   /** The newest membership at or before `last.index`. */
   readonly membership: Membership;
 }
 
-/** `[term, first index of that term]`, ascending: the terms of the whole log in little space. */
+/**
+ * A term and its first index. An ascending list of these describes the terms of a whole log
+ * compactly.
+ */
 export type TermRun = readonly [term: Term, first: Index];
 
-/** A node's role (paper 5.1); a pre-candidate asks before it disturbs the others (thesis 9.6). */
+/**
+ * A node's role (paper 5.1). A pre-candidate runs a pre-vote before it starts a new term (thesis
+ * 9.6).
+ */
 export type Role = "follower" | "pre_candidate" | "candidate" | "leader";
 
 /**
- * Messages between replicas of one group. Every message names its sender, its receiver and the
- * sender's term (for a pre-vote request: the term it would campaign in).
+ * A message between the replicas of one group. Every message names its sender, its receiver and the
+ * sender's term. A pre-vote request carries the term in which the sender would campaign.
  */
 export type Message =
   | VoteRequest
@@ -129,22 +152,27 @@ interface Envelope {
   readonly term: Term;
 }
 
-/** RequestVote (paper figure 2), or with `preVote` a question that changes nothing. */
+/** RequestVote (paper figure 2). With `preVote`, it changes no state on the receiver. */
 export interface VoteRequest extends Envelope {
   readonly kind: "vote_request";
   readonly preVote: boolean;
   readonly last: LogId;
-  /** The leader asked for this campaign (thesis 3.10): overrides leader stickiness. */
+  /**
+   * Whether the leader requested this campaign (thesis 3.10), which overrides leader stickiness.
+   */
   readonly transfer: boolean;
 }
 
 export interface VoteResponse extends Envelope {
   readonly kind: "vote_response";
   readonly preVote: boolean;
-  /** Term of the request answered: an answer to an older campaign never counts. */
+  /** The term of the request, so that a response to an older campaign is never counted. */
   readonly requestTerm: Term;
   readonly granted: boolean;
-  /** Longest leader lease that the voter still has to respect, in milliseconds; 0 without leases. */
+  /**
+   * The longest remaining leader lease that the voter must honor, in milliseconds. It is 0 without
+   * leases.
+   */
   readonly remainingLeaseMs: number;
 }
 
@@ -155,48 +183,64 @@ export interface AppendRequest extends Envelope {
   readonly entries: readonly Entry[];
   readonly commit: Index;
   /**
-   * Number of the leader's latest round in this term. A round is a moment: an answer to round n
-   * proves that its sender followed this leader at or after the moment when n was first sent.
-   * Reads, check-quorum and leases all rest on it; numbers are never reused within a term.
+   * The number of the leader's latest round in this term. A response to round n proves that its
+   * sender followed this leader at or after the time when n was first sent. Reads, check-quorum and
+   * leases all rely on this. Round numbers are never reused within a term.
    */
   readonly round: number;
-  /** Lease that the leader asks its followers to honour, in milliseconds; 0 without leases. */
+  /**
+   * The lease that the leader asks its followers to honor, in milliseconds. It is 0 without leases.
+   */
   readonly leaseMs: number;
 }
 
 export interface AppendResponse extends Envelope {
   readonly kind: "append_response";
   readonly round: number;
-  /** `prev.index` of the request answered. */
+  /** The `prev.index` of the request. */
   readonly prevIndex: Index;
   /**
-   * Accepted: highest index known to match the leader's log **and to be durable here**.
-   * Rejected: null, and `hint` is where the leader may look next.
+   * If the request was accepted, the highest index that matches the leader's log **and is durable
+   * on the follower**. It is null if the request was rejected.
    */
   readonly match: Index | null;
-  /** Rejected: the follower's last possibly matching log id (end of the conflicting term's run). */
+  /**
+   * If the request was rejected, the follower's last log id that may match, skipping the
+   * conflicting term.
+   */
   readonly hint: LogId | null;
 }
 
-/** Keeps followers from campaigning and carries the commit index; no log position is checked. */
+/**
+ * A heartbeat prevents followers from campaigning and carries the commit index. It checks no log
+ * position.
+ */
 export interface HeartbeatRequest extends Envelope {
   readonly kind: "heartbeat_request";
-  /** min(leader's commit, follower's known match): safe for the follower to take over. */
+  /**
+   * The lower of the leader's commit index and the follower's match index, which the follower can
+   * safely adopt.
+   */
   readonly commit: Index;
   readonly round: number;
   readonly leaseMs: number;
-  /** The leader's own last durable index; 0 while its term is not durable. Commits may be beyond. */
+  /**
+   * The leader's last durable index, or 0 while its term is not durable. The commit index may be
+   * higher.
+   */
   readonly synced: Index;
 }
 
 export interface HeartbeatResponse extends Envelope {
   readonly kind: "heartbeat_response";
   readonly round: number;
-  /** The follower's last durable index: a leader notices lost appends without a timeout. */
+  /**
+   * The follower's last durable index. It lets the leader detect lost appends without a timeout.
+   */
   readonly lastSynced: Index;
 }
 
-/** Input of the receiver's core when all chunks of a snapshot are stored; never sent. */
+/** An input to the receiver's core once all chunks of a snapshot are stored. It is never sent. */
 export interface SnapshotInstalled extends Envelope {
   readonly kind: "snapshot_installed";
   readonly meta: SnapshotMeta;
@@ -205,45 +249,57 @@ export interface SnapshotInstalled extends Envelope {
 /** A follower asks its leader for a read index (thesis 6.4). */
 export interface ReadIndexRequest extends Envelope {
   readonly kind: "read_index_request";
-  /** The follower's own number for the batch of reads that waits; never reused by it. */
+  /** The follower's unique number for the batch of waiting reads. */
   readonly context: number;
 }
 
 export interface ReadIndexResponse extends Envelope {
   readonly kind: "read_index_response";
   readonly context: number;
-  /** State at or after this index may answer; null: the sender has no answer, or none any more. */
+  /**
+   * The read may be served once this index is applied. It is null if the sender cannot confirm the
+   * read.
+   */
   readonly index: Index | null;
 }
 
-/** Leadership transfer (thesis 3.10): campaign now, without a pre-vote. */
+/**
+ * Asks the receiver to campaign at once, without a pre-vote, to transfer leadership (thesis 3.10).
+ */
 export interface TimeoutNow extends Envelope {
   readonly kind: "timeout_now";
 }
 
-/** Answer to a candidate that a committed membership leaves out; see removal.ts. */
+/** The response to a candidate that a committed membership excludes. See removal.ts. */
 export interface RemovalNotice extends Envelope {
   readonly kind: "removal_notice";
-  /** Position of that membership in the log, or of the snapshot that holds it. */
+  /** The log id of that membership's entry, or of the snapshot that contains it. */
   readonly membership: LogId;
 }
 
-/** What a host that was kept from running adds to a tick; see `Input`. */
+/** The information that a host adds to a tick if it is short of CPU time. See `Input`. */
 export interface Starvation {
-  /** Time since the last tick in which the host did not run, in milliseconds. */
-  readonly lateMs: number;
-  /** What election timeout and check-quorum window are longer by at the moment. */
+  /** The time since the last tick during which the host did not run, in milliseconds. */
+  readonly pausedMs: number;
+  /** The time by which the election timeout and the check-quorum window are currently extended. */
   readonly patienceMs: number;
-  /** The part of it that is granted to hosts of many groups, whose frames wait for each other. */
-  readonly crowdMs?: number;
+  /**
+   * The part of `patienceMs` that allows for queueing on a host with many Raft groups, where the
+   * messages of one group wait behind those of the others.
+   */
+  readonly loadExtensionMs?: number;
 }
 
-/** All that may happen to a core. A run is a list of these and their times: it can be replayed. */
+/**
+ * Everything that can happen to a core. A run can be replayed from the list of inputs and their
+ * times.
+ */
 export type Input =
   /**
-   * Time passed; call it every few milliseconds while {@link RaftStatus.idle} is not used. Of the
-   * time in which the host did not run, nothing counts as silence of others; leases count it.
-   * `held`: a campaign that is due does not begin yet, because those of other groups come first.
+   * Time has passed. The host sends a tick every few milliseconds, but may suspend ticks while the
+   * core is idle ({@link RaftStatus.idle}). Time during which the host did not run counts for
+   * leases but not for timeouts. If `held` is true, a due campaign is postponed, so that the
+   * campaigns of the host's other groups go first.
    */
   | {
     readonly kind: "tick";
@@ -251,7 +307,7 @@ export type Input =
     readonly held?: boolean | undefined;
   }
   | { readonly kind: "message"; readonly message: Message }
-  /** `timeMs`: the host's wall clock, which becomes the entry's stamp. */
+  /** `timeMs` is the host's wall clock time, which becomes the entry's timestamp. */
   | {
     readonly kind: "propose";
     readonly requestId: number;
@@ -264,49 +320,58 @@ export type Input =
     readonly next: MembershipTarget;
     readonly timeMs: number;
   }
-  /** Asks for a linearizable read; on a follower it is passed to the leader. */
+  /** Requests a linearizable read. A follower forwards it to the leader. */
   | { readonly kind: "read"; readonly requestId: number }
   | { readonly kind: "transfer_leadership"; readonly to: ReplicaId }
-  /** The disk answered: everything in every Ready up to this `sequence` is durable. */
+  /** Every Ready up to this `sequence` is durable. */
   | { readonly kind: "synced"; readonly sequence: number }
   /** The state machine has applied everything up to `index`. */
   | { readonly kind: "applied"; readonly index: Index }
-  /** Entries asked for in `Ready.fetches` (possibly fewer); empty: they are gone (compacted). */
+  /**
+   * The entries requested in `Ready.fetches`, or a prefix of them. The list is empty if they were
+   * compacted.
+   */
   | { readonly kind: "fetched"; readonly to: ReplicaId; readonly entries: readonly Entry[] }
-  /** The log now starts after `snapshot`, which any follower behind it needs. */
+  /** The log now starts after `snapshot`. A follower that is further behind needs the snapshot. */
   | { readonly kind: "compacted"; readonly snapshot: SnapshotMeta }
   /** A snapshot transfer to a follower ended. */
   | { readonly kind: "snapshot_sent"; readonly to: ReplicaId; readonly ok: boolean }
-  /** The last connection to a process is gone and a redial was refused: a hint, not a proof. */
+  /**
+   * The last connection to a peer closed and reconnecting was refused. This suggests, but does not
+   * prove, that the peer's process died.
+   */
   | { readonly kind: "peer_unreachable"; readonly peer: ReplicaId }
-  /** The host asks this node to lead: it campaigns at once where there is no leader. */
+  /** The host wants this node to lead. The node campaigns at once if there is no leader. */
   | { readonly kind: "campaign" }
   /**
-   * The host stopped ticking an idle group and now goes on: a follower counts its election
-   * timeout, and a leader its check-quorum window, from this moment. `heardMs`: when the host last
-   * knew that the leader led; at this moment where it is not given.
+   * The host resumes ticking an idle group. A follower's election timeout and a leader's
+   * check-quorum window restart now. `heardMs` is the time at which the host last knew the leader
+   * to be active, and defaults to now.
    */
   | { readonly kind: "resume"; readonly heardMs?: number | undefined };
 
 export type RejectReason =
   | "not_leader"
-  /** Leadership is being handed over; try the leader again in a moment. */
+  /** Leadership is being transferred. Retry shortly. */
   | "transferring"
-  /** Too many bytes proposed and not yet committed. */
+  /** Too many proposed bytes are not yet committed. */
   | "overloaded"
-  /** A change of members before the new leader's no-op is committed. */
+  /** A membership change was requested before the new leader's no-op was committed. */
   | "not_ready"
-  /** Another change is not committed yet, or its joint configuration is not left yet. */
+  /** Another change is not committed yet, or its joint configuration has not been left yet. */
   | "membership_change_in_progress"
   | "invalid_membership"
-  /** A read: leadership was lost before it could be confirmed. */
+  /** Leadership was lost before a read could be confirmed. */
   | "leadership_lost";
 
-/** Answers to `propose`, `change_members` and `read`. */
+/** The result of a `propose`, `change_members` or `read` input. */
 export type Outcome =
-  /** In this leader's log at `id`; done when an entry with that very id is applied. */
+  /**
+   * The entry is in the leader's log at `id`. The request succeeds when an entry with exactly that
+   * id is applied.
+   */
   | { readonly kind: "accepted"; readonly requestId: number; readonly id: LogId }
-  /** May be served once `index` is applied. */
+  /** The read may be served once `index` is applied. */
   | { readonly kind: "readable"; readonly requestId: number; readonly index: Index }
   | {
     readonly kind: "rejected";
@@ -315,103 +380,134 @@ export type Outcome =
     readonly leader: ReplicaId | null;
   };
 
-/** A read of old entries that the core asks its host to make. */
+/** The core's request to its host to read old entries from storage. */
 export interface Fetch {
   /**
-   * The follower they are for; the core's own id: to apply them here. Another one for the same `to`
-   * is asked for before this one is answered only where `to` needs other entries by now.
+   * The follower that needs the entries, or the core's own id if they are to be applied. A second
+   * fetch for the same `to` is issued while one is pending only if `to` now needs different
+   * entries.
    */
   readonly to: ReplicaId;
   readonly from: Index;
-  /** At least one entry is wanted, however large; after it, stop at this many bytes of data. */
+  /**
+   * The limit on the size of the entries' data. At least one entry must be returned, regardless of
+   * its size.
+   */
   readonly maxBytes: number;
 }
 
-/** What the host must do now; empty parts are empty lists or null. */
+/** The work that the host must do. Unused parts are empty lists or null. */
 export interface Ready {
-  /** Number of this Ready, from 1, for `synced`. A log id would not do: a vote has none. */
+  /**
+   * The number of this Ready, counted from 1, to be passed to `synced`. A log id would not work,
+   * because a vote has none.
+   */
   readonly sequence: number;
-  /** Changed term, vote or commit, to be written into the same ordered log, before `entries`. */
+  /**
+   * The changed term, vote or commit index. Write it to the same log as `entries`, and before them.
+   */
   readonly hardState: HardState | null;
   /**
-   * Whether this Ready must be made durable and answered with `synced`: it changes the term, the
-   * vote, the log or the snapshot, or it carries `messagesAfterSync` while an earlier Ready is
-   * not yet synced (then it may have nothing to write). Without it `messagesAfterSync` may leave
-   * at once.
+   * Whether the host must make this Ready durable and then report `synced`. This is the case if it
+   * changes the term, vote, log or snapshot. It is also the case if it has `messagesAfterSync`
+   * while an earlier Ready is not yet synced, even if it has nothing to write. If false,
+   * `messagesAfterSync` may be sent at once.
    */
   readonly mustSync: boolean;
-  /** Adopt this received snapshot: restore the machine from it, drop the log it replaces. */
+  /**
+   * A received snapshot to adopt. Restore the state machine from it and discard the log that it
+   * replaces.
+   */
   readonly snapshot: SnapshotMeta | null;
-  /** To append; `entries[0].index` at or below the last index replaces the log from there. */
+  /**
+   * The entries to append. If the first one is at or below the last index, they replace the log
+   * from there.
+   */
   readonly entries: readonly Entry[];
-  /** May leave at once. */
+  /** The messages that may be sent at once. */
   readonly messages: readonly Message[];
-  /** Leave when all of this Ready is durable: votes, append and snapshot acknowledgements. */
+  /**
+   * The messages to send once this Ready is durable, such as votes and acknowledgements of entries
+   * and snapshots.
+   */
   readonly messagesAfterSync: readonly Message[];
-  /** To apply, in order, exactly once. */
+  /** The entries to apply, in order and exactly once. */
   readonly committed: readonly Entry[];
   readonly fetches: readonly Fetch[];
-  /** Followers that need the group's snapshot; answer each with `snapshot_sent`. */
+  /** The followers that need the group's snapshot. Report each transfer with `snapshot_sent`. */
   readonly snapshotsToSend: readonly ReplicaId[];
   readonly outcomes: readonly Outcome[];
 }
 
 export interface RaftOptions {
   readonly id: ReplicaId;
-  /** Election timeout in milliseconds, randomised in [t, 2t) (paper 5.2). */
+  /** The election timeout t in milliseconds. Each timeout is randomized in [t, 2t) (paper 5.2). */
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
   /**
-   * Leader lease in milliseconds, 0 for none. The leader counts it from the sending of the round
-   * that a quorum answered, shortened by `clockErrorRatio`.
+   * The leader lease in milliseconds, or 0 to disable leases. It starts when the leader sends a
+   * round that a quorum responds to, and is shortened by `clockErrorRatio`.
    */
   readonly leaseMs: number;
   /**
-   * Longest lease in milliseconds that this node may have promised before it started, under other
-   * settings; default `leaseMs`. It is honoured from the start on.
+   * The longest lease in milliseconds that this node may have promised before it was restarted with
+   * other settings. The node honors it from its start. The default is `leaseMs`.
    */
   readonly formerLeaseMs?: number | undefined;
-  /** Assumed largest rate error between two monotonic clocks, such as 0.01. */
+  /** The assumed maximum rate difference between two monotonic clocks, such as 0.01. */
   readonly clockErrorRatio: number;
   readonly maxAppendBytes: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
-  /** Of entries that are synced and applied, a leader keeps so many bytes for a follower that lags. */
+  /**
+   * The number of bytes of synced and applied entries that a leader caches for a lagging follower.
+   */
   readonly entryCacheBytes: number;
-  /** A leader whose own disk made no progress for this long, while others commit, steps down. */
+  /**
+   * A leader steps down if its disk has made no progress for this long while its followers commit
+   * entries.
+   */
   readonly diskStallMs: number;
 }
 
-/** What storage recovered, for a core to start from. */
+/** The state that storage recovered, from which a core starts. */
 export interface InitialState {
   readonly hardState: HardState;
-  /** Null: the log starts at index 1. */
+  /** The snapshot is null if the log starts at index 1. */
   readonly snapshot: SnapshotMeta | null;
-  /** Highest index that the state machine, as restored, already contains. */
+  /** The highest index that the restored state machine already contains. */
   readonly applied: Index;
-  /** Last entry of the log, or the snapshot's, or zero; all of it durable. */
+  /**
+   * The last entry of the log, or else of the snapshot, or else zero. Everything up to it is
+   * durable.
+   */
   readonly last: LogId;
-  /** Runs of the terms from the snapshot's `last` to `last`. */
+  /** The term runs from the snapshot's `last` to `last`. */
   readonly termRuns: readonly TermRun[];
-  /** `timeMs` of the last entry. */
+  /** The `timeMs` of the last entry. */
   readonly lastTimeMs: number;
-  /** Every membership in the log after the snapshot, ascending; a truncation falls back on it. */
+  /**
+   * Every membership in the log after the snapshot, in ascending order. A truncation reverts to an
+   * earlier one.
+   */
   readonly memberships: readonly { readonly index: Index; readonly membership: Membership }[];
-  /** The membership before all of those: the snapshot's or the bootstrap's. */
+  /**
+   * The membership before the first element of `memberships`, from the snapshot or from bootstrap.
+   */
   readonly baseMembership: Membership;
 }
 
-/** How far one replica is known to be, as the leader sees it. */
+/** The replication progress of one replica, as the leader sees it. */
 export interface ProgressStatus {
   readonly id: ReplicaId;
   readonly match: Index;
   readonly next: Index;
   readonly state: "probe" | "replicate" | "snapshot";
   readonly inflightMessages: number;
-  /** Monotonic time when it last answered in this term, or null. */
+  /** The monotonic time of the replica's last response in this term, or null. */
   readonly lastHeardMs: number | null;
-  /** Monotonic time since which the leader of this term listens to it. */
+  /** The monotonic time since which the current leader has tracked the replica. */
   readonly sinceMs: number;
 }
 
@@ -427,23 +523,28 @@ export interface RaftStatus {
   readonly synced: Index;
   readonly firstIndex: Index;
   readonly membership: Membership;
-  /** Index of the entry that set `membership`; 0 for the base. */
+  /** The index of the entry that set `membership`, or 0 for the base membership. */
   readonly membershipIndex: Index;
   /**
-   * Nothing to do until something arrives: a leader whose every member matches and has the
-   * commit index, with no read, change or transfer waiting; a follower that has applied all its
-   * entries, has a leader, and has commit equal to last.
+   * Whether the node has nothing to do until the next input. A leader is idle if every member has
+   * its log and commit index, and no read, membership change or transfer is pending. A follower is
+   * idle if it has a leader and all its entries are committed and applied.
    */
   readonly idle: boolean;
-  /** Leader only: whether its own no-op is committed, so that it may answer reads. */
+  /** Whether this node is the leader and its no-op is committed, so that it may serve reads. */
   readonly readReady: boolean;
-  /** Leader with leases: monotonic time until which it may serve reads alone; else null. */
+  /**
+   * The monotonic time until which a leader may serve reads locally, or null if it has no lease.
+   */
   readonly leaseUntilMs: number | null;
   readonly transferTo: ReplicaId | null;
-  /** A committed membership leaves this replica out, as another one said: it does not campaign. */
+  /**
+   * Whether another replica reported that a committed membership excludes this one. A removed
+   * replica does not campaign.
+   */
   readonly removed: boolean;
-  /** Leader only. */
+  /** The progress of the other members. It is empty unless this node is the leader. */
   readonly progress: readonly ProgressStatus[];
-  /** Monotonic time at which a tick has something to do, for a host that sleeps precisely. */
+  /** The monotonic time at which the next tick is needed, so that a host can sleep until then. */
   readonly nextDeadlineMs: number;
 }

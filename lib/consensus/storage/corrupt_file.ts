@@ -1,11 +1,12 @@
-/** Files that do not hold what was written to them. */
+/** This module defines the errors and fault reports for corrupt files. */
 
 import { TrilogError } from "../../base/errors.ts";
 import { FailedSyncError, isDiskFull, type ReadableFile } from "./disk.ts";
 
 /**
- * Reads; a disk that cannot give the bytes back is as bad as one that gives wrong ones. For want of a
- * descriptor, or after a failed sync, nothing was read: those errors pass as they are.
+ * Reads from a file and reports a read error as corruption, because unreadable bytes are as bad as
+ * wrong ones. Errors from a lack of file descriptors or from a failed sync are passed through,
+ * because nothing was read.
  */
 export function readOrCorrupt(
   file: Pick<ReadableFile, "readAt">,
@@ -21,10 +22,12 @@ export function readOrCorrupt(
   }
 }
 
-/** Rot, or bytes that were never ours: always names file and offset. */
+/**
+ * A file is corrupt or was not written by trilog. The error always names the file and the offset.
+ */
 export class CorruptFileError extends TrilogError {
-  constructor(readonly file: string, readonly offset: number, state: string, cause?: unknown) {
-    super("corrupt", `Cannot trust ${file} at offset ${offset}: ${state}`, { cause });
+  constructor(readonly file: string, readonly offset: number, reason: string, cause?: unknown) {
+    super("corrupt", `Cannot trust ${file} at offset ${offset}: ${reason}`, { cause });
   }
 }
 
@@ -34,7 +37,7 @@ export function corrupt(
   return new CorruptFileError(...fault);
 }
 
-/** What `read` returns; null where a file does not hold what was written. */
+/** Returns the result of `read`, or null if it finds a corrupt file. */
 export function unlessCorrupt<T>(read: () => T): T | null {
   try {
     return read();
@@ -48,19 +51,22 @@ export function isCorrupt(thrown: unknown): thrown is TrilogError {
   return thrown instanceof TrilogError && thrown.code === "corrupt";
 }
 
-/** Something that is not what was written. */
+/** A problem that was found in a file. */
 export interface Fault {
-  /** Path relative to the data directory. */
+  /** The path relative to the data directory. */
   readonly file: string;
-  /** Byte where it begins; null where the fault has no place inside the file. */
+  /** The byte offset at which the problem starts, or null if it has no specific location. */
   readonly offset: number | null;
   readonly problem: string;
-  /** Nothing that counts is lost: the next start creates the file again. */
+  /** Whether no data is lost, because the next start recreates the file. */
   readonly harmless: boolean;
 }
 
-/** The error of a file as a fault; `file` is named where the error names none. Others are thrown. */
-export function faultOf(thrown: unknown, file: string, harmless = false): Fault {
+/**
+ * Converts a file error to a fault. `file` is used if the error names no file. Rethrows anything
+ * but a `TrilogError`.
+ */
+export function toFault(thrown: unknown, file: string, harmless = false): Fault {
   if (!(thrown instanceof TrilogError)) throw thrown;
   const place = thrown instanceof CorruptFileError ? thrown : { file, offset: null };
   return { file: place.file, offset: place.offset, problem: thrown.message, harmless };
@@ -70,18 +76,21 @@ export function isSameFault(left: Fault, right: Fault): boolean {
   return left.file === right.file && left.offset === right.offset && left.problem === right.problem;
 }
 
-/** Runs `look`; an error of a file becomes a fault, which is listed once, and null. */
-export function noting<T>(
+/**
+ * Returns the result of `check`. If it throws a file error, adds that to `faults` unless it is
+ * already listed, and returns null.
+ */
+export function collectFault<T>(
   faults: Fault[],
   file: string,
-  look: () => T,
+  check: () => T,
   harmless = false,
 ): T | null {
   try {
-    return look();
+    return check();
   } catch (thrown) {
-    const fault = faultOf(thrown, file, harmless);
-    if (!faults.some((known) => isSameFault(known, fault))) faults.push(fault);
+    const fault = toFault(thrown, file, harmless);
+    if (!faults.some((existing) => isSameFault(existing, fault))) faults.push(fault);
     return null;
   }
 }

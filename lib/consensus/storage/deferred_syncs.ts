@@ -1,7 +1,7 @@
 /**
- * Syncs that are put off and done together. A new replica has several small files and a directory,
- * and thousands of replicas may be made at once: synced together, in the background, they take a
- * fraction of the time, and the process goes on meanwhile.
+ * This module defers syncs and performs them together. A new replica has several small files and a
+ * directory, and thousands of replicas may be created at once. Syncing them together in the
+ * background takes a fraction of the time and does not block the process.
  */
 
 import type { Disk, DiskFile } from "./disk.ts";
@@ -16,25 +16,28 @@ export class DeferredSyncs extends DiskLayer {
     super(disk);
   }
 
-  /** Runs `act` without the syncs that it asks for: {@link settle} makes them up. */
-  defer<T>(act: () => T): T {
+  /** Runs `operation` and defers the syncs that it requests until {@link flush}. */
+  defer<T>(operation: () => T): T {
     this.isDeferring = true;
     try {
-      return act();
+      return operation();
     } finally {
       this.isDeferring = false;
     }
   }
 
-  /** Resolves when all that was put off before the call is durable: content first, then names. */
-  async settle(): Promise<void> {
+  /**
+   * Resolves when everything that was deferred before the call is durable. Files are synced before
+   * directories.
+   */
+  async flush(): Promise<void> {
     const { files, directories } = this;
     this.files = new Set();
     this.directories = new Set();
     try {
-      await Promise.all([...files].map((file) => file.settle()));
+      await Promise.all([...files].map((file) => file.flush()));
     } finally {
-      for (const file of files) file.settled();
+      for (const file of files) file.afterFlush();
     }
     await this.disk.syncDirectories([...directories]);
   }
@@ -46,7 +49,7 @@ export class DeferredSyncs extends DiskLayer {
     for (const file of this.files) {
       if (!isUnder(file.path, path)) continue;
       this.files.delete(file);
-      file.settled();
+      file.afterFlush();
     }
     this.disk.remove(path);
   }
@@ -66,19 +69,19 @@ export class DeferredSyncs extends DiskLayer {
     return this.isDeferring ? new DeferredFile(this, path, file) : file;
   }
 
-  /** @internal False: the file is to be synced now. */
-  puts(file: DeferredFile): boolean {
+  /** @internal Defers the file's sync. Returns false if it must be synced now. */
+  tryDefer(file: DeferredFile): boolean {
     if (this.isDeferring) this.files.add(file);
     return this.isDeferring;
   }
 
   /** @internal */
-  waitsFor(file: DeferredFile): boolean {
+  isPending(file: DeferredFile): boolean {
     return this.files.has(file);
   }
 }
 
-/** A file that was opened while syncs were put off. */
+/** A file that was opened while syncs were deferred. */
 class DeferredFile extends FileLayer {
   private isClosed = false;
 
@@ -87,20 +90,20 @@ class DeferredFile extends FileLayer {
   }
 
   override syncNow(): void {
-    if (!this.syncs.puts(this)) this.file.syncNow();
+    if (!this.syncs.tryDefer(this)) this.file.syncNow();
   }
 
-  /** It stays open until it is synced. */
+  /** The underlying file stays open until it is synced. */
   override close(): void {
     this.isClosed = true;
-    if (!this.syncs.waitsFor(this)) this.file.close();
+    if (!this.syncs.isPending(this)) this.file.close();
   }
 
-  settle(): Promise<void> {
+  flush(): Promise<void> {
     return this.file.sync();
   }
 
-  settled(): void {
+  afterFlush(): void {
     if (this.isClosed) this.file.close();
   }
 }

@@ -1,34 +1,35 @@
 /**
- * The real disk: the only file of the library that does file I/O. Every error of the operating
- * system becomes `disk_full` (ENOSPC, EDQUOT, and EMFILE, ENFILE where a file was to be opened:
- * nothing of the call is kept) or `disk_failed`.
+ * This module implements `Disk` on the real file system. It is the only file of the library that
+ * does file I/O. The errors ENOSPC and EDQUOT, and EMFILE and ENFILE when opening a file, become
+ * `disk_full`, which means that the call had no effect. All other operating system errors become
+ * `disk_failed`.
  */
 
 import { existsSync, statfsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
 import { type Disk, type DiskFile, type DiskLock, NoDescriptorError } from "./disk.ts";
 
-/** What is stored may be read by its owner only. */
-const OWN_DIRECTORY = { recursive: true, mode: 0o700 } as const;
-const OWN_FILE = 0o600;
+/** Only the owner may read stored data. */
+const PRIVATE_DIRECTORY = { recursive: true, mode: 0o700 } as const;
+const PRIVATE_FILE = 0o600;
 const NO_SPACE = ["ENOSPC", "EDQUOT"];
 const NO_DESCRIPTOR = ["EMFILE", "ENFILE"];
-/** What file systems answer that have no sync of a directory. */
+/** The errors of file systems that cannot sync a directory. */
 const UNSUPPORTED = ["EINVAL", "EBADF"];
 
-/** A disk whose paths are relative to the directory `root`, which is made if it is missing. */
+/** A disk whose paths are relative to the directory `root`, which is created if it is missing. */
 export class DenoDisk implements Disk {
   private isWarned = false;
 
   /**
-   * `warn` is called once where a file system cannot sync directories, as some shared folders: after
-   * a power failure new files may lack their names.
+   * `warn` is called once if the file system cannot sync directories, as with some shared folders.
+   * New files may then be missing after a power failure.
    */
   constructor(readonly root: string, private readonly warn: (reason: string) => void = () => {}) {
     attempt("create", root, () => {
       try {
-        Deno.mkdirSync(root, OWN_DIRECTORY);
+        Deno.mkdirSync(root, PRIVATE_DIRECTORY);
       } catch (thrown) {
         if (!(thrown instanceof Deno.errors.AlreadyExists)) throw thrown;
         const message = `Cannot use data directory ${root}: it is not a directory`;
@@ -37,18 +38,18 @@ export class DenoDisk implements Disk {
     });
   }
 
-  private at(path: string): string {
+  private resolve(path: string): string {
     return join(this.root, path);
   }
 
   makeDirectory(path: string): void {
-    attempt("create", path, () => Deno.mkdirSync(this.at(path), OWN_DIRECTORY));
+    attempt("create", path, () => Deno.mkdirSync(this.resolve(path), PRIVATE_DIRECTORY));
   }
 
   list(path: string): string[] {
     return attempt("list", path, () => {
       try {
-        return [...Deno.readDirSync(this.at(path))].map((item) => item.name).sort();
+        return [...Deno.readDirSync(this.resolve(path))].map((item) => item.name).sort();
       } catch (thrown) {
         if (thrown instanceof Deno.errors.NotFound) return [];
         throw thrown;
@@ -57,15 +58,15 @@ export class DenoDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    // A missing file is ordinary, and an exception of the runtime costs more than the look.
-    return existsSync(this.at(path));
+    // Missing files are common, and an exception would cost more than this check.
+    return existsSync(this.resolve(path));
   }
 
   remove(path: string): void {
     if (!this.exists(path)) return;
     attempt("remove", path, () => {
       try {
-        Deno.removeSync(this.at(path), { recursive: true });
+        Deno.removeSync(this.resolve(path), { recursive: true });
       } catch (thrown) {
         if (!(thrown instanceof Deno.errors.NotFound)) throw thrown;
       }
@@ -73,25 +74,25 @@ export class DenoDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => Deno.renameSync(this.at(from), this.at(to)));
+    attempt("rename", from, () => Deno.renameSync(this.resolve(from), this.resolve(to)));
   }
 
   syncDirectory(path: string): void {
     attempt("sync directory", path, () => {
-      using directory = Deno.openSync(this.at(path));
+      using directory = Deno.openSync(this.resolve(path));
       try {
         directory.syncSync();
       } catch (thrown) {
-        this.tolerate(thrown);
+        this.ignoreUnsupportedSync(thrown);
       }
     }, "sync");
   }
 
   async syncDirectories(paths: readonly string[]): Promise<void> {
     await Promise.all(paths.map(async (path) => {
-      using directory = attempt("open directory", path, () => Deno.openSync(this.at(path)));
+      using directory = attempt("open directory", path, () => Deno.openSync(this.resolve(path)));
       try {
-        await directory.sync().catch((thrown) => this.tolerate(thrown));
+        await directory.sync().catch((thrown) => this.ignoreUnsupportedSync(thrown));
       } catch (thrown) {
         throw failed("sync directory", path, thrown);
       }
@@ -99,7 +100,7 @@ export class DenoDisk implements Disk {
   }
 
   /** Some file systems cannot sync directories. */
-  private tolerate(thrown: unknown): void {
+  private ignoreUnsupportedSync(thrown: unknown): void {
     if (!hasCode(thrown, UNSUPPORTED)) throw thrown;
     if (!this.isWarned) this.warn(messageOf(thrown));
     this.isWarned = true;
@@ -108,30 +109,30 @@ export class DenoDisk implements Disk {
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     return attempt("open", path, () => {
       const access = { read: true, write: mode !== "read", createNew: mode === "create" };
-      const file = Deno.openSync(this.at(path), { ...access, mode: OWN_FILE });
+      const file = Deno.openSync(this.resolve(path), { ...access, mode: PRIVATE_FILE });
       return new DenoDiskFile(file, path, mode === "create");
     });
   }
 
   /**
-   * An advisory lock of the kernel on an open file: two processes never hold it at once, and it
-   * is gone with the process, however that ends.
+   * Takes an advisory kernel lock on a file. Only one process can hold it, and it is released when
+   * the process ends for any reason.
    */
   lock(path: string): DiskLock {
     return attempt("lock", path, () => {
-      Deno.mkdirSync(dirname(this.at(path)), OWN_DIRECTORY);
+      Deno.mkdirSync(dirname(this.resolve(path)), PRIVATE_DIRECTORY);
       const access = { read: true, write: true, create: true };
-      const file = Deno.openSync(this.at(path), { ...access, mode: OWN_FILE });
+      const file = Deno.openSync(this.resolve(path), { ...access, mode: PRIVATE_FILE });
       if (!file.tryLockSync(true)) {
-        const pid = notedHolder(file);
+        const pid = readHolderPid(file);
         file.close();
         const holder = pid === null ? "another process" : `process ${pid}`;
         const message = `Cannot use data directory ${this.root}: ${holder} has locked it`;
         throw new TrilogError("data_directory_locked", message);
       }
-      noteHolder(file);
-      // Closing releases the lock. The file stays: removing it would let a third process lock a
-      // new file of the same name while a second one still waits on the old.
+      writeHolderPid(file);
+      // Closing the file releases the lock. The file is not removed, because a third process could
+      // then lock a new file of the same name while a second one still has the old file open.
       return { release: () => file.close() };
     });
   }
@@ -146,7 +147,10 @@ export class DenoDisk implements Disk {
   }
 }
 
-/** The process that holds a lock file now; null: none, or one that could not note its number. */
+/**
+ * Returns the id of the process that holds a lock file, or null if none does or it could not record
+ * its id.
+ */
 export function lockHolder(path: string): number | null {
   let file;
   try {
@@ -155,24 +159,27 @@ export function lockHolder(path: string): number | null {
     return null;
   }
   try {
-    return file.tryLockSync(false) ? null : notedHolder(file);
+    return file.tryLockSync(false) ? null : readHolderPid(file);
   } finally {
     file.close();
   }
 }
 
-/** Writes this process's number into a lock file, for messages; a full disk may prevent it. */
-function noteHolder(file: Deno.FsFile): void {
+/** Writes the process id into a lock file, for use in messages. This may fail on a full disk. */
+function writeHolderPid(file: Deno.FsFile): void {
   try {
     file.truncateSync(0);
     file.writeSync(new TextEncoder().encode(`${Deno.pid}\n`));
   } catch {
-    // The lock holds without it.
+    // The lock works without the process id.
   }
 }
 
-/** Null also where a locked file cannot be read, as on Windows. */
-function notedHolder(file: Deno.FsFile): number | null {
+/**
+ * Returns the process id in a lock file, or null if there is none or the locked file cannot be
+ * read, as on Windows.
+ */
+function readHolderPid(file: Deno.FsFile): number | null {
   const bytes = new Uint8Array(16);
   try {
     const count = file.readSync(bytes) ?? 0;
@@ -184,14 +191,17 @@ function notedHolder(file: Deno.FsFile): number | null {
 }
 
 class DenoDiskFile implements DiskFile {
-  /** The operating system's position in the file: saves a seek before each append. */
-  private cursor = 0;
+  /** The operating system's file position. Tracking it saves a seek before each append. */
+  private filePosition = 0;
   private length: number;
 
   constructor(
     private readonly file: Deno.FsFile,
     private readonly path: string,
-    /** A new file needs its metadata synced once; later `fdatasync` covers data and length. */
+    /**
+     * A new file needs one full sync for its metadata. After that, `fdatasync` covers data and
+     * length.
+     */
     private isNew: boolean,
   ) {
     this.length = isNew ? 0 : this.seekEnd();
@@ -201,9 +211,12 @@ class DenoDiskFile implements DiskFile {
     return attempt("measure", this.path, () => this.seekEnd());
   }
 
-  /** Costs a fraction of `statSync`, which counts where thousands of logs are opened. */
+  /**
+   * Seeks to the end and returns the size. This is much cheaper than `statSync`, which matters when
+   * opening thousands of logs.
+   */
   private seekEnd(): number {
-    return this.cursor = this.file.seekSync(0, Deno.SeekMode.End);
+    return this.filePosition = this.file.seekSync(0, Deno.SeekMode.End);
   }
 
   readAt(position: number, into: Uint8Array): number {
@@ -214,7 +227,7 @@ class DenoDiskFile implements DiskFile {
         const count = this.file.readSync(into.subarray(filled));
         if (count === null || count === 0) break;
         filled += count;
-        this.cursor += count;
+        this.filePosition += count;
       }
       return filled;
     });
@@ -225,21 +238,21 @@ class DenoDiskFile implements DiskFile {
       try {
         this.seek(position);
         writeFully((part) => this.file.writeSync(part), bytes);
-        this.cursor = position + bytes.length;
-        this.length = Math.max(this.length, this.cursor);
+        this.filePosition = position + bytes.length;
+        this.length = Math.max(this.length, this.filePosition);
       } catch (thrown) {
-        this.cursor = -1;
-        if (hasCode(thrown, NO_SPACE)) this.cutBack();
+        this.filePosition = -1;
+        if (hasCode(thrown, NO_SPACE)) this.rollBackWrite();
         throw thrown;
       }
     });
   }
 
-  private cutBack(): void {
+  private rollBackWrite(): void {
     try {
       this.file.truncateSync(this.length);
     } catch (thrown) {
-      throw failed("cut back", this.path, thrown, " after the disk was full");
+      throw failed("roll back a partial write to", this.path, thrown, " after the disk was full");
     }
   }
 
@@ -271,48 +284,52 @@ class DenoDiskFile implements DiskFile {
   }
 
   private seek(position: number): void {
-    if (this.cursor === position) return;
+    if (this.filePosition === position) return;
     this.file.seekSync(position, Deno.SeekMode.Start);
-    this.cursor = position;
+    this.filePosition = position;
   }
 }
 
-/** Calls `write`, which may take only a part, until all of `bytes` is out. */
+/** Calls `write` until all of `bytes` is written, because one call may write only a part. */
 export function writeFully(write: (part: Uint8Array) => number, bytes: Uint8Array): void {
   let written = 0;
   while (written < bytes.length) {
     const count = write(written === 0 ? bytes : bytes.subarray(written));
-    if (count <= 0) throw new Error("the operating system took no bytes");
+    if (count <= 0) throw new Error("the operating system wrote no bytes");
     written += count;
   }
 }
 
 /**
- * Runs `operate` and translates what it throws. A failed sync is never `disk_full`, even where
- * the system says so: pages that it could not place are already lost.
+ * Runs `operate` and translates its errors. A failed sync is never `disk_full`, even if the system
+ * reports that, because the pages that could not be written are already lost.
  */
-function attempt<T>(act: string, path: string, operate: () => T, kind?: "sync"): T {
+function attempt<T>(operation: string, path: string, operate: () => T, kind?: "sync"): T {
   try {
     return operate();
   } catch (thrown) {
     if (thrown instanceof TrilogError) throw thrown;
-    // A file is busy where a sync in the background holds it: Deno gives the sync a descriptor of
-    // its own as long as there are any.
+    // Deno gives a background sync its own file descriptor. If none is available, the sync holds
+    // the file itself, which then reports that it is busy.
     const isBusy = thrown instanceof Deno.errors.Busy;
-    if (isBusy || hasCode(thrown, NO_DESCRIPTOR)) throw new NoDescriptorError(act, path, thrown);
-    if (kind !== "sync" && hasCode(thrown, NO_SPACE)) {
-      throw new TrilogError("disk_full", `Cannot ${act} ${path}: no space left`, { cause: thrown });
+    if (isBusy || hasCode(thrown, NO_DESCRIPTOR)) {
+      throw new NoDescriptorError(operation, path, thrown);
     }
-    throw failed(act, path, thrown);
+    if (kind !== "sync" && hasCode(thrown, NO_SPACE)) {
+      throw new TrilogError("disk_full", `Cannot ${operation} ${path}: no space left`, {
+        cause: thrown,
+      });
+    }
+    throw failed(operation, path, thrown);
   }
 }
 
-function failed(act: string, path: string, cause: unknown, when = ""): TrilogError {
-  const message = `Cannot ${act} ${path}: ${messageOf(cause)}${when}`;
+function failed(operation: string, path: string, cause: unknown, when = ""): TrilogError {
+  const message = `Cannot ${operation} ${path}: ${messageOf(cause)}${when}`;
   return new TrilogError("disk_failed", message, { cause });
 }
 
-/** What the operating system says, without its number and the path that the message names. */
+/** Returns the operating system's error text without the error number and the path. */
 function messageOf(thrown: unknown): string {
   const text = thrown instanceof Error ? thrown.message : String(thrown);
   return text.replace(/ \(os error \d+\).*$/s, "");

@@ -1,50 +1,54 @@
 /**
- * The disk as trilog needs it. `deno_disk.ts` is the real one, `lib/tools/sim/disk.ts` loses, tears and
- * rots on purpose. Calls are synchronous where the machine is faster that way (a 4 KiB write takes
- * 14 us, an asynchronous one 96 us); only `sync` may be waited for.
+ * This module defines the disk interface. `deno_disk.ts` implements it on the real file system, and
+ * `lib/verify/sim/disk.ts` simulates lost writes, torn writes and corruption. Most calls are
+ * synchronous because that is faster (a 4 KiB write takes 14 us, or 96 us asynchronously). Only
+ * syncs can be asynchronous.
  *
- * Paths are relative to the disk's root, `/` between parts. Every failure is a `TrilogError`:
- * `disk_full` (nothing of that call is kept), of which {@link NoDescriptorError} is one, or
- * `disk_failed` for anything else that cannot be carried on from.
+ * Paths are relative to the disk's root and use `/` as the separator. Every failure is a
+ * `TrilogError`. `disk_full`, which includes {@link NoDescriptorError}, means that the call had no
+ * effect. `disk_failed` is any other failure, after which the caller cannot continue.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 
 export interface Disk {
-  /** Creates a directory and its parents; no error where it exists. Syncs nothing. */
+  /** Creates a directory and its parents, unless they exist. Nothing is synced. */
   makeDirectory(path: string): void;
-  /** Names in a directory, sorted; an empty list where there is none. */
+  /** Returns the sorted names in a directory, or an empty list if it does not exist. */
   list(path: string): string[];
   exists(path: string): boolean;
-  /** Removes one file, or a directory with all it holds; no error where there is none. */
+  /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): void;
-  /** Replaces `to` atomically. Durable after `syncDirectory` of both directories. */
+  /** Atomically replaces `to`. The rename is durable after `syncDirectory` on both directories. */
   rename(from: string, to: string): void;
   /** Makes creations, renames and removals in a directory durable. */
   syncDirectory(path: string): void;
-  /** The same for several at a time, in the background. */
+  /** Syncs several directories concurrently in the background. */
   syncDirectories(paths: readonly string[]): Promise<void>;
-  /** Opens for reading and writing. `create`: make it, and fail where it exists. */
+  /** Opens a file. The mode `create` creates it and fails if it already exists. */
   open(path: string, mode: "read" | "write" | "create"): DiskFile;
   /** Takes the exclusive lock file `path`, or throws `data_directory_locked`. */
   lock(path: string): DiskLock;
-  /** Bytes free for writing, or null where the system does not say. */
+  /** Returns the free space in bytes, or null if the system does not report it. */
   freeBytes(): number | null;
 }
 
 export interface DiskFile {
   size(): number;
-  /** Fills `into` from `position`; returns the bytes read, fewer only at the end of the file. */
+  /**
+   * Fills `into` from `position` and returns the number of bytes read, which is lower only at the
+   * end of the file.
+   */
   readAt(position: number, into: Uint8Array): number;
   /**
-   * Writes all of `bytes` at `position`, looping over short writes. On `disk_full` the file is
-   * cut back to the length it had, so that no partial record stays.
+   * Writes all of `bytes` at `position`, continuing after short writes. On `disk_full`, the file is
+   * truncated to its previous length, so that no partial record remains.
    */
   writeAt(position: number, bytes: Uint8Array): void;
   truncate(size: number): void;
   /** Resolves when all writes made before the call are durable. A failure is `disk_failed`. */
   sync(): Promise<void>;
-  /** The same while the caller waits: quicker when nothing else is to be done. */
+  /** Syncs synchronously, which is faster if the process has nothing else to do. */
   syncNow(): void;
   close(): void;
 }
@@ -56,7 +60,10 @@ export interface DiskLock {
   release(): void;
 }
 
-/** Opens a file for as long as `use` runs. `either`: for writing, made where it is missing. */
+/**
+ * Opens a file for the duration of `use`. The mode `either` opens it for writing and creates it if
+ * it is missing.
+ */
 export function withFile<T>(
   disk: Disk,
   path: string,
@@ -75,7 +82,7 @@ export function isDiskFull(thrown: unknown): thrown is TrilogError {
   return thrown instanceof TrilogError && thrown.code === "disk_full";
 }
 
-/** What `change` returns; where it found no room or no descriptor, what `otherwise` does. */
+/** Returns the result of `change`, or of `otherwise` if disk space or file descriptors ran out. */
 export function unlessFull<T, U>(change: () => T, otherwise: (error: TrilogError) => U): T | U {
   try {
     return change();
@@ -85,27 +92,27 @@ export function unlessFull<T, U>(change: () => T, otherwise: (error: TrilogError
   }
 }
 
-/** Whether a change found room on the disk, or a sync a descriptor. */
-export function fits(change: () => unknown): boolean {
+/** Runs `change` and returns false if disk space or file descriptors ran out. */
+export function tryWrite(change: () => unknown): boolean {
   return unlessFull(change, refused) !== REFUSED;
 }
-const REFUSED = Symbol("no room");
+const REFUSED = Symbol("disk full");
 const refused = () => REFUSED;
 
 /**
- * The process may open no more files. It passes as a full disk does: nothing of the call is kept,
- * and the same call may succeed later.
+ * The process cannot open more files. This is treated like a full disk, because the call had no
+ * effect and may succeed later.
  */
 export class NoDescriptorError extends TrilogError {
-  constructor(act: string, path: string, cause: unknown) {
-    const state = "the process has no file descriptor left (see ulimit -n)";
-    super("disk_full", `Cannot ${act} ${path}: ${state}`, { cause });
+  constructor(operation: string, path: string, cause: unknown) {
+    const reason = "the process has no file descriptor left (see ulimit -n)";
+    super("disk_full", `Cannot ${operation} ${path}: ${reason}`, { cause });
   }
 }
 
 /**
- * A sync of a file has failed that no caller waited for: what was written to it may be lost. That is
- * no rot of the file, and the process must not go on with it.
+ * A background sync that no caller was waiting for has failed, so written data may be lost. This is
+ * not reported as corruption, and the process must not continue to use the file.
  */
 export class FailedSyncError extends TrilogError {
   constructor(cause: unknown) {

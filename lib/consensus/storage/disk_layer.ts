@@ -1,4 +1,7 @@
-/** A disk or a file on top of another one. What a layer does not change passes through. */
+/**
+ * This module provides base classes for wrapping a disk or a file. By default they forward every
+ * call.
+ */
 
 import type { Disk, DiskFile, DiskLock } from "./disk.ts";
 

@@ -1,16 +1,19 @@
 /**
- * What all our files share: the first 16 bytes (in every version, also later ones), and small files that
- * hold one checksummed payload and are replaced as a whole.
+ * This module defines the 16-byte preamble that starts every file in all current and future format
+ * versions. It also reads and writes small files, which hold one checksummed payload and are
+ * replaced as a whole. The preamble is:
  *
- *   0  8 bytes  magic: `trilog` and two letters for the kind of file
- *   8  u32      format version
- *  12  u32      CRC-32 of bytes 0 to 11
+ *      0  8 bytes  magic: `trilog` and two letters for the kind of file
+ *      8  u32      format version
+ *     12  u32      CRC-32 of bytes 0 to 11
  *
- * A small file goes on with
+ * A small file continues with:
  *
- *  16  u32      payload length
- *  20  u32      CRC-32 of the payload, seeded
- *  24           payload, up to the end of the file
+ *     16  u32      payload length
+ *     20  u32      CRC-32 of the payload, seeded
+ *     24           payload, up to the end of the file
+ *
+ * The identity file records the replica id, the cluster and the Raft groups of a data directory.
  */
 
 import { crc32 } from "node:zlib";
@@ -22,17 +25,22 @@ import { joinPath, TEMPORARY_SUFFIX } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 
 /**
- * Version 2: segments, hosting notes and the identity name the replica and its groups. Version 3: a
- * journal may hold what segments have not synced. Version 4: segments may be rewritten without
- * superfluous commands. Older files are read; what they do not say is taken as unknown.
+ * The format version that this build writes. Older files can still be read, and information that
+ * they lack is treated as unknown.
+ *
+ * - Since version 2, segments, a broker's `hosting` files and the identity file name the replica
+ *   and its groups.
+ * - Since version 3, the journal may hold data that is not yet synced in the segments.
+ * - Since version 4, segments may be rewritten without superseded commands.
  */
 export const FORMAT_VERSION = 4;
 const OLDEST_VERSION = 1;
 export const PREAMBLE_BYTES = 16;
 
 /**
- * The identity file has the version that belongs to the highest level that is stored beside it: so
- * every build refuses a directory whose level it does not know before it reads anything else.
+ * Returns the identity file's format version for a feature level. The file has the version of the
+ * highest level stored in its directory, so a build refuses a directory with an unsupported level
+ * before it reads anything else.
  */
 export function versionOfLevel(level: number): number {
   return FORMAT_VERSION - FIRST_LEVEL + level;
@@ -64,11 +72,12 @@ export function preamble(magic: Magic, version: number = FORMAT_VERSION): Uint8A
 }
 
 /**
- * The format version of a file. Throws `corrupt` unless `bytes` begin with a preamble of that kind
- * (null: any), and `unsupported_version` where a newer trilog wrote the file.
+ * Returns the format version of a file. Throws `corrupt` unless `bytes` start with a valid preamble
+ * for `magic` (or for any kind if it is null), and `unsupported_version` if a newer trilog wrote
+ * the file.
  */
 export function checkPreamble(bytes: Uint8Array, magic: Magic | null, name: string): number {
-  if (bytes.length < PREAMBLE_BYTES) throw corrupt(name, 0, "it is too short to be ours");
+  if (bytes.length < PREAMBLE_BYTES) throw corrupt(name, 0, "it is too short to be a trilog file");
   const view = viewOf(bytes);
   if (view.getUint32(12, true) !== crc32(bytes.subarray(0, 12))) {
     throw corrupt(name, 0, "its first bytes fail their checksum");
@@ -89,13 +98,13 @@ export function checkPreamble(bytes: Uint8Array, magic: Magic | null, name: stri
   return version;
 }
 
-/** The same of an open file. */
+/** Checks the preamble of an open file. */
 export function checkStart(file: ReadableFile, magic: Magic | null, name: string): void {
   const start = new Uint8Array(PREAMBLE_BYTES);
   checkPreamble(start.subarray(0, readOrCorrupt(file, name, 0, start)), magic, name);
 }
 
-/** The bytes of a small checksummed file. */
+/** Encodes a small checksummed file. */
 export function encodeChecked(
   magic: Magic,
   seed: number,
@@ -111,18 +120,21 @@ export function encodeChecked(
   return bytes;
 }
 
-/** The level that a file's version states; files of the first formats have the first. */
+/**
+ * Returns the feature level that a file's format version implies. Older formats imply the first
+ * level.
+ */
 export function readLevel(disk: Disk, path: string, magic: Magic): number {
   const version = checkPreamble(readWhole(disk, path), magic, path);
   return Math.max(FIRST_LEVEL, version - versionOfLevel(0));
 }
 
-/** The payload of a small checksummed file; throws `corrupt` or `unsupported_version`. */
+/** Reads the payload of a small checksummed file. Throws `corrupt` or `unsupported_version`. */
 export function readChecked(disk: Disk, path: string, magic: Magic, seed: number): Uint8Array {
   return checkedPayload(readWhole(disk, path), path, magic, seed);
 }
 
-/** The same of a file's bytes. */
+/** Validates the bytes of a small checksummed file and returns its payload. */
 export function checkedPayload(
   bytes: Uint8Array,
   path: string,
@@ -130,9 +142,9 @@ export function checkedPayload(
   seed: number,
 ): Uint8Array {
   checkPreamble(bytes, magic, path);
-  const whole = bytes.length >= CHECKED_HEADER_BYTES &&
+  const isComplete = bytes.length >= CHECKED_HEADER_BYTES &&
     viewOf(bytes).getUint32(PREAMBLE_BYTES, true) === bytes.length - CHECKED_HEADER_BYTES;
-  if (!whole) throw corrupt(path, PREAMBLE_BYTES, "its length is wrong");
+  if (!isComplete) throw corrupt(path, PREAMBLE_BYTES, "its length is wrong");
   const payload = bytes.subarray(CHECKED_HEADER_BYTES);
   if (viewOf(bytes).getUint32(PREAMBLE_BYTES + 4, true) !== crc32(payload, seed)) {
     throw corrupt(path, CHECKED_HEADER_BYTES, "its content fails its checksum");
@@ -140,50 +152,53 @@ export function checkedPayload(
   return payload;
 }
 
-/** Replaces a file durably: at every moment either the old content or the new one is there. */
+/** Replaces a file atomically and durably. */
 export function replaceFile(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {
   writeAndRename(disk, joinPath(directory, name), (file) => file.writeAt(0, bytes)).close();
   disk.syncDirectory(directory);
 }
 
 /**
- * Writes a file under a temporary name, syncs it and names it `path`; it stays open. The caller syncs
- * the directory. A failure leaves nothing behind.
+ * Writes a file under a temporary name, syncs it, renames it to `path` and returns it open. The
+ * caller must sync the directory. A failure leaves nothing behind.
  */
 export function writeAndRename(
   disk: Disk,
   path: string,
   write: (file: DiskFile) => void,
 ): DiskFile {
-  return finish(writeInSteps(disk, path, (file) => {
+  return runToCompletion(writeInSteps(disk, path, (file) => {
     write(file);
     return [];
   }));
 }
 
-/** Runs all steps at once. */
-export function finish<T>(steps: Generator<unknown, T, void>): T {
+/** Runs a generator to completion and returns its result. */
+export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
   for (let step = steps.next();; step = steps.next()) if (step.done) return step.value;
 }
 
-/** {@link writeAndRename} with a pause at each item of `write`. To end it early is a failure. */
+/**
+ * Like {@link writeAndRename}, but yields after each item of `write`. Ending it early counts as a
+ * failure.
+ */
 export function* writeInSteps(
   disk: Disk,
   path: string,
   write: (file: DiskFile) => Iterable<void>,
 ): Generator<void, DiskFile, void> {
   const temporary = path + TEMPORARY_SUFFIX;
-  let isNamed = false;
+  let isRenamed = false;
   disk.remove(temporary);
   const file = disk.open(temporary, "create");
   try {
     yield* write(file);
     file.syncNow();
     disk.rename(temporary, path);
-    isNamed = true;
+    isRenamed = true;
     return file;
   } finally {
-    if (!isNamed) {
+    if (!isRenamed) {
       file.close();
       disk.remove(temporary);
     }

@@ -1,24 +1,33 @@
 /**
- * Distinguishes what the first release wrote in a log from what follows, on all replicas alike: when
- * a directory of that release is first opened, the terms of its logs rise by `LATER_TERMS`. A higher
- * term is always safe, and by elections alone no log gets there.
+ * This module distinguishes the log entries that trilog's first release wrote from later entries,
+ * consistently on all replicas. When a data directory of that release is first opened, the term of
+ * each log is raised by `UPGRADE_TERM_OFFSET`, so entries with a lower term come from the first release.
+ * Raising a term is always safe, and elections alone never reach such a term.
  */
 
 import type { Term } from "../raft/types.ts";
 import type { LogStore } from "./store.ts";
 
-/** As an epoch of Kafka's protocol, a term has 31 bits. */
-export const LATER_TERMS = 1_000_000_000;
+/**
+ * The amount by which the term is raised. The result must still fit into 31 bits, because Kafka's
+ * protocol uses the term as a leader epoch.
+ */
+export const UPGRADE_TERM_OFFSET = 1_000_000_000;
 
-/** Call it before a replica takes part with a log of the first release. Throws as `append` does. */
-export function endFirstTerms(store: LogStore): void {
+/**
+ * Raises the term of a log from the first release. Call it before the replica joins its group.
+ * Throws like `append`.
+ */
+export function raiseFirstReleaseTerm(store: LogStore): void {
   const { hardState } = store.recovered;
-  if (hardState.term >= LATER_TERMS) return;
-  store.append({ ...hardState, term: hardState.term + LATER_TERMS, vote: null }, []);
+  if (hardState.term >= UPGRADE_TERM_OFFSET) return;
+  store.append({ ...hardState, term: hardState.term + UPGRADE_TERM_OFFSET, vote: null }, []);
   store.syncNow();
 }
 
-/** Whether the first release wrote the entries of `term`, in a log that has now come to `present`. */
-export function isFirstTerm(term: Term, present: Term): boolean {
-  return term < LATER_TERMS && present >= LATER_TERMS;
+/**
+ * Whether the first release wrote the entries of `term`, given the log's current term `currentTerm`.
+ */
+export function isFirstReleaseTerm(term: Term, currentTerm: Term): boolean {
+  return term < UPGRADE_TERM_OFFSET && currentTerm >= UPGRADE_TERM_OFFSET;
 }

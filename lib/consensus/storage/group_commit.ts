@@ -1,7 +1,7 @@
 /**
- * Group commit: one sync in flight; requests made meanwhile share the next one. A failure
- * is final: after a failed fsync the kernel drops the dirty pages and a later fsync would report
- * success for data that is gone.
+ * This module implements group commit. At most one sync is in flight, and all requests made in the
+ * meantime share the next one. A failure is permanent, because the kernel drops the dirty pages
+ * after a failed fsync, and a later fsync would report success for lost data.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -11,7 +11,7 @@ export class GroupCommit {
   private queued: Promise<void> | null = null;
   private failure: TrilogError | null = null;
 
-  /** `flush` makes durable all that was written before it was called. */
+  /** `flush` makes everything durable that was written before it was called. */
   constructor(private readonly flush: () => Promise<void>) {}
 
   inFlight(): boolean {
@@ -21,7 +21,8 @@ export class GroupCommit {
   /** Resolves when everything written before this call is durable. */
   sync(): Promise<void> {
     if (this.failure !== null) return Promise.reject(this.failure);
-    // The one before may have ended a moment ago: the next one is about to begin, and covers this.
+    // The previous sync may just have finished. The queued one has not started yet, so it covers
+    // this call.
     if (this.queued !== null) return this.queued;
     if (this.running === null) return this.start();
     this.queued = this.running.then(() => {
@@ -31,12 +32,12 @@ export class GroupCommit {
     return this.queued;
   }
 
-  /** Throws the failure that ended this log, if there was one. */
+  /** Throws the error that made this log unusable, if there was one. */
   check(): void {
     if (this.failure !== null) throw this.failure;
   }
 
-  /** Notes that `thrown` ended this log, and returns it as the error to throw. */
+  /** Marks this log as permanently failed, and returns the error to throw. */
   poison(thrown: unknown): TrilogError {
     this.failure ??= thrown instanceof TrilogError && thrown.code === "disk_failed"
       ? thrown
@@ -44,10 +45,10 @@ export class GroupCommit {
     return this.failure;
   }
 
-  /** Runs an act without which the log cannot go on, whatever the reason of a failure is. */
-  orEnd(act: () => void): void {
+  /** Runs an essential operation. Any error from it marks the log as permanently failed. */
+  runOrPoison(operation: () => void): void {
     try {
-      act();
+      operation();
     } catch (thrown) {
       throw this.poison(thrown);
     }

@@ -1,4 +1,9 @@
-/** The groups of a data directory: numbered directories whose segments say which group it is. */
+/**
+ * This module lists the Raft groups in a data directory and compares them with the identity file.
+ * Each group has a numbered directory, and its segment headers name the group.
+ *
+ * The identity file records the replica id, the cluster and the Raft groups of a data directory.
+ */
 
 import type { Disk } from "./disk.ts";
 import { groupDirectory, groupNumbers } from "./layout.ts";
@@ -9,15 +14,21 @@ import type { GroupIdentity } from "./store.ts";
 
 export interface GroupDirectory {
   readonly number: number;
-  /** Path for `OpenOptions.directory`. */
+  /** The path to use as `OpenOptions.directory`. */
   readonly directory: string;
-  /** Null: the directory was made, but no log in it; or `fault` says why it cannot be read. */
+  /**
+   * The identity is null if the directory has no log yet, or if it cannot be read because of
+   * `fault`.
+   */
   readonly identity: GroupIdentity | null;
-  /** The `corrupt` or `unsupported_version` error that hides the identity. */
+  /** The `corrupt` or `unsupported_version` error that prevented reading the identity, or null. */
   readonly fault: unknown;
 }
 
-/** All group directories, ascending by number. One that cannot be read does not hide the others. */
+/**
+ * Returns all group directories in ascending order. An unreadable directory does not affect the
+ * others.
+ */
 export function listGroups(disk: Disk): GroupDirectory[] {
   return groupNumbers(disk).map((number) => {
     const directory = groupDirectory(number);
@@ -29,13 +40,16 @@ export function listGroups(disk: Disk): GroupDirectory[] {
   });
 }
 
-/** Any segment names its group; the newest first, since an older one may be a leftover. */
+/**
+ * Reads the group's identity from any segment. The newest is tried first, because an older one may
+ * be a leftover.
+ */
 function identityOf(disk: Disk, directory: string): GroupIdentity | null {
   let fault: unknown = null;
-  for (const place of listSegments(disk, directory).reverse()) {
+  for (const segmentId of listSegments(disk, directory).reverse()) {
     try {
       const { cluster, group, replica } =
-        readHead({ disk, directory, identity: null }, place).header;
+        readHead({ disk, directory, identity: null }, segmentId).header;
       return { cluster, group, replica: replica ?? undefined };
     } catch (thrown) {
       fault ??= thrown;
@@ -45,77 +59,83 @@ function identityOf(disk: Disk, directory: string): GroupIdentity | null {
   return null;
 }
 
-/** A group that a directory hosts, as its identity file names it. */
+/** A group as the identity file lists it. */
 export interface StoredGroup {
-  /** Number of its directory. */
+  /** The number of the group's directory. */
   readonly number: number;
-  /** Group id as in {@link GroupIdentity}. */
+  /** The Raft group id, as in {@link GroupIdentity}. */
   readonly group: string;
 }
 
-/** A group that the identity file names and that its directory does not hold as it should. */
+/**
+ * A group that the identity file lists but whose directory is missing, unreadable or has the wrong
+ * content.
+ */
 export interface LostGroup extends StoredGroup {
-  /** Path of the directory where it belongs. */
+  /** The path of the group's directory. */
   readonly directory: string;
-  /** Whether another replica's or another group's files are there instead. */
+  /** Whether the directory holds the files of another replica or group. */
   readonly foreign: boolean;
-  /** Whether files are there that cannot be read: `fault` names the file and the place. */
+  /** Whether the directory holds unreadable files. `fault` then names the file and the offset. */
   readonly unreadable: boolean;
-  /** What is wrong. */
+  /** The error that describes the problem. */
   readonly fault: CorruptFileError;
 }
 
-/** What the disk holds, held against what the identity file names. */
-export interface Census {
-  /** Directories that hold what the identity file says; all of them where it says nothing. */
-  readonly sound: readonly GroupDirectory[];
+/** The result of comparing the group directories with the identity file. */
+export interface GroupComparison {
+  /**
+   * The directories that match the identity file. If it has no list of groups, these are all
+   * directories.
+   */
+  readonly intact: readonly GroupDirectory[];
   readonly lost: readonly LostGroup[];
-  /** Directories that the identity file does not name. */
-  readonly unnamed: readonly GroupDirectory[];
+  /** The directories that the identity file does not list. */
+  readonly unlisted: readonly GroupDirectory[];
 }
 
 /** Compares the group directories with `identity.groups`. */
-export function takeCensus(disk: Disk, identity: CensusIdentity): Census {
+export function compareGroups(disk: Disk, identity: IdentityFields): GroupComparison {
   const found = listGroups(disk);
-  if (identity.groups === null) return { sound: found, lost: [], unnamed: [] };
+  if (identity.groups === null) return { intact: found, lost: [], unlisted: [] };
   const byNumber = new Map(found.map((group) => [group.number, group]));
-  const sound: GroupDirectory[] = [];
+  const intact: GroupDirectory[] = [];
   const lost: LostGroup[] = [];
-  for (const named of identity.groups) {
-    const there = byNumber.get(named.number);
-    byNumber.delete(named.number);
-    const fault = faultOf(identity, named, there);
-    if (fault === null) sound.push(there!);
-    else lost.push({ ...named, directory: groupDirectory(named.number), ...fault });
+  for (const listed of identity.groups) {
+    const onDisk = byNumber.get(listed.number);
+    byNumber.delete(listed.number);
+    const fault = findMismatch(identity, listed, onDisk);
+    if (fault === null) intact.push(onDisk!);
+    else lost.push({ ...listed, directory: groupDirectory(listed.number), ...fault });
   }
-  return { sound, lost, unnamed: [...byNumber.values()] };
+  return { intact, lost, unlisted: [...byNumber.values()] };
 }
 
-/** What the identity file says, as in `identity.ts`. */
-interface CensusIdentity {
+/** The relevant fields of the identity file (see `identity.ts`). */
+interface IdentityFields {
   readonly replicaId: string;
   readonly cluster: string | null;
   readonly groups: readonly StoredGroup[] | null;
 }
 
-function faultOf(
-  { replicaId, cluster }: CensusIdentity,
+function findMismatch(
+  { replicaId, cluster }: IdentityFields,
   { number, group }: StoredGroup,
-  there: GroupDirectory | undefined,
+  found: GroupDirectory | undefined,
 ): Pick<LostGroup, "foreign" | "unreadable" | "fault"> | null {
   const directory = groupDirectory(number);
-  const lost = (state: string, foreign = false) => ({
+  const lost = (reason: string, foreign = false) => ({
     foreign,
     unreadable: false,
-    fault: corrupt(directory, 0, `${state}, but the identity file names group ${group}`),
+    fault: corrupt(directory, 0, `${reason}, but the identity file names group ${group}`),
   });
-  if (there === undefined) return lost("the directory is missing");
-  if (there.fault instanceof CorruptFileError) {
-    return { foreign: false, unreadable: true, fault: there.fault };
+  if (found === undefined) return lost("the directory is missing");
+  if (found.fault instanceof CorruptFileError) {
+    return { foreign: false, unreadable: true, fault: found.fault };
   }
-  if (there.fault !== null) throw there.fault;
-  if (there.identity === null) return lost("the directory holds no log");
-  const { identity } = there;
+  if (found.fault !== null) throw found.fault;
+  if (found.identity === null) return lost("the directory holds no log");
+  const { identity } = found;
   if (identity.group !== group || identity.cluster !== cluster) {
     return lost(`the directory holds group ${identity.group} of ${identity.cluster}`, true);
   }

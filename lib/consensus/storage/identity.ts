@@ -1,45 +1,58 @@
 /**
- * Identity of a data directory: a random replica id for as long as its content lives, the
- * cluster it belongs to, the groups that it hosts, and how often it was started. The counter rises durably with each start,
- * and peers remember the highest they saw: a directory that was put back to an older state shows
- * itself by a lower one. An identity that cannot be read is an error and never a new identity,
- * for a replica that forgets its votes under its old id breaks elections.
+ * This module manages the identity of a data directory. The identity consists of a random replica
+ * id that lasts as long as the directory's content, the cluster, the hosted groups and a start
+ * counter. The counter is durably incremented at each start, and peers remember the highest value
+ * that they have seen. A directory that was restored from an older copy is therefore detected by
+ * its lower counter. An unreadable identity is an error and is never silently recreated, because a
+ * replica that forgets its votes but keeps its id breaks election safety.
  *
- * All of it is one small checksummed file that is replaced as a whole (file_format.ts). A full disk
- * has no room for a second one. Then:
- * - this start's number is overwritten in `starts` before a peer sees it: two starts with one number
- *   look like copies
- * - a founding, a cluster and a new identity are refused: others would count on them
- * - a peer's start number and a superseded peer are in force in memory, and stored when there is room.
- *   If the process dies before, it admits an older copy of that peer; every other node that saw the
- *   later start refuses the copy, which ends it. Raft ignores superseded peers: no membership has them
+ * The identity is one small checksummed file that is replaced as a whole (file_format.ts). A full
+ * disk has no space for the replacement, which has these consequences:
  *
- * The list of groups is why a directory cannot forget one: a group is named here after its log is
- * durable and before its replica takes part. From then on a missing directory is damage, and is
- * never created again under this identity (groups.ts compares the two).
+ * - The start counter is overwritten in the file `starts` before any peer sees it, because two
+ *   starts with the same number would look like copies of one directory.
+ * - Bootstrapping, joining a cluster and creating a new identity are refused, because other nodes
+ *   would rely on them.
+ * - A peer's start counter and the fact that a peer was superseded take effect in memory, and are
+ *   stored when space is available. If the process dies before that, it may admit an older copy of
+ *   that peer. Every other node that saw the later start refuses the copy, which stops it. Raft
+ *   ignores superseded peers, because they are in no membership.
  *
- * Crash windows of {@link setAside}: the identity moves first and durably, then the groups. A
- * directory with groups but without an identity is refused as `corrupt` until that is finished.
+ * The list of groups prevents a directory from losing a group unnoticed. A group is added to the
+ * list after its log is durable and before its replica joins the group. From then on, a missing
+ * group directory counts as corruption and is never recreated under this identity (groups.ts
+ * compares the list with the disk).
  *
- * What a start finds on the disk, and what the node is:
- * - nothing: it makes an identity, and is blank: it founds with the others, or asks to join
- * - identity without a cluster, perhaps a stored founding: blank, under the same identity
- * - identity with a cluster, no group listed, no log: it makes its log, lists it, then takes part
- * - the same, a log that was never used: it lists it
- * - identity with a cluster, group listed, log sound: a member
- * - the same, log rotted, missing or another replica's: identity and groups are set aside; blank
- *   under a new identity
- * - the same, no peers in `--peers`: it does not start (`corrupt`)
- * - no identity, groups, `set-aside-N/unfinished`: it finishes what a crash interrupted, and is
- *   blank
- * - no identity and groups, nothing unfinished: it does not start: the identity is lost, or a
- *   `recover` was interrupted
+ * To be safe against crashes, {@link setAside} durably moves the identity first and the groups
+ * afterwards. A directory with groups but no identity is refused as `corrupt` until that move is
+ * finished.
+ *
+ * At startup, the content of the disk determines what the node does:
+ * - If the directory is empty, the node creates an identity and is uninitialized. It bootstraps a
+ *   cluster with the other nodes or asks to join one.
+ * - If the identity has no cluster, the node is uninitialized and keeps that identity. A bootstrap
+ *   proposal may already be stored.
+ * - If the identity has a cluster but lists no group, and there is no log, the node creates its
+ *   log, lists it and then joins the group.
+ * - In the same case with a log that was never used, the node lists that log.
+ * - If the identity has a cluster and lists the group, and the log is intact, the node is a member.
+ * - If that log is corrupt, missing or another replica's, the identity and groups are set aside,
+ *   and the node is uninitialized under a new identity.
+ * - In the same case without peers in `--peers`, the node refuses to start with `corrupt`.
+ * - If there are groups but no identity, and `set-aside-N/unfinished` exists, the node completes
+ *   the move that a crash interrupted and is uninitialized.
+ * - If there are groups but no identity and no unfinished move, the node refuses to start. Either
+ *   the identity was lost or a `recover` was interrupted.
+ *
+ * A start is one run of a server process on a data directory, and the start counter numbers these
+ * runs. A peer is superseded when a replica with a new id has replaced it. Files are set aside by
+ * moving them into a subdirectory, where an operator can inspect them.
  */
 
 import { assert } from "../../base/assert.ts";
 import {
   type Decoded,
-  grown,
+  extended,
   list,
   name,
   nullable,
@@ -49,10 +62,10 @@ import {
   whole,
 } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, type Levelled, levelOf } from "../../base/levels.ts";
+import { type HasFeatureLevel, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
-import { type Disk, type DiskLock, fits, isDiskFull } from "./disk.ts";
+import { type Disk, type DiskLock, isDiskFull, tryWrite } from "./disk.ts";
 import {
   encodeChecked,
   Magic,
@@ -61,13 +74,13 @@ import {
   replaceFile,
   versionOfLevel,
 } from "./file_format.ts";
-import { replayJournal, replayTogether } from "./journal_replay.ts";
+import { replayConcurrently, replayJournal } from "./journal_replay.ts";
 import type { StoredGroup } from "./groups.ts";
 import {
-  noteOpened,
   type RequireKnownState,
   requireKnownVersions,
-  wasOpenedHere,
+  wasOpenedWithSameFormats,
+  writeOpened,
 } from "./known_versions.ts";
 import {
   GROUPS_DIRECTORY,
@@ -84,55 +97,81 @@ import { corrupt, unlessCorrupt } from "./corrupt_file.ts";
 import { membership } from "./segment.ts";
 import { lastStart, reserveStartCount, writeStartCount } from "./start_count.ts";
 
-/** The first membership of a cluster, stored by a node before any node acts on it. */
-const founding = record({ cluster: token, membership });
-export type StoredFounding = Decoded<typeof founding>;
+/**
+ * The bootstrap record, which is the first membership of a cluster. A node stores it before any
+ * node acts on it.
+ */
+const bootstrapRecord = record({ cluster: token, membership });
+export type StoredBootstrapRecord = Decoded<typeof bootstrapRecord>;
 
-/** Identities whose starts are remembered; the one heard of first is forgotten first. */
-const MOST_PEER_STARTS = 4_096;
+/**
+ * The maximum number of peers whose start counters are remembered. The oldest record is evicted
+ * first.
+ */
+const MAX_PEER_STARTS = 4_096;
 
 const fullIdentity = record({
   replicaId: token,
   name,
-  /** Cluster that this replica is a member of; null: blank. */
+  /** The cluster that this replica is a member of, or null if it is uninitialized. */
   cluster: nullable(token),
-  /** Starts of this identity, the present one included. */
+  /** The number of starts of this identity, including the current one. */
   startCounter: whole,
-  founding: nullable(founding),
+  /** The bootstrap record that this node has stored, or null. */
+  founding: nullable(bootstrapRecord),
   peerStarts: list(record({ peer: token, counter: whole })),
-  /** Replica ids that were replaced by others and must never be contacted again. */
+  /** The replica ids that were replaced by others and must never be contacted again. */
   superseded: list(token),
-  /** Groups whose replicas may have taken part; null: not known yet (format version 1). */
+  /**
+   * The groups that this replica may have joined. It is null in format version 1, which has no such
+   * list.
+   */
   groups: nullable(list(record<StoredGroup>({ number: whole, group: text }))),
-  /** What the node is, such as `broker`; null: not known yet (stored before roles were). */
+  /** The node's role, such as `broker`. It is null in files from before roles were stored. */
   role: nullable(name),
 });
-/** Content of the identity file; its format version says the highest level that is stored beside it. */
-export type Identity = Decoded<typeof fullIdentity> & Levelled;
+/**
+ * The content of the identity file. Its format version encodes the highest feature level stored in
+ * the directory.
+ */
+export type Identity = Decoded<typeof fullIdentity> & HasFeatureLevel;
 
-const identityCodec = grown(grown(fullIdentity, { fields: 8, added: [null] }), {
+const identityCodec = extended(extended(fullIdentity, { fields: 8, added: [null] }), {
   fields: 7,
   added: [null],
 });
 
 export interface DataDirectoryOptions {
-  /** Makes a random id; used only for a new directory. */
+  /** Creates a random id. It is used only for a new directory. */
   readonly newReplicaId: () => string;
-  /** Node name; the one stored wins over a different one, and that is refused. */
+  /** The node name. A directory that stores a different name is refused. */
   readonly name: string;
-  /** Role of the node: a directory of another role is refused. Without it any is taken. */
+  /**
+   * The node's role. A directory with a different role is refused. If omitted, any role is
+   * accepted.
+   */
   readonly role?: string;
-  /** Judges the stored states of all groups; without it only the files' versions are looked at. */
+  /**
+   * Checks that the stored state of each group is supported. If omitted, only file format versions
+   * are checked.
+   */
   readonly requireKnownState?: RequireKnownState;
-  /** A directory of a higher level is refused; default: the highest that this build knows. */
+  /**
+   * A directory with a higher feature level than this is refused. The default is the highest level
+   * that this build supports.
+   */
   readonly maxLevel?: number;
 }
 
-/** The content of the identity file; null where there is none; throws `corrupt`. */
+/** Returns the content of the identity file, or null for a new directory. Throws `corrupt`. */
 export function readIdentity(disk: Disk): Identity | null {
   if (!disk.exists(IDENTITY_FILE)) {
     if (disk.list(GROUPS_DIRECTORY).length === 0) return null;
-    throw corrupt(IDENTITY_FILE, 0, "it is missing, but there are groups");
+    throw corrupt(
+      IDENTITY_FILE,
+      0,
+      "the identity file is missing, although the data directory holds Raft groups",
+    );
   }
   const level = readLevel(disk, IDENTITY_FILE, Magic.identity);
   const payload = readChecked(disk, IDENTITY_FILE, Magic.identity, 0);
@@ -140,19 +179,19 @@ export function readIdentity(disk: Disk): Identity | null {
 }
 
 /**
- * Locks the directory, reads or makes its identity and counts this start, durably. Throws
- * `data_directory_locked`, `corrupt`, `unsupported_version`, or `invalid_argument` where the
- * directory belongs to a node of another name or role.
+ * Locks the directory, reads or creates its identity and durably increments the start counter.
+ * Throws `data_directory_locked`, `corrupt` or `unsupported_version`, or `invalid_argument` if the
+ * directory belongs to a node with another name or role.
  */
 export function openDataDirectory(disk: Disk, options: DataDirectoryOptions): DataDirectory {
   const lock = disk.lock(LOCK_FILE);
   try {
     const identity = lastIdentity(disk, options);
-    // The next start begins an empty journal, so that of the last one is replayed before.
+    // The new start begins with an empty journal, so the previous journal must be replayed first.
     replayJournal(disk, identity);
     const startCounter = identity.startCounter + 1;
     const directory = new DataDirectory(disk, lock, { ...identity, startCounter });
-    noteOpened(disk, directory);
+    writeOpened(disk, directory);
     return directory;
   } catch (thrown) {
     lock.release();
@@ -160,18 +199,21 @@ export function openDataDirectory(disk: Disk, options: DataDirectoryOptions): Da
   }
 }
 
-/** Disks whose versions a replay ahead has read: thousands of files need not be read twice. */
-const known = new WeakSet<Disk>();
+/**
+ * The disks whose format versions `replayBeforeOpen` has checked, so that thousands of files are not
+ * read twice.
+ */
+const checkedDisks = new WeakSet<Disk>();
 
 /**
- * Replays the journal before the directory is opened, with many syncs at a time: after a kill it may
- * have bytes for thousands of segments. Throws what {@link openDataDirectory} throws.
+ * Replays the journal with concurrent syncs before the directory is opened. After a kill, the
+ * journal may hold data for thousands of segments. Throws like {@link openDataDirectory}.
  */
-export async function replayAhead(disk: Disk, options: DataDirectoryOptions): Promise<void> {
+export async function replayBeforeOpen(disk: Disk, options: DataDirectoryOptions): Promise<void> {
   const lock = disk.lock(LOCK_FILE);
   try {
-    await replayTogether(disk, lastIdentity(disk, options));
-    known.add(disk);
+    await replayConcurrently(disk, lastIdentity(disk, options));
+    checkedDisks.add(disk);
     if (!disk.exists(JOURNAL_DIRECTORY)) return;
     disk.remove(JOURNAL_DIRECTORY);
     disk.syncDirectory("");
@@ -180,63 +222,63 @@ export async function replayAhead(disk: Disk, options: DataDirectoryOptions): Pr
   }
 }
 
-/** Whether the last start has looked at all versions, and wrote no others. */
-function isKnown(disk: Disk): boolean {
+/** Whether the previous start already checked all format versions and wrote only supported ones. */
+function versionsAlreadyChecked(disk: Disk): boolean {
   try {
     const identity = readIdentity(disk);
-    return identity !== null && wasOpenedHere(disk, lastStart(disk, identity));
+    return identity !== null && wasOpenedWithSameFormats(disk, lastStart(disk, identity));
   } catch {
     return false;
   }
 }
 
-/** The identity as of the last start; a new one for an empty directory. */
+/** Returns the identity as of the previous start, or a new one for an empty directory. */
 function lastIdentity(disk: Disk, options: DataDirectoryOptions): Identity {
-  if (!known.delete(disk) && !isKnown(disk)) {
+  if (!checkedDisks.delete(disk) && !versionsAlreadyChecked(disk)) {
     requireKnownVersions(disk, options.requireKnownState);
   }
   finishSetAside(disk);
   const found = readIdentity(disk);
-  if (found !== null) refuseOthers(found, options);
+  if (found !== null) checkOwnership(found, options);
   const role = options.role ?? found?.role ?? null;
   const identity = { ...found ?? newIdentity(options), role };
   const last = unlessCorrupt(() => lastStart(disk, identity));
-  // A damaged `starts` is ignored, and this start replaces it.
+  // A corrupt `starts` file is ignored, and this start replaces it.
   if (last === null) disk.remove(STARTS_FILE);
   return { ...identity, ...last };
 }
 
-/** Throws where the directory is another node's, or of a higher level or another role. */
-function refuseOthers(found: Identity, options: DataDirectoryOptions): void {
+/** Throws if the directory belongs to another node or role, or has too high a feature level. */
+function checkOwnership(found: Identity, options: DataDirectoryOptions): void {
   const { name, role = found.role, maxLevel = HIGHEST_LEVEL } = options;
-  const refusal = (what: string, state: string) =>
-    new TrilogError("invalid_argument", `Cannot start ${what}: its data directory ${state}`);
+  const refusal = (subject: string, reason: string) =>
+    new TrilogError("invalid_argument", `Cannot start ${subject}: its data directory ${reason}`);
   if (found.name !== name) throw refusal(`node ${name}`, `belongs to node ${found.name}`);
   if (levelOf(found) > maxLevel) {
-    const state = `has level ${levelOf(found)} already: leave that limit out`;
-    throw refusal(`node ${name} up to level ${maxLevel}`, state);
+    const reason = `already has feature level ${levelOf(found)}; start without the level limit`;
+    throw refusal(`node ${name} up to level ${maxLevel}`, reason);
   }
   if (found.role !== null && found.role !== role) {
     throw refusal(`${name} as ${role}`, `belongs to a node of role ${found.role}`);
   }
 }
 
-/** In a directory `set-aside-<number>` while things are moved there. */
+/** A marker file that exists in `set-aside-<number>` while files are being moved there. */
 const UNFINISHED_FILE = "unfinished";
 
 /**
- * Fences a directory after rot: moves all it holds into a directory `set-aside-<number>` inside
- * it, and opens it as that of a new, blank replica. The directory must not be open. What a crash
- * interrupts, the next {@link openDataDirectory} finishes.
+ * Quarantines a corrupt data directory. Moves its content into the subdirectory
+ * `set-aside-<number>` and opens it as a new, uninitialized replica. The directory must not be
+ * open. If a crash interrupts the move, the next {@link openDataDirectory} completes it.
  */
 export function setAside(disk: Disk, options: DataDirectoryOptions): DataDirectory {
   const lock = disk.lock(LOCK_FILE);
   try {
-    const aside = nextSetAsideDirectory(disk);
-    makeDurableDirectory(disk, aside);
-    disk.open(joinPath(aside, UNFINISHED_FILE), "create").close();
-    disk.syncDirectory(aside);
-    moveAside(disk, aside);
+    const setAsideDirectory = nextSetAsideDirectory(disk);
+    makeDurableDirectory(disk, setAsideDirectory);
+    disk.open(joinPath(setAsideDirectory, UNFINISHED_FILE), "create").close();
+    disk.syncDirectory(setAsideDirectory);
+    moveAside(disk, setAsideDirectory);
     return new DataDirectory(disk, lock, { ...newIdentity(options), startCounter: 1 });
   } catch (thrown) {
     lock.release();
@@ -244,22 +286,24 @@ export function setAside(disk: Disk, options: DataDirectoryOptions): DataDirecto
   }
 }
 
-/** The identity goes first: without it no node starts on the groups. */
-function moveAside(disk: Disk, aside: string): void {
+/** The identity is moved first, because no node starts on the groups without it. */
+function moveAside(disk: Disk, setAsideDirectory: string): void {
   for (const item of [IDENTITY_FILE, GROUPS_DIRECTORY]) {
-    if (disk.exists(item)) disk.rename(item, joinPath(aside, item));
-    disk.syncDirectory(aside);
+    if (disk.exists(item)) disk.rename(item, joinPath(setAsideDirectory, item));
+    disk.syncDirectory(setAsideDirectory);
     disk.syncDirectory("");
   }
-  disk.remove(joinPath(aside, UNFINISHED_FILE));
-  disk.syncDirectory(aside);
+  disk.remove(joinPath(setAsideDirectory, UNFINISHED_FILE));
+  disk.syncDirectory(setAsideDirectory);
 }
 
-/** Moves the groups after an identity that {@link setAside} has moved before a crash. */
+/** Moves the groups if {@link setAside} crashed after moving the identity. */
 function finishSetAside(disk: Disk): void {
   if (disk.exists(IDENTITY_FILE)) return;
-  const aside = lastSetAsideDirectory(disk);
-  if (aside !== undefined && disk.exists(joinPath(aside, UNFINISHED_FILE))) moveAside(disk, aside);
+  const setAsideDirectory = lastSetAsideDirectory(disk);
+  if (
+    setAsideDirectory !== undefined && disk.exists(joinPath(setAsideDirectory, UNFINISHED_FILE))
+  ) moveAside(disk, setAsideDirectory);
 }
 
 function newIdentity(options: DataDirectoryOptions): Identity {
@@ -277,18 +321,24 @@ function newIdentity(options: DataDirectoryOptions): Identity {
 }
 
 /**
- * An open, locked data directory. A change is durable when its call returns, except for what is
- * remembered of peers, which on a full disk waits in memory ({@link hasUnstored}). Calls throw
- * `disk_full` (nothing has changed) or `disk_failed`, after which nothing more is stored: what a
- * failed sync has forgotten, the next would report as durable.
+ * An open, locked data directory. A change is durable when its call returns, except that
+ * information about peers stays in memory while the disk is full ({@link hasUnstored}). Calls throw
+ * `disk_full`, in which case nothing has changed, or `disk_failed`. After `disk_failed` nothing
+ * more is stored, because the next sync would report lost data as durable.
  */
 export class DataDirectory {
-  /** Called once when the disk has failed: the caller of the change may only refuse a connection. */
+  /**
+   * Called once when the disk fails. It is needed because the caller of the failed change might
+   * only refuse a connection.
+   */
   onFailed: (error: TrilogError) => void = () => {};
   private failure: TrilogError | null = null;
   private unstored = false;
 
-  /** Stores `identity`; use {@link openDataDirectory} or {@link setAside}. */
+  /**
+   * Stores `identity`. Use {@link openDataDirectory} or {@link setAside} instead of calling this
+   * directly.
+   */
   constructor(
     private readonly disk: Disk,
     private readonly lock: DiskLock,
@@ -309,7 +359,7 @@ export class DataDirectory {
     return this.identity.startCounter;
   }
 
-  /** Cluster that this replica is a member of; null: blank. */
+  /** The cluster that this replica is a member of, or null if it is uninitialized. */
   get cluster(): string | null {
     return this.identity.cluster;
   }
@@ -318,109 +368,128 @@ export class DataDirectory {
     return this.identity.cluster !== null;
   }
 
-  /** What the identity file says, for a comparison with the disk. */
+  /** The content of the identity file, for comparison with the disk. */
   get stored(): Identity {
     return this.identity;
   }
 
-  /** The highest level that is or was about to be stored here: older builds refuse the directory. */
+  /**
+   * The highest feature level that this directory stores or was about to store. Builds that do not
+   * support this level refuse the directory.
+   */
   get level(): number {
     return levelOf(this.identity);
   }
 
-  /** Call it before a group's membership of that level is stored. Throws `disk_full`. */
-  reachLevel(level: number): void {
+  /**
+   * Raises the directory's feature level. Call it before storing a membership of that level. Throws
+   * `disk_full`.
+   */
+  raiseLevel(level: number): void {
     if (level > this.level) this.store({ ...this.identity, level });
   }
 
-  /** Groups that are hosted here; null where the file does not say (format version 1). */
+  /** The groups that are hosted here, or null in format version 1. */
   get groups(): readonly StoredGroup[] | null {
     return this.identity.groups;
   }
 
-  /** Stores which groups are hosted here: before any new one of them takes part. */
+  /** Stores the list of hosted groups. Call it before a new replica joins its group. */
   setGroups(groups: readonly StoredGroup[]): void {
     this.store({ ...this.identity, groups });
   }
 
-  /** The founding stored by `prepare`, or null. */
-  founding(): StoredFounding | null {
+  /** Returns the bootstrap record that `prepare` stored, or null. */
+  bootstrapRecord(): StoredBootstrapRecord | null {
     return this.identity.founding;
   }
 
   /**
-   * Stores a founding; replaces an older one that never became effective. Throws `wrong_cluster`
-   * where files of an earlier cluster were set aside: an empty one must not take its place.
+   * Stores a bootstrap record, replacing an older one that never took effect. Throws
+   * `wrong_cluster` if files of an earlier cluster were set aside, because an empty cluster must
+   * not replace it.
    */
-  prepare(founding: StoredFounding): void {
-    assert(!this.isMember(), "a member founds no cluster");
-    const aside = lastSetAsideDirectory(this.disk);
-    if (aside !== undefined) {
-      const state = `it was in one before, whose files are in ${aside} of its data directory. ` +
-        "Move them away to begin with nothing";
-      throw new TrilogError("wrong_cluster", `Cannot found a cluster with ${this.name}: ${state}`);
+  prepare(bootstrapRecord: StoredBootstrapRecord): void {
+    assert(!this.isMember(), "a member must not bootstrap a cluster");
+    const setAsideDirectory = lastSetAsideDirectory(this.disk);
+    if (setAsideDirectory !== undefined) {
+      const reason =
+        `the node belonged to another cluster, whose files are in ${setAsideDirectory} of ` +
+        "the node's data directory. Move them away to start empty";
+      throw new TrilogError(
+        "wrong_cluster",
+        `Cannot bootstrap a cluster with ${this.name}: ${reason}`,
+      );
     }
-    // One that a node refuses is tried again ten times a second.
-    if (founding.cluster === this.identity.founding?.cluster) return;
-    const level = Math.max(this.level, levelOf(founding.membership));
-    this.store({ ...this.identity, founding, level });
+    // If another node refuses the record, the bootstrap is retried ten times per second. An
+    // unchanged record is therefore not stored again.
+    if (bootstrapRecord.cluster === this.identity.founding?.cluster) return;
+    const level = Math.max(this.level, levelOf(bootstrapRecord.membership));
+    this.store({ ...this.identity, founding: bootstrapRecord, level });
   }
 
-  /** Belongs to `cluster` from now on, for as long as this identity lives. */
+  /** Makes this replica a member of `cluster` for the lifetime of this identity. */
   becomeMember(cluster: string): void {
     if (this.identity.cluster === cluster) return;
     assert(!this.isMember(), "a replica never changes its cluster");
     this.store({ ...this.identity, cluster });
   }
 
-  /** What is remembered of a peer; its highest start counter is 0 before the first. */
+  /** Returns what is known about a peer. Its highest start counter is 0 if none has been seen. */
   peerRecord(peer: ReplicaId): { superseded: boolean; highestStartCounter: number } {
-    const seen = this.identity.peerStarts.find((item) => item.peer === peer);
+    const peerStart = this.identity.peerStarts.find((item) => item.peer === peer);
     return {
       superseded: this.identity.superseded.includes(peer),
-      highestStartCounter: seen?.counter ?? 0,
+      highestStartCounter: peerStart?.counter ?? 0,
     };
   }
 
-  /** Remembers a peer's start counter unless a higher one is known: refusing is the caller's. */
+  /**
+   * Records a peer's start counter unless a higher one is known. The caller must refuse lower
+   * counters.
+   */
   rememberPeerStart(peer: ReplicaId, counter: number): void {
     if (counter <= this.peerRecord(peer).highestStartCounter) return;
     const others = this.identity.peerStarts.filter((item) => item.peer !== peer);
-    const peerStarts = [...others, { peer, counter }].slice(-MOST_PEER_STARTS);
-    this.storeInTime({ ...this.identity, peerStarts });
+    const peerStarts = [...others, { peer, counter }].slice(-MAX_PEER_STARTS);
+    this.storeWhenPossible({ ...this.identity, peerStarts });
   }
 
-  /** Remembers that another identity took this one's place; its start counter is forgotten. */
+  /** Records that another identity replaced this peer, and discards its start counter. */
   supersede(peer: ReplicaId): void {
     if (this.identity.superseded.includes(peer)) return;
     const peerStarts = this.identity.peerStarts.filter((item) => item.peer !== peer);
     const superseded = [...this.identity.superseded, peer];
-    this.storeInTime({ ...this.identity, peerStarts, superseded });
+    this.storeWhenPossible({ ...this.identity, peerStarts, superseded });
   }
 
-  /** Whether something waits in memory for room on the disk. */
+  /** Whether a change is held in memory until disk space is available. */
   get hasUnstored(): boolean {
     return this.unstored;
   }
 
-  /** Stores what waits for room, unless there still is none. Throws `disk_failed`. */
-  storeWaiting(): void {
-    if (this.unstored) this.storeInTime(this.identity);
+  /** Stores the change that is held in memory, if there is space now. Throws `disk_failed`. */
+  storePending(): void {
+    if (this.unstored) this.storeWhenPossible(this.identity);
   }
 
-  /** Gives up the lock. */
+  /** Releases the lock. */
   close(): void {
     this.lock.release();
   }
 
-  /** This start must be counted durably; on a full disk in bytes that are there already. */
+  /**
+   * Records this start durably. On a full disk, it overwrites the existing bytes of the `starts`
+   * file.
+   */
   private storeStart(): void {
     try {
       this.store(this.identity);
       reserveStartCount(this.disk, this.identity);
     } catch (thrown) {
       if (!isDiskFull(thrown) || !this.disk.exists(STARTS_FILE)) throw thrown;
-      // It was replayed. If the count below is lost, the next start would replay it once more.
+      // The journal has been replayed and is removed first. Otherwise, if the counter that is
+      // written below were lost, the next start would replay the journal again.
       this.disk.remove(JOURNAL_DIRECTORY);
       this.disk.syncDirectory("");
       writeStartCount(this.disk, this.identity);
@@ -428,9 +497,9 @@ export class DataDirectory {
     }
   }
 
-  /** Takes `identity` into force at once, and stores it as soon as the disk has room. */
-  private storeInTime(identity: Identity): void {
-    if (fits(() => this.store(identity))) return;
+  /** Applies `identity` at once, and stores it as soon as the disk has space. */
+  private storeWhenPossible(identity: Identity): void {
+    if (tryWrite(() => this.store(identity))) return;
     this.identity = identity;
     this.unstored = true;
   }

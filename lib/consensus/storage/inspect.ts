@@ -1,18 +1,21 @@
 /**
- * Looking at a data directory without changing it and without its lock: for `trilog inspect` and
- * `trilog verify`. A directory in use changes while it is read: a record may be half written when
- * it is met, a file may be removed between its listing and its opening. A tail that is just being
- * written counts as bytes not synced, and anything else as a fault only if later looks at the same
- * group find it again.
+ * This module reads a data directory without locking or changing it, for `trilog inspect` and
+ * `trilog verify`. A directory that is in use changes while it is read. A record may be half
+ * written, and a file may be removed between being listed and being opened. A tail that is being
+ * written counts as unsynced bytes. Any other problem counts as a fault only if repeated
+ * inspections of the group find it again.
+ *
+ * A start is one run of a server process on a data directory, and the start counter numbers these
+ * runs.
  */
 
 import type { Entry, HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
-import { type Fault, faultOf, isSameFault, noting } from "./corrupt_file.ts";
+import { collectFault, type Fault, isSameFault, toFault } from "./corrupt_file.ts";
 import type { Disk } from "./disk.ts";
-import { type GroupDirectory, listGroups, takeCensus } from "./groups.ts";
+import { compareGroups, type GroupDirectory, listGroups } from "./groups.ts";
 import { type Identity, readIdentity } from "./identity.ts";
 import { readOpened } from "./known_versions.ts";
-import { IDENTITY_FILE, OPENED_FILE, type SegmentPlace, STARTS_FILE } from "./layout.ts";
+import { IDENTITY_FILE, OPENED_FILE, type SegmentId, STARTS_FILE } from "./layout.ts";
 import type { StoredRecord } from "./record.ts";
 import {
   type Depth,
@@ -31,16 +34,18 @@ export type { Fault, SegmentInspection };
 const READ_BYTES = 1024 * 1024;
 
 /**
- * Checks files of a group that the storage layer does not write, or facts beyond its own. Throws
+ * Checks files or properties of a group that the storage layer does not know about. Throws
  * `corrupt` for a fault.
  */
 export type GroupCheck = (disk: Disk, group: GroupDirectory) => void;
 
-/** Checks beyond those of the storage layer; none by default. */
+/** Additional checks beyond those of the storage layer. There are none by default. */
 export interface Checks {
   readonly groups?: readonly GroupCheck[];
-  /** Checks of files beside the groups that the next start creates again: faults are harmless. */
-  readonly helpers?: readonly ((disk: Disk) => void)[];
+  /**
+   * Checks of files outside the groups that the next start recreates. Their faults are harmless.
+   */
+  readonly auxiliaryFiles?: readonly ((disk: Disk) => void)[];
 }
 
 export interface GroupInspection {
@@ -48,9 +53,9 @@ export interface GroupInspection {
   readonly identity: GroupIdentity | null;
   readonly segments: readonly SegmentInspection[];
   readonly snapshots: readonly SnapshotInspection[];
-  /** What the log holds; null where faults hide it. */
+  /** The content of the log, or null if faults prevent reading it. */
   readonly log: LogInspection | null;
-  /** Bytes at the end of the newest segment that never became durable. */
+  /** The number of bytes at the end of the newest segment that never became durable. */
   readonly unsyncedBytes: number;
   readonly faults: readonly Fault[];
 }
@@ -61,9 +66,9 @@ export interface LogInspection {
   readonly firstIndex: Index;
   readonly last: LogId;
   readonly membership: Membership;
-  /** Membership before all entries of the log. */
+  /** The membership before the first entry of the log. */
   readonly baseMembership: Membership;
-  /** Reads the entries that the log has from that index on, committed or not. */
+  /** Reads the log's entries from the given index on, whether or not they are committed. */
   entries(from: Index): Generator<Entry, void, void>;
 }
 
@@ -73,64 +78,70 @@ export interface DirectoryInspection {
   readonly faults: readonly Fault[];
 }
 
-/** Everything about a data directory; every record's checksum is verified on the way. */
+/** Inspects a data directory, and verifies the checksum of every record. */
 export function inspectDirectory(
   disk: Disk,
-  { groups: checks = [], helpers = [] }: Checks = {},
+  { groups: checks = [], auxiliaryFiles = [] }: Checks = {},
   depth: Exclude<Depth, "opening"> = "records",
 ): DirectoryInspection {
   const faults: Fault[] = [];
-  const identity = noting(faults, IDENTITY_FILE, () => readIdentity(disk));
-  if (identity !== null) faults.push(...censusFaults(disk, identity));
-  noting(faults, STARTS_FILE, () => readStartCount(disk, identity?.replicaId ?? ""), true);
-  noting(faults, OPENED_FILE, () => readOpened(disk), true);
-  for (const check of helpers) noting(faults, "", () => check(disk), true);
-  const look = (group: GroupDirectory) => lookAt(disk, group, checks, depth);
+  const identity = collectFault(faults, IDENTITY_FILE, () => readIdentity(disk));
+  if (identity !== null) faults.push(...missingGroupFaults(disk, identity));
+  collectFault(faults, STARTS_FILE, () => readStartCount(disk, identity?.replicaId ?? ""), true);
+  collectFault(faults, OPENED_FILE, () => readOpened(disk), true);
+  for (const check of auxiliaryFiles) collectFault(faults, "", () => check(disk), true);
+  const inspect = (group: GroupDirectory) => inspectOnce(disk, group, checks, depth);
   return {
     identity,
     faults,
-    groups: listGroups(disk).map((group) => inspectGroup(disk, group, look)),
+    groups: listGroups(disk).map((group) => inspectGroup(disk, group, inspect)),
   };
 }
 
-/** Every fault of a data directory: all checksums, snapshots included, and the log's order. */
+/**
+ * Returns every fault in a data directory. Checks all checksums, including those of snapshots, and
+ * the order of the log.
+ */
 export function verifyDirectory(disk: Disk, checks: Checks = {}): Fault[] {
   const { faults, groups } = inspectDirectory(disk, checks, "states");
   return [...faults, ...groups.flatMap((group) => group.faults)];
 }
 
-/** Most looks at a group that is written to meanwhile. */
-const MOST_LOOKS = 5;
+/** The maximum number of inspections of a group that is being written concurrently. */
+const MAX_ATTEMPTS = 5;
 
-/** Looks again while there are faults; those count that every look has found. */
+/**
+ * Repeats the inspection while there are faults. Only faults that every inspection finds are
+ * reported.
+ */
 function inspectGroup(
   disk: Disk,
   group: GroupDirectory,
-  look: (group: GroupDirectory) => GroupInspection,
+  inspect: (group: GroupDirectory) => GroupInspection,
 ): GroupInspection {
-  let found = look(group);
-  for (let looks = 1; looks < MOST_LOOKS && found.faults.length > 0; looks += 1) {
-    const present = listGroups(disk).find(({ number }) => number === group.number);
-    if (present === undefined) return { ...found, faults: [] };
-    const again = look(present);
-    const faults = again.faults.filter((fault) =>
-      found.faults.some((one) => isSameFault(one, fault))
+  let found = inspect(group);
+  for (let attempts = 1; attempts < MAX_ATTEMPTS && found.faults.length > 0; attempts += 1) {
+    const currentGroup = listGroups(disk).find(({ number }) => number === group.number);
+    if (currentGroup === undefined) return { ...found, faults: [] };
+    const reinspection = inspect(currentGroup);
+    const faults = reinspection.faults.filter((fault) =>
+      found.faults.some((earlier) => isSameFault(earlier, fault))
     );
     if (faults.length === found.faults.length) return found;
-    found = { ...again, faults };
+    found = { ...reinspection, faults };
   }
   return found;
 }
 
-function lookAt(
+function inspectOnce(
   disk: Disk,
   group: GroupDirectory,
   checks: readonly GroupCheck[],
   depth: Depth,
 ): GroupInspection {
   const { directory, identity, fault } = group;
-  const faults = fault === null ? [] : [faultOf(fault, directory)];
-  for (const check of checks) noting(faults, directory, () => check(disk, group));
+  const faults = fault === null ? [] : [toFault(fault, directory)];
+  for (const check of checks) collectFault(faults, directory, () => check(disk, group));
   const planner = identity && new RecoveryPlanner({ disk, directory, identity }, depth, faults);
   const plan = planner?.plan() ?? null;
   const log = plan && logOf(plan, new SegmentFiles({ disk, directory, identity: identity! }));
@@ -153,34 +164,39 @@ function logOf({ index, segments, hardState }: RecoveryPlan, files: SegmentFiles
 }
 
 /**
- * Groups that the identity file names and that are not there, and directories of other replicas. A
- * directory that is not named and not foreign may be a creation under way.
+ * Returns faults for listed groups that are missing and for directories of other replicas. An
+ * unlisted directory of this replica is not a fault, because it may still be in the process of
+ * being created.
  */
-function censusFaults(disk: Disk, identity: Identity): Fault[] {
-  const { lost, unnamed } = takeCensus(disk, identity);
+function missingGroupFaults(disk: Disk, identity: Identity): Fault[] {
+  const { lost, unlisted } = compareGroups(disk, identity);
   const faults: Fault[] = [];
   const add = (file: string, problem: string) =>
     faults.push({ file, offset: null, problem, harmless: false });
-  // Damage inside a directory is named with its file by the inspection of the group.
+  // The inspection of the group reports corruption inside a directory, with the file name.
   const absent = lost.filter(({ unreadable }) => !unreadable);
-  // A process that uses the directory may have removed a group since the identity was read.
-  const named = absent.length === 0 ? [] : readIdentity(disk)?.groups ?? [];
+  // A running process may have removed a group since the identity was read.
+  const currentGroups = absent.length === 0 ? [] : readIdentity(disk)?.groups ?? [];
   for (const { number, directory, fault } of absent) {
-    if (named.some((group) => group.number === number)) add(directory, fault.message);
+    if (currentGroups.some((group) => group.number === number)) add(directory, fault.message);
   }
-  for (const { directory, identity: owner } of unnamed) {
+  for (const { directory, identity: owner } of unlisted) {
     if (owner?.replica === undefined || owner.replica === identity.replicaId) continue;
-    add(directory, `${directory} belongs to replica ${owner.replica}, not to this one`);
+    add(
+      directory,
+      `${directory} belongs to replica ${owner.replica}, not to the replica that the ` +
+        "identity file names",
+    );
   }
   return faults;
 }
 
-/** The valid records of one segment in file order, for people to read. */
+/** Yields the valid records of one segment in file order, for display. */
 export function* recordsOf(
   disk: Disk,
   directory: string,
-  place: SegmentPlace,
+  segmentId: SegmentId,
 ): Generator<StoredRecord> {
-  using segment = openSegment({ disk, directory, identity: null }, place);
+  using segment = openSegment({ disk, directory, identity: null }, segmentId);
   yield* recordsIn(segment, segment.file.size(), () => {});
 }

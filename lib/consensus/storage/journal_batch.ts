@@ -1,26 +1,31 @@
 /**
- * One batch of the journal: copies of what was written to many segments, durable with one sync.
- * Little-endian; a batch begins at a multiple of {@link PAGE_BYTES} of its file.
+ * This module encodes journal batches. A batch holds copies of writes to many segments and makes
+ * them durable with one sync. It starts at a multiple of {@link PAGE_BYTES} in its file, and its
+ * numbers are little-endian:
  *
- *   0  u32  CRC-32 of bytes 4 to 39, seeded
- *   4  u32  CRC-32 of byte 40 to the end of the batch, seeded
- *   8  u64  number of the batch, from 1 in each start of the process
- *  16  u64  number of the oldest batch that segments may still need
- *  24  u32  length of the batch in bytes, without the zeros that fill its last page
- *  28  u32  number of its rows
- *  32  u32  number of rows repeated from the batch before
- *  36  u32  zero
- *  40       its rows, the repeated rows, then the bytes of its rows without gaps
+ *      0  u32  CRC-32 of bytes 4 to 39, seeded
+ *      4  u32  CRC-32 of byte 40 to the end of the batch, seeded
+ *      8  u64  number of the batch, from 1 in each start of the process
+ *     16  u64  number of the oldest batch that segments may still need
+ *     24  u32  length of the batch in bytes, without the zeros that fill its last page
+ *     28  u32  number of its rows
+ *     32  u32  number of rows repeated from the previous batch
+ *     36  u32  zero
+ *     40       its rows, the repeated rows, then the data of its rows without gaps
  *
- * A row says where bytes belong:
+ * A row describes one write to a segment:
  *
- *   0  u32  number of the group's directory
- *   4  u32  number of the segment
- *   8  u32  position in the segment
- *  12  u32  length in bytes
+ *      0  u32  number of the group's directory
+ *      4  u32  number of the segment
+ *      8  u32  position in the segment
+ *     12  u32  length in bytes
  *
- * The seed holds the replica, its start, the journal's file and the position in it. So nothing that
- * an earlier start, an earlier lap or another place of the ring left behind passes for a batch.
+ * The checksum seed includes the replica id, the start counter, the journal file and the position
+ * in it. Data from an earlier start or from another position is therefore never mistaken for a
+ * batch. The batch numbers identify data from an earlier lap (a pass over one file) as obsolete.
+ *
+ * A start is one run of a server process on a data directory, and the start counter numbers these
+ * runs.
  */
 
 import { crc32 } from "node:zlib";
@@ -28,38 +33,38 @@ import { utf8, viewOf } from "../../base/bytes.ts";
 import { getUint64, setUint64 } from "./record.ts";
 import type { Start } from "./start_count.ts";
 
-/** Files of the journal, numbered from 1. */
+/** The number of journal files. They are numbered from 1. */
 export const JOURNAL_FILES = 2;
 export const PAGE_BYTES = 4096;
 const HEAD_BYTES = 40;
 const ROW_BYTES = 16;
 
-/** Bytes of one segment that a batch holds. */
+/** The location of one write to a segment. */
 export interface Row {
-  /** Number of the group's directory. */
+  /** The number of the group's directory. */
   readonly directory: number;
-  /** Number of the segment. */
+  /** The number of the segment. */
   readonly segment: number;
   readonly position: number;
   readonly length: number;
 }
 
-/** A row and its bytes. */
-export interface Part extends Row {
+/** A row together with the data that was written. */
+export interface JournaledWrite extends Row {
   readonly bytes: Uint8Array;
 }
 
 export interface Batch {
   readonly number: number;
   readonly oldest: number;
-  /** Where the next batch of the same file begins. */
+  /** The position of the next batch in the same file. */
   readonly end: number;
-  readonly parts: readonly Part[];
-  /** Rows of the batch before, which are known even where that batch has rotted. */
+  readonly parts: readonly JournaledWrite[];
+  /** The rows of the previous batch, so that they are known even if that batch is corrupt. */
   readonly previous: readonly Row[];
 }
 
-/** Seed of the checksums of one file of the journal. */
+/** Returns the checksum seed for one journal file. */
 export function journalSeed({ replicaId, startCounter }: Start, file: number): number {
   return crc32(utf8(`${replicaId}\0journal\0${startCounter}\0${file}`));
 }
@@ -68,32 +73,37 @@ function roundUpToPage(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
 }
 
-/** Bytes that an empty batch takes behind one with these parts, whose rows it repeats. */
-export function sizeAfter(parts: readonly Part[]): number {
+/**
+ * Returns the size of an empty batch that follows a batch with these parts and repeats its rows.
+ */
+export function sizeAfter(parts: readonly JournaledWrite[]): number {
   return roundUpToPage(HEAD_BYTES + parts.length * ROW_BYTES);
 }
 
-/** Builds batches in one buffer, which the next one overwrites. */
+/** Builds batches in one buffer, so each batch overwrites the previous one. */
 export class BatchWriter {
   private bytes = new Uint8Array(64 * 1024);
   private view = viewOf(this.bytes);
-  /** Rows of the last batch that was written. */
+  /** The rows of the last batch that was written. */
   private previous = new Uint8Array(0);
   private rowsEnd = HEAD_BYTES;
 
-  /** Bytes that a batch of `parts` takes in its file. */
-  sizeOf(parts: readonly Part[]): number {
+  /** Returns the size that a batch of `parts` takes in its file. */
+  sizeOf(parts: readonly JournaledWrite[]): number {
     let size = HEAD_BYTES + this.previous.length + parts.length * ROW_BYTES;
     for (const { length } of parts) size += length;
     return roundUpToPage(size);
   }
 
-  /** The batch as whole pages; `seed` is that of the file, `position` the place in it. */
+  /**
+   * Builds a batch, padded to whole pages. `seed` is the file's seed and `position` is the batch's
+   * position in it.
+   */
   build(
-    place: { readonly seed: number; readonly position: number },
+    location: { readonly seed: number; readonly position: number },
     number: number,
     oldest: number,
-    parts: readonly Part[],
+    parts: readonly JournaledWrite[],
   ): Uint8Array {
     const size = this.sizeOf(parts);
     if (size > this.bytes.length) {
@@ -114,19 +124,19 @@ export class BatchWriter {
     this.view.setUint32(28, parts.length, true);
     this.view.setUint32(32, this.previous.length / ROW_BYTES, true);
     this.view.setUint32(36, 0, true);
-    const seed = (place.seed ^ place.position) >>> 0;
+    const seed = (location.seed ^ location.position) >>> 0;
     this.view.setUint32(4, crc32(this.bytes.subarray(HEAD_BYTES, end), seed), true);
     this.view.setUint32(0, crc32(this.bytes.subarray(4, HEAD_BYTES), seed), true);
     this.rowsEnd = rowsEnd;
     return this.bytes.subarray(0, size);
   }
 
-  /** The batch that was built last is in its file: the next one repeats its rows. */
-  written(): void {
+  /** Records that the last built batch was written, so that the next batch repeats its rows. */
+  markWritten(): void {
     this.previous = this.bytes.slice(HEAD_BYTES, this.rowsEnd);
   }
 
-  private addRows(parts: readonly Part[]): number {
+  private addRows(parts: readonly JournaledWrite[]): number {
     let at = HEAD_BYTES;
     for (const { directory, segment, position, length } of parts) {
       this.view.setUint32(at, directory, true);
@@ -140,8 +150,8 @@ export class BatchWriter {
 }
 
 /**
- * Length of the batch whose head begins at `at`, or 0 where there is none. `seed` is that of the
- * file xor the batch's position in it.
+ * Returns the length of the batch whose header starts at `at`, or 0 if there is none. `seed` is the
+ * file's seed xor the batch's position.
  */
 export function batchLength(bytes: Uint8Array, at: number, seed: number): number {
   if (at + HEAD_BYTES > bytes.length) return 0;
@@ -150,7 +160,7 @@ export function batchLength(bytes: Uint8Array, at: number, seed: number): number
   return view.getUint32(at + 24, true);
 }
 
-/** The batch in `bytes`, a view into them, or null where it fails its checksum. */
+/** Decodes the batch in `bytes` without copying, or returns null if its checksum is wrong. */
 export function readBatch(bytes: Uint8Array, position: number, fileSeed: number): Batch | null {
   const seed = (fileSeed ^ position) >>> 0;
   const length = batchLength(bytes, 0, seed);

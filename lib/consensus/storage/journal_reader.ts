@@ -1,10 +1,16 @@
 /**
- * What the journal of one start still holds for segments.
+ * This module reads the data that the journal of one start still holds for segments.
  *
- * Batches are found by their own checksums at every page of the journal's files. The newest one
- * states the oldest that counts; what is older was synced by the segments themselves. A batch was
- * written only after the one before it was durable. So a missing number between the two is rot, and
- * a batch that is torn can only be the one after the newest: it was never acknowledged.
+ * Every page of the journal files is tested for a batch with a valid checksum. The newest batch
+ * names the oldest one that is still needed, and the segments have synced everything older. A batch
+ * is written only after the previous one is durable. A missing number between the oldest and the
+ * newest therefore means corruption. Only the batch after the newest can be torn, and that batch
+ * was never acknowledged.
+ *
+ * The journal holds copies of recent writes to many segments, so that one sync makes them all
+ * durable. A start is one run of a server process on a data directory, and the start counter
+ * numbers these runs. A row is the journal's description of one write: its segment, position and
+ * length.
  */
 
 import type { Disk, DiskFile } from "./disk.ts";
@@ -13,9 +19,9 @@ import {
   type Batch,
   batchLength,
   JOURNAL_FILES,
+  type JournaledWrite,
   journalSeed,
   PAGE_BYTES,
-  type Part,
   readBatch,
   type Row,
 } from "./journal_batch.ts";
@@ -24,10 +30,10 @@ import { corrupt, readOrCorrupt, unlessCorrupt } from "./corrupt_file.ts";
 import type { Start } from "./start_count.ts";
 
 const WINDOW_BYTES = 1024 * 1024;
-const LONGEST_BATCH_BYTES = 1024 * 1024 * 1024;
+const MAX_BATCH_BYTES = 1024 * 1024 * 1024;
 
-/** Where a readable batch lies. */
-interface Found {
+/** The location of a readable batch. */
+interface BatchLocation {
   readonly file: OpenFile;
   readonly position: number;
   readonly number: number;
@@ -41,32 +47,34 @@ interface OpenFile {
   readonly size: number;
 }
 
-/** Bytes that segments may lack, oldest first; and rows whose bytes have rotted in the journal. */
-export type JournalVisit = {
-  readonly part: (part: Part) => void;
+/**
+ * Callbacks for the writes that segments may lack, oldest first. `lost` receives rows whose data is
+ * corrupt in the journal.
+ */
+export type JournalVisitor = {
+  readonly part: (part: JournaledWrite) => void;
   readonly lost: (row: Row) => void;
 };
 
 /**
- * Goes through the journal of `owner` in the order in which it was written. Returns the number of
- * its batches. Throws `unsupported_version`, or `corrupt` where batches have rotted and nothing says
- * any more what was in them.
+ * Visits the journal of `owner` in write order and returns the number of batches. Throws
+ * `unsupported_version`, or `corrupt` if batches are corrupt and their rows cannot be recovered.
  */
-export function readJournal(disk: Disk, owner: Start, visit: JournalVisit): number {
+export function readJournal(disk: Disk, owner: Start, visitor: JournalVisitor): number {
   const files = openFiles(disk, owner);
   try {
-    const found = new Map<number, Found>();
+    const found = new Map<number, BatchLocation>();
     let newest = 0;
-    for (const one of files.values().flatMap(batchesOf)) {
-      found.set(one.number, one);
-      newest = Math.max(newest, one.number);
+    for (const location of files.values().flatMap(batchesOf)) {
+      found.set(location.number, location);
+      newest = Math.max(newest, location.number);
     }
     if (newest === 0) return 0;
     const { oldest } = found.get(newest)!;
     for (let number = oldest; number <= newest; number += 1) {
-      const one = found.get(number);
-      if (one !== undefined) load(one).parts.forEach(visit.part);
-      else rowsBefore(found, number + 1).forEach(visit.lost);
+      const location = found.get(number);
+      if (location !== undefined) load(location).parts.forEach(visitor.part);
+      else rowsBefore(found, number + 1).forEach(visitor.lost);
     }
     return newest - oldest + 1;
   } finally {
@@ -81,14 +89,14 @@ function openFiles(disk: Disk, owner: Start): OpenFile[] {
     if (!disk.exists(path)) continue;
     const file = disk.open(path, "read");
     files.push({ path, file, seed: journalSeed(owner, number), size: file.size() });
-    // Batches have checksums of their own: damage to the preamble alone costs nothing.
+    // Batches have their own checksums, so a corrupt preamble loses nothing.
     unlessCorrupt(() => checkStart(file, Magic.journal, path));
   }
   return files;
 }
 
-/** Every batch that can be read, whatever lies between them. */
-function* batchesOf(file: OpenFile): Generator<Found> {
+/** Yields every readable batch and skips everything in between. */
+function* batchesOf(file: OpenFile): Generator<BatchLocation> {
   let window: Uint8Array = new Uint8Array(0);
   let start = 0;
   for (let position = PAGE_BYTES; position + PAGE_BYTES <= file.size;) {
@@ -112,25 +120,34 @@ function* batchesOf(file: OpenFile): Generator<Found> {
   }
 }
 
-/** A part of the file, fewer bytes at its end; bytes that cannot be read are as good as damaged. */
+/**
+ * Reads part of the file, or fewer bytes at its end. Unreadable bytes are treated like corrupt
+ * ones.
+ */
 function read({ file, path, size }: OpenFile, position: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(Math.min(length, size - position, LONGEST_BATCH_BYTES));
+  const bytes = new Uint8Array(Math.min(length, size - position, MAX_BATCH_BYTES));
   return unlessCorrupt(() => bytes.subarray(0, readOrCorrupt(file, path, position, bytes))) ??
     bytes;
 }
 
-function load({ file, position }: Found): Batch {
+function load({ file, position }: BatchLocation): Batch {
   const head = read(file, position, PAGE_BYTES);
   const length = batchLength(head, 0, (file.seed ^ position) >>> 0);
   const batch = readBatch(read(file, position, length), position, file.seed);
-  if (batch === null) throw corrupt(file.path, position, "a batch reads differently every time");
+  if (batch === null) {
+    throw corrupt(
+      file.path,
+      position,
+      "a batch that was valid failed its checksum when it was read again",
+    );
+  }
   return batch;
 }
 
-/** Rows of the batch before `number`, from the batch of that number. */
-function rowsBefore(found: ReadonlyMap<number, Found>, number: number): readonly Row[] {
+/** Returns the rows of the batch before `number`, from the copy in the batch `number`. */
+function rowsBefore(found: ReadonlyMap<number, BatchLocation>, number: number): readonly Row[] {
   const next = found.get(number);
   if (next !== undefined) return load(next).previous;
-  const later = [...found.values()].find((one) => one.number > number)!;
-  throw corrupt(later.file.path, later.position, `batches ${number - 1} and ${number} have rotted`);
+  const later = [...found.values()].find((location) => location.number > number)!;
+  throw corrupt(later.file.path, later.position, `batches ${number - 1} and ${number} are corrupt`);
 }

@@ -1,53 +1,65 @@
 /**
- * After a start: segments get back what only the journal had made durable. Runs before any log is
- * opened, and leaves the segments as if each had been synced by itself.
+ * This module replays the journal at startup, which restores to the segments the data that only the
+ * journal had made durable. It runs before any log is opened, and leaves the segments as if each
+ * had been synced directly.
  *
- * The bytes are written even where the segment shows them already: after a failed sync the system's
- * cache may show bytes that the disk does not have.
+ * Data is written even if the segment already appears to contain it, because after a failed sync
+ * the page cache may show bytes that are not on the disk.
  *
- * Only the newest segment of a directory may lack bytes: the others were synced before their
- * successors got their names. What belongs to an older segment, or to a directory that is gone, is
- * passed over. A directory's number is not used twice in one start, nor is a segment's in a
- * directory, so a file of the same path is the same file.
+ * Only the newest segment of a directory can lack data, because the others were synced before their
+ * successors got their final names. Writes to an older segment, or to a directory that no longer
+ * exists, are skipped. A directory number is not reused within one start, and a segment number is
+ * not reused within a directory, so a path identifies a file.
  *
- * Afterwards the mark of each log states what is synced. Where the journal has rotted, the mark
- * states what was in the damaged batch as well: a segment that lacks it is then found `corrupt`.
+ * Afterwards, the sync mark of each log records what is synced. If the journal is corrupt, the mark
+ * also covers the data of the corrupt batch, so a segment that lacks that data is reported as
+ * `corrupt`.
  *
- * Crash windows: a replay that is interrupted is done again, from the same journal. Once the next
- * start is counted the journal is empty by its seed, and the segments are synced. On a full disk
- * the journal is removed before the start is counted (start_count.ts).
+ * If a crash interrupts the replay, it is repeated from the same journal. Once the start counter
+ * has been incremented, the checksum seed changes, so the journal counts as empty, and the segments
+ * are synced by then. On a full disk, the journal is removed before the counter is incremented
+ * (start_count.ts).
+ *
+ * The journal holds copies of recent writes to many segments, so that one sync makes them all
+ * durable. A start is one run of a server process on a data directory, and the start counter
+ * numbers these runs. The sync mark is a small file that records how many bytes of the newest
+ * segment are synced. A row is the journal's description of one write: its segment, position and
+ * length.
  */
 
 import { concatBytes } from "../../base/bytes.ts";
 import { DeferredSyncs } from "./deferred_syncs.ts";
 import type { Disk, DiskFile } from "./disk.ts";
-import type { Part, Row } from "./journal_batch.ts";
+import type { JournaledWrite, Row } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import type { StoredGroup } from "./groups.ts";
-import { groupDirectory, segmentPath, type SegmentPlace } from "./layout.ts";
+import { groupDirectory, type SegmentId, segmentPath } from "./layout.ts";
 import { unlessCorrupt } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
 import { readHead } from "./segment.ts";
 import { listSegments } from "./segment_chain.ts";
-import type { GroupIdentity, LogHome } from "./store.ts";
+import type { GroupIdentity, LogDirectory } from "./store.ts";
 import { readSyncMark, SyncMarkFile } from "./sync_mark.ts";
 import type { Start } from "./start_count.ts";
 
-/** Bytes that are collected before they are written. */
-const COLLECTED_BYTES = 16 * 1024 * 1024;
-/** Segments that are synced at the same time. */
-const SYNCED_TOGETHER = 128;
+/** The number of bytes that are buffered before they are written. */
+const BUFFERED_BYTES = 16 * 1024 * 1024;
+/** The number of segments that are synced concurrently. */
+const CONCURRENT_SYNCS = 128;
 
-/** Whose journal it is, and which groups the identity file names. */
+/**
+ * The replica and start counter under which the journal was written, and the groups that the
+ * identity file lists.
+ */
 interface ReplayOwner extends Start {
   readonly cluster: string | null;
   readonly groups: readonly StoredGroup[] | null;
 }
 
 /**
- * Replays the journal of the last start; the caller holds the directory's lock. Throws what
- * {@link readJournal} throws, `disk_full`, or `disk_failed`; it can be repeated until the next start
- * is counted.
+ * Replays the journal of the previous start. The caller must hold the directory's lock. Throws like
+ * {@link readJournal}, or `disk_full` or `disk_failed`. It can be repeated until the start counter
+ * is incremented.
  */
 export function replayJournal(disk: Disk, owner: ReplayOwner): void {
   for (const segment of writeBack(disk, owner)) {
@@ -56,80 +68,84 @@ export function replayJournal(disk: Disk, owner: ReplayOwner): void {
   }
 }
 
-/** The same with many syncs at a time. */
-export async function replayTogether(disk: Disk, owner: ReplayOwner): Promise<void> {
+/** Like {@link replayJournal}, but with concurrent syncs. */
+export async function replayConcurrently(disk: Disk, owner: ReplayOwner): Promise<void> {
   const syncs = new DeferredSyncs(disk);
-  const touched = writeBack(syncs, owner);
-  for (let from = 0; from < touched.length; from += SYNCED_TOGETHER) {
-    const part = touched.slice(from, from + SYNCED_TOGETHER);
+  const modifiedSegments = writeBack(syncs, owner);
+  for (let from = 0; from < modifiedSegments.length; from += CONCURRENT_SYNCS) {
+    const part = modifiedSegments.slice(from, from + CONCURRENT_SYNCS);
     syncs.defer(() => part.forEach((segment) => segment.sync()));
-    await syncs.settle();
+    await syncs.flush();
     for (const segment of part) segment.mark();
   }
 }
 
-/** Writes what the journal has into the segments, which are to be synced then. */
+/** Writes the journal's data into the segments and returns them. The caller must sync them. */
 function writeBack(disk: Disk, owner: ReplayOwner): ReplayedSegment[] {
   const { cluster, groups } = owner;
-  const named = new Map(groups?.map(({ number, group }) => [number, group]));
+  const groupsByNumber = new Map(groups?.map(({ number, group }) => [number, group]));
   const byDirectory = new Map<number, ReplayedSegment | null>();
-  /** The segment that a row belongs to; null where that needs nothing from the journal. */
+  /** Returns the segment of a row, or null if that segment needs nothing from the journal. */
   const segmentOf = ({ directory: number, segment }: Row) => {
     let newest = byDirectory.get(number);
     if (newest === undefined) {
-      const [directory, group] = [groupDirectory(number), named.get(number)];
-      const place = listSegments(disk, directory).at(-1);
+      const [directory, group] = [groupDirectory(number), groupsByNumber.get(number)];
+      const segmentId = listSegments(disk, directory).at(-1);
       const identity = cluster === null || group === undefined ? null : { cluster, group };
-      newest = place === undefined
+      newest = segmentId === undefined
         ? null
-        : new ReplayedSegment({ disk, directory, identity }, place);
+        : new ReplayedSegment({ disk, directory, identity }, segmentId);
       byDirectory.set(number, newest);
     }
-    return newest?.place.number === segment ? newest : null;
+    return newest?.segmentId.number === segment ? newest : null;
   };
-  const touched = () => [...byDirectory.values()].flatMap((one) => one?.end ? [one] : []);
-  let collected = 0;
+  const modifiedSegments = () =>
+    [...byDirectory.values()].flatMap((segment) => segment?.end ? [segment] : []);
+  let bufferedBytes = 0;
   readJournal(disk, owner, {
     part: (part) => {
       segmentOf(part)?.add(part);
-      collected += part.length;
-      if (collected < COLLECTED_BYTES) return;
-      for (const segment of touched()) segment.write();
-      collected = 0;
+      bufferedBytes += part.length;
+      if (bufferedBytes < BUFFERED_BYTES) return;
+      for (const segment of modifiedSegments()) segment.write();
+      bufferedBytes = 0;
     },
-    lost: (row) => segmentOf(row)?.miss(row),
+    lost: (row) => segmentOf(row)?.addLost(row),
   });
-  return touched();
+  return modifiedSegments();
 }
 
 class ReplayedSegment {
-  /** Where the last bytes end that were in the journal. */
+  /** The end position of the last write in the journal. */
   end = 0;
-  private parts: Part[] = [];
+  private parts: JournaledWrite[] = [];
   private file: DiskFile | null = null;
-  private hasRot = false;
+  private hasCorruption = false;
 
-  /** `home` has no identity where only the segment names its group. */
-  constructor(private readonly home: LogHome<GroupIdentity | null>, readonly place: SegmentPlace) {}
+  /** `logDir` has no identity if the group is known only from the segment's header. */
+  constructor(
+    private readonly logDir: LogDirectory<GroupIdentity | null>,
+    readonly segmentId: SegmentId,
+  ) {}
 
-  add(part: Part): void {
+  add(part: JournaledWrite): void {
     this.parts.push(part);
     this.end = Math.max(this.end, part.position + part.length);
   }
 
-  miss({ position, length }: Row): void {
+  addLost({ position, length }: Row): void {
     this.end = Math.max(this.end, position + length);
-    this.hasRot = true;
+    this.hasCorruption = true;
   }
 
-  /** Writes what was collected, parts that follow each other at once. */
+  /** Writes the buffered parts, merging adjacent parts into one write. */
   write(): void {
     const { parts } = this;
     this.parts = [];
     for (let from = 0, to = 1; from < parts.length; from = to, to += 1) {
       while (to < parts.length && follows(parts[to], parts[to - 1])) to += 1;
       const bytes = concatBytes(parts.slice(from, to).map((part) => part.bytes));
-      const reserve = new Reserve(this.home.disk, this.home.directory);
+      const reserve = new Reserve(this.logDir.disk, this.logDir.directory);
       reserve.use(() => this.open().writeAt(parts[from].position, bytes));
     }
   }
@@ -145,26 +161,31 @@ class ReplayedSegment {
   }
 
   private open(): DiskFile {
-    return this.file ??= this.home.disk.open(segmentPath(this.home.directory, this.place), "write");
+    return this.file ??= this.logDir.disk.open(
+      segmentPath(this.logDir.directory, this.segmentId),
+      "write",
+    );
   }
 
-  /** A log whose header or mark cannot be read is judged when it is opened. */
+  /**
+   * Updates the sync mark. An unreadable header or mark is reported later, when the log is opened.
+   */
   mark(): void {
-    const { place } = this;
+    const { segmentId } = this;
     unlessCorrupt(() => {
-      const { cluster, group } = this.home.identity ?? readHead(this.home, place).header;
-      const home = { ...this.home, identity: { cluster, group } };
-      const stated = readSyncMark(home);
-      if (stated?.segment === place.number && stated.bytes >= this.end) return;
-      // Opening the log takes a marked segment's name for durable.
-      if (stated?.segment !== place.number) home.disk.syncDirectory(home.directory);
-      const mark = new SyncMarkFile(home);
-      mark.write(place.number, this.end);
-      if (this.hasRot) mark.sync();
+      const { cluster, group } = this.logDir.identity ?? readHead(this.logDir, segmentId).header;
+      const logDir = { ...this.logDir, identity: { cluster, group } };
+      const storedMark = readSyncMark(logDir);
+      if (storedMark?.segment === segmentId.number && storedMark.bytes >= this.end) return;
+      // Opening the log assumes that the directory entry of a marked segment is durable.
+      if (storedMark?.segment !== segmentId.number) logDir.disk.syncDirectory(logDir.directory);
+      const mark = new SyncMarkFile(logDir);
+      mark.write(segmentId.number, this.end);
+      if (this.hasCorruption) mark.sync();
     });
   }
 }
 
-function follows(part: Part, before: Part): boolean {
+function follows(part: JournaledWrite, before: JournaledWrite): boolean {
   return part.position === before.position + before.length;
 }

@@ -1,39 +1,46 @@
 /**
- * The files of the journal: two that are written in turn, each again from its start when the other
- * one is full. Overwriting allocated space makes a sync cheaper than one of a growing file, so the
- * files grow by zeros, a step at a time, up to their limit or to their share of the disk; after the
- * first lap nothing is allocated any more.
+ * This module manages the two journal files, which are written alternately. When one is full, the
+ * other is overwritten from its start. One pass over a file is called a lap. Syncing overwritten
+ * space is cheaper than syncing a growing file, so the files are extended with zeros in steps, up
+ * to their size limit or their share of the disk. After its first lap, a file needs no more
+ * allocation.
  *
- * One batch is written and synced before the next one is written. A batch that can be read thus
- * proves that all before it were durable.
+ * Each batch is synced before the next one is written, so a readable batch proves that all earlier
+ * ones were durable.
  *
- * The newest batch that can be read says which ones count. So a file is overwritten only when that
- * batch says that nothing in it does: else a write that a power failure cuts off would pass for rot.
+ * The newest readable batch determines which batches are needed. A file is therefore overwritten
+ * only after that batch states that nothing in the file is needed. Otherwise, a write that a power
+ * failure interrupts would look like corruption.
+ *
+ * The journal holds copies of recent writes to many segments, so that one sync makes them all
+ * durable.
  */
 
-import { type Disk, type DiskFile, fits, isDiskFull } from "./disk.ts";
+import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { Magic, preamble } from "./file_format.ts";
 import {
   BatchWriter,
   JOURNAL_FILES,
+  type JournaledWrite,
   journalSeed,
   PAGE_BYTES,
-  type Part,
   sizeAfter,
 } from "./journal_batch.ts";
-import { JOURNAL_DIRECTORY, journalFile, syncNames } from "./layout.ts";
+import { JOURNAL_DIRECTORY, journalFile, syncDirectoryChain } from "./layout.ts";
 import type { Start } from "./start_count.ts";
 
-/** Space that is filled with zeros at a time, and these. */
+/** The step by which a file is extended with zeros. */
 const STEP_BYTES = 1024 * 1024;
 const ZEROS = new Uint8Array(STEP_BYTES);
-/** The journal grows to at most this share of what it has and what is free, half of it each file. */
+/**
+ * The journal uses at most this fraction of its own size plus the free space. Each file gets half.
+ */
 const SHARE_OF_DISK = 1 / 8;
 
 interface RingFile {
   readonly file: DiskFile;
   readonly seed: number;
-  /** Bytes that are allocated. */
+  /** The allocated size of the file. */
   size: number;
 }
 
@@ -42,45 +49,47 @@ export class JournalRing {
   private readonly writer = new BatchWriter();
   private number = 0;
   private position = PAGE_BYTES;
-  /** Number of the first batch of the lap before, and of this one. */
+  /** The numbers of the first batches of the previous and the current lap. */
   private firstOfPrevious = 1;
-  private firstOfThis = 1;
-  /** The oldest batch that counts, as the last one says. */
-  private stated = 1;
-  /** How often a file was begun; the file of a lap is its number modulo {@link JOURNAL_FILES}. */
+  private firstOfCurrent = 1;
+  /** The oldest needed batch, as stated by the last batch that was written. */
+  private recordedOldest = 1;
+  /** The number of the current lap. Its file is the lap number modulo {@link JOURNAL_FILES}. */
   lap = 0;
 
-  /** `fileBytes`: largest size of one file. */
+  /** `fileBytes` is the maximum size of one file. */
   constructor(
     private readonly disk: Disk,
     private readonly owner: Start,
     private readonly fileBytes: number,
-    /** Whether no segment needs the batches of a lap and of those before it any more. */
+    /** Whether no segment needs the batches of this lap or of earlier laps. */
     private readonly isFree: (lap: number) => boolean,
   ) {}
 
   /**
-   * Writes a batch and returns the file whose sync makes it durable. Null: there is no place for it,
-   * since the disk is full or the lap before the last is still needed. Throws `disk_failed`.
+   * Writes a batch and returns the file to sync. Returns null if there is no space, because the
+   * disk is full or the other file is still needed. Throws `disk_failed`.
    */
-  write(parts: readonly Part[]): DiskFile | null {
+  write(parts: readonly JournaledWrite[]): DiskFile | null {
     const size = this.writer.sizeOf(parts);
-    // Room for the empty batch behind this one that `turn` may have to write.
+    // Leave space for the empty batch that `switchFile` may have to write after this one.
     const spare = sizeAfter(parts);
-    const wanted = this.isFree(this.lap - 1) ? size : size + spare;
-    return this.hasRoom(wanted) || this.turn(size + spare) ? this.append(parts) : null;
+    const neededBytes = this.isFree(this.lap - 1) ? size : size + spare;
+    return this.ensureCapacity(neededBytes) || this.switchFile(size + spare)
+      ? this.append(parts)
+      : null;
   }
 
-  private append(parts: readonly Part[]): DiskFile | null {
+  private append(parts: readonly JournaledWrite[]): DiskFile | null {
     const size = this.writer.sizeOf(parts);
     const { file, seed } = this.files[this.lap % JOURNAL_FILES]!;
     const number = this.number + 1;
-    const oldest = this.isFree(this.lap - 1) ? this.firstOfThis : this.firstOfPrevious;
+    const oldest = this.isFree(this.lap - 1) ? this.firstOfCurrent : this.firstOfPrevious;
     const { position } = this;
     const batch = this.writer.build({ seed, position }, number, oldest, parts);
-    if (!fits(() => file.writeAt(position, batch))) return null;
-    this.writer.written();
-    this.stated = oldest;
+    if (!tryWrite(() => file.writeAt(position, batch))) return null;
+    this.writer.markWritten();
+    this.recordedOldest = oldest;
     this.number = number;
     this.position += size;
     return file;
@@ -90,8 +99,8 @@ export class JournalRing {
     for (const entry of this.files) entry?.file.close();
   }
 
-  /** Whether `size` bytes fit into the present file, which grows for them if it may. */
-  private hasRoom(size: number): boolean {
+  /** Whether `size` bytes fit into the current file. Extends the file if necessary and allowed. */
+  private ensureCapacity(size: number): boolean {
     const end = this.position + size;
     const entry = this.files[this.lap % JOURNAL_FILES] ??= this.open(this.lap % JOURNAL_FILES);
     if (entry === null) return false;
@@ -99,19 +108,22 @@ export class JournalRing {
     return true;
   }
 
-  /** Goes on with the other file, if nothing in it is needed, and the last batch says so. */
-  private turn(size: number): boolean {
+  /**
+   * Switches to the other file if nothing in it is needed, after making sure that the last batch
+   * states this.
+   */
+  private switchFile(size: number): boolean {
     if (this.position === PAGE_BYTES || !this.isFree(this.lap - 1)) return false;
-    if (this.stated < this.firstOfThis) {
+    if (this.recordedOldest < this.firstOfCurrent) {
       const file = this.append([]);
       if (file === null) return false;
       file.syncNow();
     }
     this.lap += 1;
     this.position = PAGE_BYTES;
-    this.firstOfPrevious = this.firstOfThis;
-    this.firstOfThis = this.number + 1;
-    return this.hasRoom(size);
+    this.firstOfPrevious = this.firstOfCurrent;
+    this.firstOfCurrent = this.number + 1;
+    return this.ensureCapacity(size);
   }
 
   private open(at: number): RingFile | null {
@@ -119,15 +131,16 @@ export class JournalRing {
     const seed = journalSeed(this.owner, at + 1);
     let file: DiskFile | null = null;
     try {
-      const isThere = this.disk.exists(path);
+      const exists = this.disk.exists(path);
       const first = Math.min(STEP_BYTES, this.fileBytes);
-      if (!isThere && !this.mayHave(first, first)) return null;
+      if (!exists && !this.mayGrow(first, first)) return null;
       this.disk.makeDirectory(JOURNAL_DIRECTORY);
-      file = this.disk.open(path, isThere ? "write" : "create");
+      file = this.disk.open(path, exists ? "write" : "create");
       file.writeAt(0, preamble(Magic.journal));
       file.syncNow();
-      // Also where it is there: what made it may have ended before its name was durable.
-      syncNames(this.disk, JOURNAL_DIRECTORY);
+      // This is needed even for an existing file, whose creator may have died before syncing the
+      // directory.
+      syncDirectoryChain(this.disk, JOURNAL_DIRECTORY);
       if (file.size() > this.fileBytes) file.truncate(this.fileBytes);
       return { file, seed, size: Math.max(file.size(), PAGE_BYTES) };
     } catch (thrown) {
@@ -139,18 +152,18 @@ export class JournalRing {
 
   private extend(entry: RingFile): boolean {
     const size = Math.min(entry.size + STEP_BYTES, this.fileBytes);
-    if (size <= entry.size || !this.mayHave(size, size - entry.size)) return false;
+    if (size <= entry.size || !this.mayGrow(size, size - entry.size)) return false;
     const zeros = ZEROS.subarray(0, size - entry.size);
-    if (!fits(() => entry.file.writeAt(entry.size, zeros))) return false;
+    if (!tryWrite(() => entry.file.writeAt(entry.size, zeros))) return false;
     entry.size = size;
     return true;
   }
 
-  /** Whether a file may have `size` bytes, `more` than it has. */
-  private mayHave(size: number, more: number): boolean {
+  /** Whether a file may grow by `extraBytes` bytes to a size of `size`. */
+  private mayGrow(size: number, extraBytes: number): boolean {
     const free = this.disk.freeBytes();
     if (free === null) return true;
-    const own = this.files.reduce((sum, entry) => sum + (entry?.size ?? 0), 0);
-    return more <= free && size * JOURNAL_FILES <= (own + free) * SHARE_OF_DISK;
+    const journalBytes = this.files.reduce((sum, entry) => sum + (entry?.size ?? 0), 0);
+    return extraBytes <= free && size * JOURNAL_FILES <= (journalBytes + free) * SHARE_OF_DISK;
   }
 }

@@ -1,37 +1,43 @@
 /**
- * A data directory as the next start will find it, without changing it: what only the journal has
- * made durable is shown in the segments. For `trilog inspect` and `trilog verify`.
+ * This module shows a data directory as the next start would find it, without changing it. Data
+ * that only the journal has made durable appears in the segments. `trilog inspect` and `trilog
+ * verify` use this view.
+ *
+ * The journal holds copies of recent writes to many segments, so that one sync makes them all
+ * durable. A start is one run of a server process on a data directory, and the start counter
+ * numbers these runs.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { readIdentity } from "./identity.ts";
-import type { Part } from "./journal_batch.ts";
+import type { JournaledWrite } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import { groupDirectory, parseSegmentPath, segmentPath } from "./layout.ts";
 import { listSegments } from "./segment_chain.ts";
 import { lastStart } from "./start_count.ts";
 
-/** What a journal holds for segments that have not synced it themselves. */
+/** The data that a journal holds for segments that have not synced it. */
 export interface JournalInspection {
   readonly batches: number;
   readonly bytes: number;
-  /** Files of the segments, with the parts that belong into them. */
-  readonly segments: ReadonlyMap<string, readonly Part[]>;
+  /** The journaled writes, by segment path. */
+  readonly segments: ReadonlyMap<string, readonly JournaledWrite[]>;
 }
 
 /**
- * Looks into the journal of the last start. Null where it cannot be read: while a process writes to
- * it, or where it has rotted, which shows in the segments that need it.
+ * Reads the journal of the last start. Returns null if it is unreadable, because a process is
+ * writing to it or because it is corrupt. Corruption then appears in the segments that need the
+ * journal.
  */
 export function inspectJournal(disk: Disk): JournalInspection | null {
-  const segments = new Map<string, Part[]>();
+  const segments = new Map<string, JournaledWrite[]>();
   let bytes = 0;
   try {
     const identity = readIdentity(disk);
     if (identity === null) return null;
     const newest = new Map<number, string | null>();
-    const part = (part: Part) => {
+    const part = (part: JournaledWrite) => {
       const { directory, segment } = part;
       if (!newest.has(directory)) newest.set(directory, newestSegment(disk, directory));
       const path = newest.get(directory)!;
@@ -49,14 +55,17 @@ export function inspectJournal(disk: Disk): JournalInspection | null {
   }
 }
 
-/** Path of the newest segment of a group's directory, the only one that needs the journal, or null. */
+/**
+ * Returns the path of a group's newest segment, which is the only one that needs the journal, or
+ * null.
+ */
 function newestSegment(disk: Disk, directory: number): string | null {
   const path = groupDirectory(directory);
   const newest = listSegments(disk, path).at(-1);
   return newest === undefined ? null : segmentPath(path, newest);
 }
 
-/** The same disk, read only, with the journal's bytes in the segments. */
+/** Returns a read-only view of the disk with the journal's data overlaid on the segments. */
 export function withJournal(disk: Disk): Disk {
   const journal = inspectJournal(disk);
   if (journal === null || journal.segments.size === 0) return disk;
@@ -64,14 +73,14 @@ export function withJournal(disk: Disk): Disk {
   view.open = (path, mode) => {
     const file = disk.open(path, mode);
     const parts = journal.segments.get(path);
-    // A process that uses the directory may have closed the segment, and have written it again since.
+    // A running process may have closed and rewritten the segment in the meantime.
     const needsParts = parts !== undefined && newestSegment(disk, parts[0].directory) === path;
     return needsParts ? overlaid(file, parts) : file;
   };
   return view;
 }
 
-function overlaid(file: DiskFile, parts: readonly Part[]): DiskFile {
+function overlaid(file: DiskFile, parts: readonly JournaledWrite[]): DiskFile {
   const end = parts.reduce((end, { position, length }) => Math.max(end, position + length), 0);
   const overlaid: DiskFile = Object.create(file);
   overlaid.size = () => Math.max(file.size(), end);

@@ -1,95 +1,104 @@
 /**
- * A disk that makes small writes to many segments durable with one sync, by a copy in the journal.
- * The segments themselves are written as ever, but synced later: see DESIGN.md, "The journal".
+ * This module makes small writes to many segments durable with one sync, by copying them to a
+ * journal. The segments are still written immediately, but they are synced later. See "The journal"
+ * in DESIGN.md.
  *
- * Each sync that its users ask for is served in one of two ways. The requests of one turn of the
- * event loop are taken together; where their bytes are few for their number, one batch of the
- * journal holds them all. Large writes are not written twice: their files are synced directly.
+ * The sync requests of one event-loop turn are handled together. If they cover little data per
+ * file, one journal batch holds them all. Large writes are not written twice, and their files are
+ * synced directly.
  *
- * The invariant: a lap of the journal is overwritten only when every segment has been synced by
- * itself since its last bytes went into that lap.
+ * The invariant is that a lap of the journal (one pass over a journal file) is overwritten only
+ * after every segment has been synced directly since its last write went into that lap.
+ *
+ * A write is staged while a copy of it waits in memory for the next journal batch. A direct sync is
+ * a sync of the segment file itself. A start is one run of a server process on a data directory,
+ * and the start counter numbers these runs.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import { type Disk, type DiskFile, isDiskFull } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 import { GroupCommit } from "./group_commit.ts";
-import { JOURNAL_FILES, PAGE_BYTES, type Part } from "./journal_batch.ts";
+import { JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
 import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "./layout.ts";
 import { OpenPaths } from "./open_paths.ts";
 import type { Start } from "./start_count.ts";
 
-/** Bytes of a segment's write up to which the journal takes it. */
-const SMALL_BYTES = 256 * 1024;
-/** The same where it is the only one: a second copy then costs more than it saves. */
-const SMALL_ALONE_BYTES = 16 * 1024;
-/** A segment is synced by itself when it has so many bytes that only the journal has made durable. */
-const MOST_UNSYNCED_BYTES = 4 * 1024 * 1024;
-/** Segments that are synced at the same time to free the journal. */
-const SETTLING_AT_ONCE = 2;
+/** The largest segment write that goes through the journal. */
+const MAX_JOURNALED_BYTES = 256 * 1024;
+/**
+ * The largest write that goes through the journal if only one file is being synced. For a larger
+ * write, the second copy costs more than it saves.
+ */
+const MAX_SINGLE_FILE_JOURNALED_BYTES = 16 * 1024;
+/** A segment is synced directly once this many of its bytes are durable only in the journal. */
+const MAX_UNSYNCED_BYTES = 4 * 1024 * 1024;
+/** The number of segments that are synced concurrently to free the journal. */
+const CONCURRENT_DIRECT_SYNCS = 2;
 
-/** Writes of a turn that wait for the journal, all together, as long as they fit. */
+/** The size of the shared buffer for writes that are waiting for the journal. */
 const STAGING_BYTES = 256 * 1024;
 
-/** An open data directory, as far as its journal is concerned. */
+/** The properties of an open data directory that the journal needs. */
 export interface StoredOwner extends Start {
-  /** Whether the identity file may lack this start. */
+  /** Whether the identity file may not record the current start yet. */
   readonly hasUnstored: boolean;
 }
 
-/** The preamble's page and one for a batch. */
-const LEAST_FILE_BYTES = 2 * PAGE_BYTES;
+/** The minimum file size, which is one page for the preamble and one for a batch. */
+const MIN_FILE_BYTES = 2 * PAGE_BYTES;
 
 export class JournaledDisk extends DiskLayer {
   private owner: StoredOwner | null = null;
   private ring: JournalRing | null = null;
   /** @internal */
   readonly staging = new Staging();
-  private readonly held = new OpenPaths<JournaledFile>();
-  /** Files with bytes that only the journal has made durable. */
-  private readonly dependent = new Set<JournaledFile>();
-  private readonly settling: JournaledFile[] = [];
-  private settlers = 0;
-  /** Files that are to be synced together next, and when they are. */
-  private wanted: JournaledFile[] = [];
+  private readonly openFiles = new OpenPaths<JournaledFile>();
+  /** The files with data that is durable only in the journal. */
+  private readonly dependentFiles = new Set<JournaledFile>();
+  private readonly directSyncQueue: JournaledFile[] = [];
+  private directSyncWorkers = 0;
+  /** The files for the next batch, and the promise for its sync. */
+  private nextBatchFiles: JournaledFile[] = [];
   private next: Promise<void> | null = null;
-  /** A batch is being synced; the next one waits for it. */
+  /** Whether a batch is being synced. The next batch waits for it. */
   private busy = false;
   private onFree: (() => void) | null = null;
-  /** The journal's sync has failed: the system may have forgotten what it holds. */
+  /** The error of a failed journal sync, after which the journal's data may be lost. */
   private failure: unknown = null;
   private readonly fileBytes: number;
 
-  /** `journalBytes`: largest size of the journal; 0: there is none. */
+  /** `journalBytes` is the maximum size of the journal, or 0 to disable it. */
   constructor(disk: Disk, journalBytes: number) {
     super(disk);
     this.fileBytes = Math.floor(journalBytes / JOURNAL_FILES / PAGE_BYTES) * PAGE_BYTES;
   }
 
   /**
-   * Begins a journal for this start of the data directory. Before that every sync is a direct one.
-   * The journal of the start before must have been replayed.
+   * Starts a journal for this start of the data directory. Until then, every sync is direct. The
+   * previous journal must have been replayed.
    */
   begin(owner: StoredOwner): void {
-    if (this.fileBytes >= LEAST_FILE_BYTES) this.owner = owner;
+    if (this.fileBytes >= MIN_FILE_BYTES) this.owner = owner;
   }
 
   /**
-   * The journal identifies a segment by its path, and needs only the newest one of a directory: so files
-   * are synced by themselves before they move, and before a newer segment gets its name.
+   * The journal identifies a segment by its path and covers only the newest segment of a directory.
+   * Files are therefore synced directly before they are renamed, and before a newer segment gets
+   * its final name.
    */
   override rename(from: string, to: string): void {
     const newer = parseSegmentPath(to);
-    const older = newer === null ? [] : this.held.under(groupDirectory(newer.directory));
+    const older = newer === null ? [] : this.openFiles.under(groupDirectory(newer.directory));
     for (const file of older) {
-      if (file.segment !== null && file.segment.segment < newer!.segment) file.settleNow();
+      if (file.segment !== null && file.segment.segment < newer!.segment) file.syncDirectlyNow();
     }
-    const moved = this.held.under(from);
-    for (const file of moved) file.settleNow();
+    const moved = this.openFiles.under(from);
+    for (const file of moved) file.syncDirectlyNow();
     this.disk.rename(from, to);
     for (const file of moved) {
-      this.held.move(file, from, to);
+      this.openFiles.move(file, from, to);
       file.segment = parseSegmentPath(file.path);
     }
   }
@@ -97,14 +106,15 @@ export class JournaledDisk extends DiskLayer {
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
     const file = this.disk.open(path, mode);
     if (mode === "read" || !path.includes(".segment")) return file;
-    const journaled = new JournaledFile(this, file, path);
-    this.held.add(journaled);
-    return journaled;
+    const journaledFile = new JournaledFile(this, file, path);
+    this.openFiles.add(journaledFile);
+    return journaledFile;
   }
 
   /**
-   * @internal Whether there is a journal. A start that a full disk has counted outside the identity
-   * file has none before it is stored there: the next start must find out to which start the batches belong.
+   * @internal Whether the journal is in use. If the disk was too full to store this start's counter
+   * in the identity file, the journal stays off until the counter is stored. The next start needs
+   * that counter to recognize the batches.
    */
   get isJournaling(): boolean {
     if (this.ring !== null) return true;
@@ -115,9 +125,12 @@ export class JournaledDisk extends DiskLayer {
     return true;
   }
 
-  /** @internal Resolves when what the file has staged is durable, with others of this turn. */
-  syncTogether(file: JournaledFile): Promise<void> {
-    this.wanted.push(file);
+  /**
+   * @internal Resolves when the file's staged writes are durable. They share a batch with other
+   * files of this turn.
+   */
+  syncViaJournal(file: JournaledFile): Promise<void> {
+    this.nextBatchFiles.push(file);
     this.next ??= this.whenFree().then(() => this.flush());
     return this.next;
   }
@@ -128,21 +141,23 @@ export class JournaledDisk extends DiskLayer {
   }
 
   private async flush(): Promise<void> {
-    const files = this.wanted;
-    this.wanted = [];
+    const files = this.nextBatchFiles;
+    this.nextBatchFiles = [];
     this.next = null;
     const journal = this.writeBatch(files);
     if (journal === null) {
-      await Promise.all(files.map((file) => file.syncItself()));
+      await Promise.all(files.map((file) => file.syncDirectly()));
       return;
     }
     this.busy = true;
     const synced = this.syncJournal(journal);
-    for (const file of files) file.underWay = synced;
+    for (const file of files) file.journalSyncInFlight = synced;
     try {
       await synced;
     } finally {
-      for (const file of files) if (file.underWay === synced) file.underWay = null;
+      for (const file of files) {
+        if (file.journalSyncInFlight === synced) file.journalSyncInFlight = null;
+      }
       this.busy = false;
       this.onFree?.();
       this.onFree = null;
@@ -158,8 +173,9 @@ export class JournaledDisk extends DiskLayer {
   }
 
   /**
-   * After a failed sync the next one would report success for bytes that are gone. One that was not
-   * tried for want of a descriptor ends the journal too: its files have nothing staged any more.
+   * Marks the journal as permanently failed, because the next sync would report success for lost
+   * data. This also applies if the sync was skipped for lack of a file descriptor, because the
+   * files have already released their staged writes.
    */
   private fail(thrown: unknown): unknown {
     const message = "Cannot use log: the journal could not be synced";
@@ -168,92 +184,105 @@ export class JournaledDisk extends DiskLayer {
     return this.failure;
   }
 
-  /** @internal The same at once; false: the journal cannot take it now. */
-  syncTogetherNow(file: JournaledFile): boolean {
+  /**
+   * @internal Syncs through the journal synchronously. Returns false if the journal cannot take the
+   * writes now.
+   */
+  syncViaJournalNow(file: JournaledFile): boolean {
     if (this.busy) return false;
     const journal = this.writeBatch([file]);
     this.orFail(() => journal?.syncNow());
     return journal !== null;
   }
 
-  private orFail<T>(act: () => T): T {
+  private orFail<T>(operation: () => T): T {
     try {
-      return act();
+      return operation();
     } catch (thrown) {
       throw this.fail(thrown);
     }
   }
 
-  /** Puts what the files have staged into the journal; null: they are to be synced directly. */
+  /**
+   * Writes the files' staged data to the journal. Returns null if the files must be synced
+   * directly.
+   */
   private writeBatch(files: readonly JournaledFile[]): DiskFile | null {
     if (this.failure !== null) throw this.failure;
     const parts = files.flatMap((file) => file.staged);
     if (parts.length === 0) return null;
     const size = parts.reduce((sum, { length }) => sum + length, 0);
     const isAlone = files.length === 1;
-    if (size > (isAlone ? SMALL_ALONE_BYTES : files.length * SMALL_BYTES)) return null;
+    if (size > (isAlone ? MAX_SINGLE_FILE_JOURNALED_BYTES : files.length * MAX_JOURNALED_BYTES)) {
+      return null;
+    }
     const { ring } = this;
     const lapBefore = ring!.lap;
     const journal = this.orFail(() => ring!.write(parts));
-    if (ring!.lap !== lapBefore) this.settleOlder(ring!.lap);
+    if (ring!.lap !== lapBefore) this.syncOlderLaps(ring!.lap);
     if (journal === null) return null;
     for (const file of files) {
-      // Another sync, or its end, may have come before this one.
+      // The file may have been synced or closed in the meantime.
       if (file.staged.length === 0) continue;
-      file.journaled(ring!.lap);
-      this.dependent.add(file);
-      if (file.unsyncedBytes > MOST_UNSYNCED_BYTES) this.settleLater(file);
+      file.markJournaled(ring!.lap);
+      this.dependentFiles.add(file);
+      if (file.unsyncedBytes > MAX_UNSYNCED_BYTES) this.queueDirectSync(file);
     }
     return journal;
   }
 
   private isFree(lap: number): boolean {
     if (lap <= this.freeLap) return true;
-    for (const file of this.dependent) if (file.lap !== null && file.lap <= lap) return false;
+    for (const file of this.dependentFiles) if (file.lap !== null && file.lap <= lap) return false;
     this.freeLap = lap;
     return true;
   }
   private freeLap = -1;
 
-  /** Syncs in the background what the laps before `lap` hold. */
-  private settleOlder(lap: number): void {
-    for (const file of this.dependent) {
-      if (file.lap !== null && file.lap < lap) this.settleLater(file);
+  /** Syncs, in the background, the segments that depend on laps before `lap`. */
+  private syncOlderLaps(lap: number): void {
+    for (const file of this.dependentFiles) {
+      if (file.lap !== null && file.lap < lap) this.queueDirectSync(file);
     }
   }
 
-  private settleLater(file: JournaledFile): void {
-    if (file.isSettling) return;
-    file.isSettling = true;
-    this.settling.push(file);
-    if (this.settlers < SETTLING_AT_ONCE) void this.settle();
+  private queueDirectSync(file: JournaledFile): void {
+    if (file.isQueuedForSync) return;
+    file.isQueuedForSync = true;
+    this.directSyncQueue.push(file);
+    if (this.directSyncWorkers < CONCURRENT_DIRECT_SYNCS) void this.releaseJournal();
   }
 
-  private async settle(): Promise<void> {
-    this.settlers += 1;
-    for (let file = this.settling.shift(); file !== undefined; file = this.settling.shift()) {
-      file.isSettling = false;
-      // A failure is kept by the file: its log hears of it with the next sync.
-      await file.settle().catch(() => {});
+  private async releaseJournal(): Promise<void> {
+    this.directSyncWorkers += 1;
+    for (
+      let file = this.directSyncQueue.shift();
+      file !== undefined;
+      file = this.directSyncQueue.shift()
+    ) {
+      file.isQueuedForSync = false;
+      // The file remembers a failure and reports it to its log at the next sync.
+      await file.releaseJournal().catch(() => {});
     }
-    this.settlers -= 1;
+    this.directSyncWorkers -= 1;
   }
 
   /** @internal */
-  independent(file: JournaledFile): void {
-    this.dependent.delete(file);
+  removeDependent(file: JournaledFile): void {
+    this.dependentFiles.delete(file);
   }
 
-  /** @internal A file that could not be synced when it was closed keeps its lap from being used. */
+  /** @internal A file that could not be synced when it was closed prevents the reuse of its lap. */
   closed(file: JournaledFile): void {
-    this.held.delete(file);
-    if (file.lap === null) this.dependent.delete(file);
+    this.openFiles.delete(file);
+    if (file.lap === null) this.dependentFiles.delete(file);
   }
 }
 
 /**
- * Copies of what waits for the journal. They share one buffer, which is used again when none is left:
- * a new buffer for each would cost more than the copy, and have garbage collected all the time.
+ * Holds copies of the writes that are waiting for the journal. They share one buffer, which is
+ * reused once all copies are released. A new buffer per write would cost more than the copying and
+ * cause constant garbage collection.
  */
 class Staging {
   private buffer: Uint8Array | null = null;
@@ -271,7 +300,7 @@ class Staging {
     return copy;
   }
 
-  /** So many copies are needed no more. */
+  /** Releases this many copies. */
   release(copies: number): void {
     this.copies -= copies;
     if (this.copies === 0) this.used = 0;
@@ -281,22 +310,22 @@ class Staging {
 /** A segment that is open for writing. */
 class JournaledFile extends FileLayer {
   segment: SegmentPath | null;
-  /** What was written and is neither synced nor in the journal. */
-  staged: Part[] = [];
-  /** Oldest lap of the journal that this file needs; null: none. */
+  /** The writes that are neither synced nor in the journal. */
+  staged: JournaledWrite[] = [];
+  /** The oldest journal lap that this file needs, or null if it needs none. */
   lap: number | null = null;
-  /** Oldest lap that it needs for what was written after the last sync of its own began. */
-  private laterLap: number | null = null;
-  /** Bytes that only the journal has made durable, about. */
+  /** The oldest lap that the file needs for writes made after its last direct sync started. */
+  private lapSinceDirectSync: number | null = null;
+  /** The approximate number of bytes that are durable only in the journal. */
   unsyncedBytes = 0;
-  isSettling = false;
-  /** The sync of the journal that makes the last bytes durable, while it lasts. */
-  underWay: Promise<void> | null = null;
+  isQueuedForSync = false;
+  /** The journal sync in flight that covers the file's latest writes. */
+  journalSyncInFlight: Promise<void> | null = null;
   private writes = 0;
-  /** The last write that only a direct sync can make durable. */
-  private lastLoose = 0;
+  /** The number of the last write that only a direct sync can make durable. */
+  private lastUnjournaledWrite = 0;
   private syncedWrites = 0;
-  private readonly own = new GroupCommit(() => this.syncFile());
+  private readonly directSyncs = new GroupCommit(() => this.syncFile());
 
   constructor(private readonly disk: JournaledDisk, file: DiskFile, public path: string) {
     super(file);
@@ -307,8 +336,9 @@ class JournaledFile extends FileLayer {
     this.file.writeAt(position, bytes);
     this.writes += 1;
     const { segment } = this;
-    const isSmall = segment !== null && this.disk.isJournaling && bytes.length <= SMALL_BYTES;
-    if (!isSmall || this.isLoose) this.lastLoose = this.writes;
+    const isSmall = segment !== null && this.disk.isJournaling &&
+      bytes.length <= MAX_JOURNALED_BYTES;
+    if (!isSmall || this.needsDirectSync) this.lastUnjournaledWrite = this.writes;
     else {
       const { directory, segment: number } = segment;
       const copy = this.disk.staging.copy(bytes);
@@ -319,25 +349,27 @@ class JournaledFile extends FileLayer {
   override truncate(size: number): void {
     this.file.truncate(size);
     this.writes += 1;
-    this.lastLoose = this.writes;
+    this.lastUnjournaledWrite = this.writes;
   }
 
   override async sync(): Promise<void> {
-    this.own.check();
-    if (this.isLoose) await this.syncItself();
-    else if (this.staged.length > 0) await this.disk.syncTogether(this);
-    else await this.underWay;
+    this.directSyncs.check();
+    if (this.needsDirectSync) await this.syncDirectly();
+    else if (this.staged.length > 0) await this.disk.syncViaJournal(this);
+    else await this.journalSyncInFlight;
   }
 
   override syncNow(): void {
-    this.own.check();
-    if (!this.isLoose && this.staged.length === 0 && this.underWay === null) return;
-    if (this.isLoose || !this.disk.syncTogetherNow(this)) this.settleNow();
+    this.directSyncs.check();
+    if (!this.needsDirectSync && this.staged.length === 0 && this.journalSyncInFlight === null) {
+      return;
+    }
+    if (this.needsDirectSync || !this.disk.syncViaJournalNow(this)) this.syncDirectlyNow();
   }
 
   override close(): void {
     try {
-      if (this.lap !== null) this.settleNow();
+      if (this.lap !== null) this.syncDirectlyNow();
       this.unstage();
     } finally {
       this.disk.closed(this);
@@ -345,66 +377,66 @@ class JournaledFile extends FileLayer {
     }
   }
 
-  /** What is staged is in the journal, or needs it no more. */
+  /** Releases the staged writes, which are in the journal or no longer need it. */
   private unstage(): void {
     this.disk.staging.release(this.staged.length);
     this.staged = [];
   }
 
-  /** Whether some bytes can be made durable by a direct sync only. */
-  private get isLoose(): boolean {
-    return this.lastLoose > this.syncedWrites;
+  /** Whether some writes can be made durable only by a direct sync. */
+  private get needsDirectSync(): boolean {
+    return this.lastUnjournaledWrite > this.syncedWrites;
   }
 
-  /** What was staged went into a lap of the journal. */
-  journaled(lap: number): void {
+  /** Records that the staged writes went into a lap of the journal. */
+  markJournaled(lap: number): void {
     this.lap ??= lap;
-    this.laterLap ??= lap;
+    this.lapSinceDirectSync ??= lap;
     for (const { length } of this.staged) this.unsyncedBytes += length;
     this.unstage();
   }
 
-  /** Makes everything durable without the journal. */
-  syncItself(): Promise<void> {
+  /** Syncs the file directly, without the journal. */
+  syncDirectly(): Promise<void> {
     if (this.staged.length > 0) {
       this.unstage();
-      this.lastLoose = this.writes;
+      this.lastUnjournaledWrite = this.writes;
     }
-    return this.own.sync();
+    return this.directSyncs.sync();
   }
 
-  /** Makes durable without the journal what the journal holds. */
-  settle(): Promise<void> {
-    return this.lap === null ? Promise.resolve() : this.own.sync();
+  /** Syncs the file directly if it depends on the journal. */
+  releaseJournal(): Promise<void> {
+    return this.lap === null ? Promise.resolve() : this.directSyncs.sync();
   }
 
-  /** The same for everything, at once. */
-  settleNow(): void {
-    if (this.lap === null && !this.isLoose && this.staged.length === 0) return;
-    this.own.check();
+  /** Syncs all writes directly and synchronously. */
+  syncDirectlyNow(): void {
+    if (this.lap === null && !this.needsDirectSync && this.staged.length === 0) return;
+    this.directSyncs.check();
     try {
       this.file.syncNow();
     } catch (thrown) {
-      // Without a descriptor for it nothing was tried, and nothing is lost.
-      throw isDiskFull(thrown) ? thrown : this.own.poison(thrown);
+      // Without a file descriptor, the sync was not attempted and nothing is lost.
+      throw isDiskFull(thrown) ? thrown : this.directSyncs.poison(thrown);
     }
     this.unstage();
     this.syncedWrites = this.writes;
-    this.laterLap = null;
-    this.settled();
+    this.lapSinceDirectSync = null;
+    this.afterDirectSync();
   }
 
   private async syncFile(): Promise<void> {
     const { writes } = this;
-    this.laterLap = null;
+    this.lapSinceDirectSync = null;
     await this.file.sync();
     this.syncedWrites = Math.max(this.syncedWrites, writes);
-    this.settled();
+    this.afterDirectSync();
   }
 
-  private settled(): void {
-    this.lap = this.laterLap;
+  private afterDirectSync(): void {
+    this.lap = this.lapSinceDirectSync;
     this.unsyncedBytes = 0;
-    if (this.lap === null) this.disk.independent(this);
+    if (this.lap === null) this.disk.removeDependent(this);
   }
 }

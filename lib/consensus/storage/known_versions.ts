@@ -1,31 +1,35 @@
 /**
- * A start looks at all version numbers of a data directory before it writes anything. So one that
- * is refused leaves the directory as it was, for the trilog that can open it.
+ * This module checks all format versions in a data directory before a start writes anything. A
+ * refused start therefore leaves the directory unchanged for a trilog that can open it.
  *
- * With thousands of groups that takes seconds. The file `opened` spares them where the last start
- * was one of a trilog with the same formats:
+ * With thousands of groups, the check takes seconds. The file `opened` allows skipping it if the
+ * previous start was by a trilog with the same formats:
  *
- *   0  preamble, length and checksum as in every small file (file_format.ts)
- *  24  u64  start counter
- *  32  u32  CRC-32 of the replica id
- *  36  u32  format version
- *  40  u32  highest level
+ *      0  preamble, length and checksum as in every small file (file_format.ts)
+ *     24  u64  start counter
+ *     32  u32  CRC-32 of the replica id
+ *     36  u32  format version
+ *     40  u32  highest feature level
  *
- * It is written when its start is counted durably, and never synced: without it all is looked at.
+ * The file is written after the start counter is durable. It is never synced, because losing it
+ * only causes a full check.
+ *
+ * A start is one run of a server process on a data directory, and the start counter numbers these
+ * runs.
  */
 
 import { crc32 } from "node:zlib";
 import { equalBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
-import { type Disk, fits, withFile } from "./disk.ts";
+import { type Disk, tryWrite, withFile } from "./disk.ts";
 import { checkStart, encodeChecked, FORMAT_VERSION, Magic, readChecked } from "./file_format.ts";
 import { type GroupDirectory, listGroups } from "./groups.ts";
 import {
+  HOSTING_FILE,
   IDENTITY_FILE,
   joinPath,
   JOURNAL_DIRECTORY,
-  NOTES_FILE,
   OPENED_FILE,
   parseSnapshotName,
   STARTS_FILE,
@@ -35,27 +39,27 @@ import { setUint64 } from "./record.ts";
 import { BLOCK_BYTES, openSnapshotFile } from "./snapshot_format.ts";
 import type { Start } from "./start_count.ts";
 
-/** Whether the last start was one of this trilog, or of one with the same formats. Throws `corrupt`. */
-export function wasOpenedHere(disk: Disk, start: Start): boolean {
+/** Whether the previous start was by a trilog with the same formats. Throws `corrupt`. */
+export function wasOpenedWithSameFormats(disk: Disk, start: Start): boolean {
   const stored = readOpened(disk);
-  return stored !== null && equalBytes(stored, statementOf(start));
+  return stored !== null && equalBytes(stored, openedPayload(start));
 }
 
-/** What the file says; null where there is none. Throws `corrupt`. */
+/** Returns the payload of the `opened` file, or null if there is none. Throws `corrupt`. */
 export function readOpened(disk: Disk): Uint8Array | null {
   return disk.exists(OPENED_FILE) ? readChecked(disk, OPENED_FILE, Magic.opened, 0) : null;
 }
 
-/** Notes that everything here is known. */
-export function noteOpened(disk: Disk, start: Start): void {
-  const content = encodeChecked(Magic.opened, 0, statementOf(start));
-  fits(() => {
+/** Records that all format versions in the directory are supported. */
+export function writeOpened(disk: Disk, start: Start): void {
+  const content = encodeChecked(Magic.opened, 0, openedPayload(start));
+  tryWrite(() => {
     disk.remove(OPENED_FILE);
     withFile(disk, OPENED_FILE, "create", (file) => file.writeAt(0, content));
   });
 }
 
-function statementOf({ replicaId, startCounter }: Start): Uint8Array {
+function openedPayload({ replicaId, startCounter }: Start): Uint8Array {
   const bytes = new Uint8Array(20);
   const view = viewOf(bytes);
   setUint64(view, 0, startCounter);
@@ -65,12 +69,14 @@ function statementOf({ replicaId, startCounter }: Start): Uint8Array {
   return bytes;
 }
 
-/** Throws `unsupported_version` where this state cannot be restored; reads no more than needed. */
+/**
+ * Throws `unsupported_version` if the state cannot be restored. It reads only as much as necessary.
+ */
 export type RequireKnownState = (parts: Iterable<Uint8Array>) => void;
 
 /**
- * Throws `unsupported_version` where the directory holds anything that is not known here. What
- * cannot be read is judged when it is opened.
+ * Throws `unsupported_version` if the directory contains anything that this build does not support.
+ * Unreadable files are reported later, when they are opened.
  */
 export function requireKnownVersions(
   disk: Disk,
@@ -79,7 +85,7 @@ export function requireKnownVersions(
   const journal = disk.list(JOURNAL_DIRECTORY).map((name) => joinPath(JOURNAL_DIRECTORY, name));
   for (const path of [IDENTITY_FILE, STARTS_FILE, ...journal]) checkFile(disk, path);
   for (const group of listGroups(disk)) {
-    for (const name of [NOTES_FILE, SYNC_MARK_FILE]) {
+    for (const name of [HOSTING_FILE, SYNC_MARK_FILE]) {
       checkFile(disk, joinPath(group.directory, name));
     }
     unlessUnreadable(() => {

@@ -1,23 +1,23 @@
 /**
- * Where things lie in a data directory. Names given by people never become paths: groups are
- * numbered directories, and their files hold the group's name.
+ * This module defines the layout of a data directory. User-supplied names never become paths.
+ * Groups have numbered directories, and the group's name is stored inside their files.
  *
- *   lock                                     held by the process that uses the directory
- *   identity                                 see identity.ts
- *   starts                                   its start counter once more (start_count.ts)
- *   opened                                   who opened all of this last (known_versions.ts)
- *   journal/1, journal/2                     copies of what segments have not synced (journal_batch.ts)
- *   groups/00000001/                         one per group
- *     00000002-0000000000000042.segment      running number, first index
- *     00000002.index                         of a closed segment; can be rebuilt
- *     0000000000000041-0000000000000003.snapshot   last index, its term
- *     hosting                                a broker's notes on the replica (hosting_notes.ts)
- *     synced                                 how far the newest segment is synced (sync_mark.ts)
- *     reserve, spare                         space for a full disk (reserve.ts)
- *     set-aside/                             bytes that recovery took out, for people to look at
- *   set-aside-00000001/                      an identity's whole content after rot (identity.ts)
+ *     lock                                 locked by the process that uses the directory
+ *     identity                             see identity.ts
+ *     starts                               a second copy of the start counter (start_count.ts)
+ *     opened                               the formats of the last start (known_versions.ts)
+ *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
+ *     groups/00000001/                     one directory per Raft group
+ *       00000002-0000000000000042.segment  segment number and first index
+ *       00000002.index                     the index of a closed segment; can be rebuilt
+ *       0000000000000041-0000000000000003.snapshot   last index and its term
+ *       hosting                            a broker's replica metadata (replica_manifest.ts)
+ *       synced                             the synced length of the newest segment (sync_mark.ts)
+ *       reserve, spare                     space reserved for a full disk (reserve.ts)
+ *       set-aside/                         bytes that recovery removed, kept for inspection
+ *     set-aside-00000001/                  the content of a corrupt directory (identity.ts)
  *
- * A name that ends in `.tmp` is a file that was never finished.
+ * A name that ends in `.tmp` belongs to an unfinished file.
  */
 
 import type { Index, LogId } from "../raft/types.ts";
@@ -32,7 +32,7 @@ export const JOURNAL_DIRECTORY = "journal";
 export const RESERVE_FILE = "reserve";
 export const SPARE_FILE = "spare";
 export const SYNC_MARK_FILE = "synced";
-export const NOTES_FILE = "hosting";
+export const HOSTING_FILE = "hosting";
 export const SET_ASIDE_DIRECTORY = "set-aside";
 export const TEMPORARY_SUFFIX = ".tmp";
 
@@ -51,13 +51,13 @@ export function segmentName(number: number, first: Index): string {
   return `${digits(number, NUMBER_DIGITS)}-${digits(first, INDEX_DIGITS)}.segment`;
 }
 
-/** A segment file, as its name says. */
-export interface SegmentPlace {
+/** The segment number and first index, which make up the name of a segment file. */
+export interface SegmentId {
   readonly number: number;
   readonly first: Index;
 }
 
-export function segmentPath(directory: string, { number, first }: SegmentPlace): string {
+export function segmentPath(directory: string, { number, first }: SegmentId): string {
   return joinPath(directory, segmentName(number, first));
 }
 
@@ -69,8 +69,8 @@ export function snapshotName(last: LogId): string {
   return `${digits(last.index, INDEX_DIGITS)}-${digits(last.term, INDEX_DIGITS)}.snapshot`;
 }
 
-/** Number and first index of a segment file's name; null for any other name. */
-export function parseSegmentName(name: string): SegmentPlace | null {
+/** Parses a segment file name. Returns null for any other name. */
+export function parseSegmentName(name: string): SegmentId | null {
   const match = /^(\d{8,})-(\d{16})\.segment$/.exec(name);
   return match === null ? null : { number: Number(match[1]), first: Number(match[2]) };
 }
@@ -85,7 +85,7 @@ export function parseSnapshotName(name: string): LogId | null {
   return match === null ? null : { index: Number(match[1]), term: Number(match[2]) };
 }
 
-/** Numbers of the group directories, ascending. */
+/** Returns the numbers of the group directories in ascending order. */
 export function groupNumbers(disk: Disk): number[] {
   return disk.list(GROUPS_DIRECTORY).filter((name) => /^\d{8,}$/.test(name)).map(Number);
 }
@@ -94,31 +94,33 @@ export function groupDirectory(number: number): string {
   return joinPath(GROUPS_DIRECTORY, digits(number, NUMBER_DIGITS));
 }
 
-/** Path of a file of the journal, numbered from 1. */
+/** Returns the path of a journal file. They are numbered from 1. */
 export function journalFile(number: number): string {
   return joinPath(JOURNAL_DIRECTORY, String(number));
 }
 
-/** Which segment of which group directory a path names. */
+/** The directory number and segment number in a segment's path. */
 export interface SegmentPath {
   readonly directory: number;
   readonly segment: number;
 }
 
-/** Null for any other path, that of an unfinished segment included. */
+/**
+ * Parses a segment path. Returns null for any other path, including that of an unfinished segment.
+ */
 export function parseSegmentPath(path: string): SegmentPath | null {
   const match = /^groups\/(\d{8,})\/(\d{8,})-\d{16}\.segment$/.exec(path);
   return match === null ? null : { directory: Number(match[1]), segment: Number(match[2]) };
 }
 
-/** Makes a directory and its parents, and makes them durable. */
+/** Creates a directory and its parents durably. */
 export function makeDurableDirectory(disk: Disk, path: string): void {
   disk.makeDirectory(path);
-  syncNames(disk, path);
+  syncDirectoryChain(disk, path);
 }
 
-/** Makes the names in a directory durable, and those that lead to it. */
-export function syncNames(disk: Disk, path: string): void {
+/** Syncs a directory and all its ancestors. */
+export function syncDirectoryChain(disk: Disk, path: string): void {
   const parts = path.split("/");
   for (let depth = parts.length; depth > 0; depth -= 1) {
     disk.syncDirectory(parts.slice(0, depth).join("/"));
@@ -126,12 +128,18 @@ export function syncNames(disk: Disk, path: string): void {
   disk.syncDirectory("");
 }
 
-/** The newest set-aside directory in the data directory's root; undefined where there is none. */
+/**
+ * Returns the newest set-aside directory in the root of the data directory, or undefined if there
+ * is none.
+ */
 export function lastSetAsideDirectory(disk: Disk): string | undefined {
   return disk.list("").findLast((name) => /^set-aside-\d+$/.test(name));
 }
 
-/** The name of the next one: behind all others, of which an operator may have removed some. */
+/**
+ * Returns the name for the next set-aside directory. It follows the highest number, because an
+ * operator may have removed some.
+ */
 export function nextSetAsideDirectory(disk: Disk): string {
   const last = Number(lastSetAsideDirectory(disk)?.slice("set-aside-".length) ?? 0);
   return `set-aside-${digits(last + 1, NUMBER_DIGITS)}`;

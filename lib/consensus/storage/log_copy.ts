@@ -1,56 +1,61 @@
 /**
- * Copies a log into another group, in which it goes on with another membership: what recovery with
- * loss is made of. Indexes and terms stay, so that whatever refers to them stays right. Of the old
- * group's memberships only the levels mean something in the new one.
+ * This module copies a log into a new Raft group with a different membership, which is the basis of
+ * unclean recovery. Indexes and terms are preserved, so references to them stay valid. Of the old
+ * group's memberships, only the feature levels are kept.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
-import { atLevel, decodeMembership, encodeMembership } from "../raft/membership.ts";
+import { decodeMembership, encodeMembership, withLevel } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Membership, type Term } from "../raft/types.ts";
 import type { LogStore } from "./store.ts";
 
-export interface LogSuccession {
-  /** Members of the group that the log goes on in; the copy must have been opened with it. */
+export interface CopyLogOptions {
+  /** The membership of the new group. The target log must have been opened with it. */
   readonly membership: Membership;
-  /** The next leader's term is above this one, and above all terms of the log. */
+  /** The next leader's term will be above this term and above all terms in the log. */
   readonly term: Term;
-  /** Commands that follow the last entry. */
+  /** Commands to append after the last entry. */
   readonly commands: readonly Uint8Array[];
-  /** Called between parts, so that a large log does not keep the process from other work. */
-  readonly pause: () => Promise<void>;
+  /** Called between chunks, so that a large log does not block other work. */
+  readonly yieldNow: () => Promise<void>;
 }
 
 const PART_BYTES = 1024 * 1024;
 
-/** What the copy of `from` is to be opened with: `membership` at the level that the log begins with. */
+/**
+ * Returns the membership with which to open the copy of `from`. It is `membership` at the log's
+ * initial feature level.
+ */
 export function firstMembership(from: LogStore, membership: Membership): Membership {
-  return atLevel(membership, levelOf(from.recovered.baseMembership));
+  return withLevel(membership, levelOf(from.recovered.baseMembership));
 }
 
-/** Fills the empty log `to` with all that `from` holds, durably. Throws what the stores throw. */
+/** Durably copies all of `from` into the empty log `to`. Errors of the stores are passed on. */
 export async function copyLog(
   from: LogStore,
   to: LogStore,
-  succession: LogSuccession,
+  options: CopyLogOptions,
 ): Promise<void> {
-  const { commands, pause } = succession;
-  const membership = firstMembership(from, succession.membership);
+  const { commands, yieldNow } = options;
+  const membership = firstMembership(from, options.membership);
   const { hardState, snapshot, last, lastTimeMs } = from.recovered;
-  const term = Math.max(hardState.term, succession.term, last.term);
+  const term = Math.max(hardState.term, options.term, last.term);
   const base = snapshot?.last.index ?? 0;
-  const present = { term, vote: null, commit: base };
+  const newHardState = { term, vote: null, commit: base };
   if (snapshot !== null) {
-    await copySnapshot(from, to, snapshot.last.index, membership, pause);
-    to.adoptSnapshot({ ...snapshot, membership }, present);
-  } else to.append(present, []);
-  // A trim that was interrupted has left entries before the log's base.
+    await copySnapshot(from, to, snapshot.last.index, membership, yieldNow);
+    to.adoptSnapshot({ ...snapshot, membership }, newHardState);
+  } else to.append(newHardState, []);
+  // An interrupted trim may have left entries before the log's base.
   for (let next = Math.max(from.firstIndex(), base + 1); next <= last.index;) {
     const entries = from.read(next, PART_BYTES);
-    to.append(null, entries.map((entry) => succeeding(entry, membership)));
+    to.append(null, entries.map((entry) => convertEntry(entry, membership)));
     next += entries.length;
     await to.sync();
-    await pause();
+    await yieldNow();
   }
   const index = last.index + 1;
   const added = commands.map((data, at): Entry => {
@@ -60,13 +65,16 @@ export async function copyLog(
   await to.sync();
 }
 
-/** Commands keep the level in which they were carried out. */
-function succeeding(entry: Entry, membership: Membership): Entry {
+/**
+ * Converts an entry for the new group, so that each command keeps the feature level at which it was
+ * applied.
+ */
+function convertEntry(entry: Entry, membership: Membership): Entry {
   if (entry.kind !== EntryKind.membership) return entry;
   const level = levelOf(decodeMembership(entry.data));
   return level === FIRST_LEVEL
     ? { ...entry, kind: EntryKind.noop, data: EMPTY_BYTES }
-    : { ...entry, data: encodeMembership(atLevel(membership, level)) };
+    : { ...entry, data: encodeMembership(withLevel(membership, level)) };
 }
 
 async function copySnapshot(
@@ -74,14 +82,14 @@ async function copySnapshot(
   to: LogStore,
   index: number,
   membership: Membership,
-  pause: () => Promise<void>,
+  yieldNow: () => Promise<void>,
 ): Promise<void> {
   using reader = from.openSnapshot(index)!;
   const writer = to.beginSnapshot({ ...reader.meta, membership });
   try {
     for (const part of reader.parts(PART_BYTES)) {
       writer.write(part);
-      await pause();
+      await yieldNow();
     }
     writer.commit();
   } finally {

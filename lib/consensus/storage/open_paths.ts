@@ -1,8 +1,8 @@
-/** Open files by path, so that a change of one name does not look at thousands of files. */
+/** This module indexes open files by path, so that a rename need not scan thousands of files. */
 
 export class OpenPaths<File extends { path: string }> {
   private readonly files = new Set<File>();
-  /** By the path of each file and of every directory above it. */
+  /** The files, keyed by their own path and by that of every ancestor directory. */
   private readonly byPath = new Map<string, Set<File>>();
 
   get size(): number {
@@ -27,14 +27,14 @@ export class OpenPaths<File extends { path: string }> {
     }
   }
 
-  /** Gives a file that is `from` or lies below it its path after a rename. */
+  /** Updates the path of a file at or below `from` after a rename. */
   move(file: File, from: string, to: string): void {
     this.delete(file);
     file.path = to + file.path.slice(from.length);
     this.add(file);
   }
 
-  /** The files with this path, and those below it. */
+  /** Returns the files at or below this path. */
   under(path: string): File[] {
     return [...this.byPath.get(path) ?? []];
   }

@@ -1,13 +1,13 @@
 /**
- * A disk that keeps only so many files open at a time, whatever number its users hold: thousands of
- * partitions have a segment each and few descriptors between them. The least recently used file is
- * closed, without notice to its user, and opened again by its next call.
+ * This module limits the number of open file descriptors, regardless of how many files its callers
+ * hold. Thousands of partitions, each with an open segment, can thus share few descriptors. The
+ * least recently used file is closed transparently and is reopened on its next use.
  *
- * Only a file whose writes are synced is closed, since a system may forget a failed write-back of a
- * file that nothing has open. Where all files have unsynced writes, the least recently used one is synced first. A
- * sync in the background takes a second descriptor while it lasts; a quarter of the number may be
- * used so, and further syncs wait for the disk. A file that was removed, or replaced under its name,
- * stays open: it could not be found again.
+ * A file is closed only when its writes are synced, because the operating system may not report a
+ * failed write-back for a file that nobody has open. If all files have unsynced writes, the least
+ * recently used one is synced first. A background sync needs a second descriptor while it runs. At
+ * most a quarter of the capacity is used for this, and further syncs are synchronous. A file that
+ * was removed or replaced stays open, because it could not be reopened.
  */
 
 import {
@@ -21,28 +21,29 @@ import { DiskLayer } from "./disk_layer.ts";
 import { OpenPaths } from "./open_paths.ts";
 
 export class PooledDisk extends DiskLayer {
-  /** Files that have a descriptor, least recently used first. */
+  /** The files that have a descriptor, least recently used first. */
   private readonly inUse = new Set<PooledFile>();
-  /** Files that were opened and not closed by their users. */
-  private readonly held = new OpenPaths<PooledFile>();
+  /** The files that callers have opened and not yet closed. */
+  private readonly callerFiles = new OpenPaths<PooledFile>();
   private newest: PooledFile | null = null;
-  /** Syncs in the background. */
+  /** The number of background syncs in flight. */
   private syncs = 0;
-  private isCrowded = false;
+  private isOverCapacity = false;
 
   /**
-   * `capacity`: files that are open at a time, at least 1. `onCrowded` is called once, when more
-   * are in use: from then on some are closed and opened again all the time.
+   * `capacity` is the maximum number of open descriptors, at least 1. `onOverCapacity` is called once,
+   * when callers first hold more files than that. From then on, files are frequently closed and
+   * reopened.
    */
   constructor(
     disk: Disk,
     private readonly capacity: number,
-    private readonly onCrowded: () => void = () => {},
+    private readonly onOverCapacity: () => void = () => {},
   ) {
     super(disk);
   }
 
-  /** Descriptors that are taken just now. */
+  /** The number of descriptors in use. */
   get descriptors(): number {
     return this.inUse.size + this.syncs;
   }
@@ -59,18 +60,20 @@ export class PooledDisk extends DiskLayer {
   override rename(from: string, to: string): void {
     this.keepOpen(to);
     this.disk.rename(from, to);
-    for (const file of this.held.under(from)) if (!file.isNameless) this.held.move(file, from, to);
+    for (const file of this.callerFiles.under(from)) {
+      if (!file.isUnlinked) this.callerFiles.move(file, from, to);
+    }
   }
 
   override syncDirectory(path: string): void {
     this.withDescriptor(() => this.disk.syncDirectory(path));
   }
 
-  /** So many at a time as may be synced in the background. */
+  /** Syncs the directories in groups of at most a quarter of the capacity. */
   override async syncDirectories(paths: readonly string[]): Promise<void> {
-    const most = Math.max(1, Math.floor(this.capacity / 4));
-    for (let from = 0; from < paths.length; from += most) {
-      const part = paths.slice(from, from + most);
+    const groupSize = Math.max(1, Math.floor(this.capacity / 4));
+    for (let from = 0; from < paths.length; from += groupSize) {
+      const part = paths.slice(from, from + groupSize);
       try {
         await this.disk.syncDirectories(part);
       } catch (thrown) {
@@ -82,16 +85,16 @@ export class PooledDisk extends DiskLayer {
 
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
     const file = new PooledFile(this, path, mode);
-    this.held.add(file);
+    this.callerFiles.add(file);
     try {
-      file.ready();
+      file.ensureOpen();
     } catch (thrown) {
-      this.held.delete(file);
+      this.callerFiles.delete(file);
       throw thrown;
     }
-    if (this.held.size > this.capacity && !this.isCrowded) {
-      this.isCrowded = true;
-      this.onCrowded();
+    if (this.callerFiles.size > this.capacity && !this.isOverCapacity) {
+      this.isOverCapacity = true;
+      this.onOverCapacity();
     }
     return file;
   }
@@ -102,58 +105,64 @@ export class PooledDisk extends DiskLayer {
 
   /** @internal */
   openInner(path: string, mode: "read" | "write" | "create"): DiskFile {
-    while (this.descriptors >= this.capacity && this.closeOne());
+    while (this.descriptors >= this.capacity && this.closeLeastRecentlyUsed());
     return this.withDescriptor(() => this.disk.open(path, mode));
   }
 
-  /** @internal Notes that `file` is used, now the last one to be closed. */
-  used(file: PooledFile): void {
+  /** @internal Marks `file` as the most recently used. */
+  touch(file: PooledFile): void {
     if (this.newest === file) return;
     this.inUse.delete(file);
     this.inUse.add(file);
     this.newest = file;
   }
 
-  /** @internal Syncs a file in the background, or at once where too many others are. */
+  /**
+   * @internal Syncs a file in the background, or synchronously if too many background syncs are
+   * running.
+   */
   async sync(file: DiskFile): Promise<void> {
     if (this.syncs * 4 >= this.capacity) return file.syncNow();
     this.syncs += 1;
     try {
-      while (this.descriptors > this.capacity && this.closeOne());
+      while (this.descriptors > this.capacity && this.closeLeastRecentlyUsed());
       await file.sync();
     } finally {
       this.syncs -= 1;
     }
   }
 
-  /** @internal `held`: its user goes on with it. */
-  closed(file: PooledFile, held: boolean): void {
+  /**
+   * @internal Records that the file's descriptor was closed. `isStillOpen` is true if only the pool
+   * closed the descriptor and the caller still uses the file.
+   */
+  closed(file: PooledFile, isStillOpen: boolean): void {
     this.inUse.delete(file);
-    if (!held) this.held.delete(file);
+    if (!isStillOpen) this.callerFiles.delete(file);
     if (this.newest === file) this.newest = null;
   }
 
-  /** Makes room where the process has no descriptor left. */
-  private withDescriptor<T>(act: () => T): T {
+  /** Runs an operation, closing other files and retrying if the process runs out of descriptors. */
+  private withDescriptor<T>(operation: () => T): T {
     for (;;) {
       try {
-        return act();
+        return operation();
       } catch (thrown) {
-        if (!(thrown instanceof NoDescriptorError) || !this.closeOne()) throw thrown;
+        if (!(thrown instanceof NoDescriptorError) || !this.closeLeastRecentlyUsed()) throw thrown;
       }
     }
   }
 
-  /** Closes the least recently used file; false where none can be closed. */
-  private closeOne(): boolean {
+  /** Closes the least recently used file. Returns false if no file can be closed. */
+  private closeLeastRecentlyUsed(): boolean {
     const idle = () => this.inUse.values().filter((file) => !file.isBusy);
     const file = idle().find((file) => !file.isUnsynced) ?? idle().next().value;
-    file?.rest();
+    file?.releaseDescriptor();
     return file !== undefined;
   }
 
   private keepOpen(path: string): void {
-    for (const file of this.held.under(path)) file.keepOpen();
+    for (const file of this.callerFiles.under(path)) file.keepOpen();
   }
 }
 
@@ -161,10 +170,10 @@ class PooledFile implements DiskFile {
   private inner: DiskFile | null = null;
   isUnsynced: boolean;
   private syncing = 0;
-  /** Its name is not its own any more. */
-  isNameless = false;
+  /** Whether the file was removed or replaced, so that its path no longer refers to it. */
+  isUnlinked = false;
   private writes = 0;
-  /** A sync failed that no caller waited for: every later call throws its error. */
+  /** The error of a sync that no caller waited for. Every later call throws it. */
   private failure: FailedSyncError | null = null;
   private closed = false;
 
@@ -173,27 +182,30 @@ class PooledFile implements DiskFile {
     public path: string,
     private mode: "read" | "write" | "create",
   ) {
-    // An older file may have unsynced writes of its last user.
+    // An existing file may have unsynced writes from its previous user.
     this.isUnsynced = mode !== "read";
   }
 
   get isBusy(): boolean {
-    return this.syncing > 0 || this.isNameless;
+    return this.syncing > 0 || this.isUnlinked;
   }
 
-  /** The open file. Throws what opening throws, or what a sync has failed with. */
-  ready(): DiskFile {
+  /**
+   * Returns the open file, reopening it if necessary. Throws if opening fails or an earlier sync
+   * has failed.
+   */
+  ensureOpen(): DiskFile {
     if (this.failure !== null) throw this.failure;
     if (this.inner === null) {
       this.inner = this.pool.openInner(this.path, this.mode);
       if (this.mode === "create") this.mode = "write";
     }
-    this.pool.used(this);
+    this.pool.touch(this);
     return this.inner;
   }
 
-  /** Gives its descriptor up until it is used again. */
-  rest(): void {
+  /** Closes the descriptor until the file is used again. */
+  releaseDescriptor(): void {
     const { inner } = this;
     this.inner = null;
     this.pool.closed(this, true);
@@ -208,29 +220,29 @@ class PooledFile implements DiskFile {
   }
 
   keepOpen(): void {
-    if (this.isNameless) return;
-    this.ready();
-    this.isNameless = true;
+    if (this.isUnlinked) return;
+    this.ensureOpen();
+    this.isUnlinked = true;
   }
 
   size(): number {
-    return this.ready().size();
+    return this.ensureOpen().size();
   }
 
   readAt(position: number, into: Uint8Array): number {
-    return this.ready().readAt(position, into);
+    return this.ensureOpen().readAt(position, into);
   }
 
   writeAt(position: number, bytes: Uint8Array): void {
-    this.readyToWrite().writeAt(position, bytes);
+    this.ensureOpenForWrite().writeAt(position, bytes);
   }
 
   truncate(size: number): void {
-    this.readyToWrite().truncate(size);
+    this.ensureOpenForWrite().truncate(size);
   }
 
-  private readyToWrite(): DiskFile {
-    const inner = this.ready();
+  private ensureOpenForWrite(): DiskFile {
+    const inner = this.ensureOpen();
     this.isUnsynced = true;
     this.writes += 1;
     return inner;
@@ -238,7 +250,7 @@ class PooledFile implements DiskFile {
 
   async sync(): Promise<void> {
     if (this.failure === null && !this.isUnsynced) return;
-    const inner = this.ready();
+    const inner = this.ensureOpen();
     const { writes } = this;
     this.syncing += 1;
     try {
@@ -251,7 +263,7 @@ class PooledFile implements DiskFile {
 
   syncNow(): void {
     if (this.failure === null && !this.isUnsynced) return;
-    this.ready().syncNow();
+    this.ensureOpen().syncNow();
     this.isUnsynced = false;
   }
 

@@ -1,25 +1,28 @@
 /**
- * A record of a segment file: a header of 40 bytes and a payload, little-endian.
+ * This module reads and writes the records of a segment file. A record has a 40-byte little-endian
+ * header and a payload:
  *
- *   0  u32  CRC-32 over bytes 4 to the end of the payload, seeded (see {@link checksumSeed})
- *   4  u32  payload length in bytes
- *   8  u8   kind (see {@link RecordKind})
- *   9  u8   entry: its entry kind; hard state: 1 if the payload names a vote; else 0
- *  10  u8   bytes behind the payload that only fill a gap, which the payload's length includes
- *  11  u8   zero
- *  12  u32  bytes of this file that were known to be synced when the record was written
- *  16  u64  entry: index; hard state: commit; header: first index; base: its last index
- *  24  u64  term
- *  32  f64  entry and base: timeMs; emptied entries: that of the last one; else 0
- *  40       payload: data of the entry; vote; header or base as MessagePack; number of emptied
- *           entries (u32; none for a single one)
+ *      0  u32  CRC-32 over bytes 4 to the end of the payload, seeded (see {@link checksumSeed})
+ *      4  u32  payload length in bytes
+ *      8  u8   kind (see {@link RecordKind})
+ *      9  u8   entry: its entry kind; hard state: 1 if the payload names a vote; otherwise 0
+ *     10  u8   number of padding bytes after the payload, included in the payload length
+ *     11  u8   zero
+ *     12  u32  bytes of this file that were known to be synced when the record was written
+ *     16  u64  entry: index; hard state: commit; header: first index; base: its last index
+ *     24  u64  term
+ *     32  f64  entry and base: timeMs; emptied entries: timeMs of the last one; otherwise 0
+ *     40       payload: the entry's data; the vote; a header or base as MessagePack; or the
+ *              number of emptied entries (u32; omitted for a single entry)
  *
- * Emptied entries have lost their commands: releases emptied those that a later one made up for.
- * Index and term stay, so nothing changes for Raft. Two logs may thus differ in the data of an
- * entry, but only where one has none.
+ * An emptied entry has lost its command, because an earlier release discarded commands that a later
+ * command had superseded. Its index and term remain, so Raft is not affected. Two logs can
+ * therefore differ in an entry's data, but only if one of them has none.
  *
- * The checksum's seed holds cluster, group and segment number, and the record's own position is
- * mixed in, so that a record in another's place fails as surely as a damaged one.
+ * The checksum seed includes the cluster, group and segment number, and the record's position is
+ * mixed in. A misplaced record therefore fails its checksum just like a corrupt one.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
 import { crc32 } from "node:zlib";
@@ -33,18 +36,18 @@ import type { GroupIdentity } from "./store.ts";
 
 export const RECORD_HEADER_BYTES = 40;
 
-/** The numbers are stored: never reuse one. */
+/** The kinds of record. The numbers are stored, so never reuse one. */
 export const RecordKind = {
-  /** First record of a segment. */
+  /** The first record of a segment. */
   header: 1,
   entry: 2,
-  /** Term, vote and commit. */
+  /** The term, vote and commit index. */
   hardState: 3,
-  /** Carries nothing but the synced position. */
+  /** A record that carries only the synced position. */
   marker: 4,
-  /** The log now begins after this snapshot. */
+  /** Records that the log now starts after this snapshot. */
   base: 5,
-  /** Entries of one term, from `index` on, that are `EntryKind.emptied`. */
+  /** A run of `EntryKind.emptied` entries of one term, starting at `index`. */
   emptied: 6,
 } as const;
 export type RecordKind = typeof RecordKind[keyof typeof RecordKind];
@@ -64,20 +67,23 @@ export interface RecordFields {
 }
 
 export interface StoredRecord extends RecordFields {
-  /** Where it starts in its file, and where the next one does. */
+  /** The record's start position in its file, and the start of the next record. */
   readonly position: number;
   readonly end: number;
   readonly synced: number;
 }
 
-/** How many entries a record holds. */
+/** Returns the number of entries in a record. */
 export function countOf({ kind, payload }: RecordFields): number {
   if (kind === RecordKind.entry) return 1;
   if (kind !== RecordKind.emptied) return 0;
   return payload.length === 0 ? 1 : viewOf(payload).getUint32(0, true);
 }
 
-/** The record of `count` emptied entries from `index` on, the last one stamped `timeMs`. */
+/**
+ * Returns the record for `count` emptied entries from `index` on. `timeMs` is the timestamp of the
+ * last one.
+ */
 export function emptiedRecord(
   { index, term, timeMs }: Pick<RecordFields, "index" | "term" | "timeMs">,
   count: number,
@@ -87,12 +93,14 @@ export function emptiedRecord(
   return { kind: RecordKind.emptied, entryKind: 0, index, term, timeMs, payload };
 }
 
-/** Length of the payload by a record's header alone, which may be damaged. */
+/** Returns the payload length from a record's header, which is unverified and may be corrupt. */
 export function claimedPayloadBytes(header: Uint8Array): number {
   return Math.max(0, viewOf(header).getUint32(4, true) - header[10]);
 }
 
-/** Seed of all checksums of one segment (or, with another `part`, of another file of the group). */
+/**
+ * Returns the checksum seed for a segment, or for another file of the group that `part` identifies.
+ */
 export function checksumSeed(
   identity: Pick<GroupIdentity, "cluster" | "group">,
   part: number | string,
@@ -104,9 +112,9 @@ function checksum(bytes: Uint8Array, at: number, end: number, seed: number, posi
   return crc32(bytes.subarray(at + 4, end), (seed ^ position) >>> 0);
 }
 
-const SCRATCH_KEPT_BYTES = 4 * 1024 * 1024;
+const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
 
-/** Collects the records of one write in one buffer, which is reused by the next. */
+/** Collects the records of one write in a buffer that the next write reuses. */
 export class RecordWriter {
   private bytes = new Uint8Array(4096);
   private view = viewOf(this.bytes);
@@ -115,7 +123,9 @@ export class RecordWriter {
   private position = 0;
   private synced = 0;
 
-  /** Starts a write at `position` of a segment of which `synced` bytes are known to be synced. */
+  /**
+   * Starts a write at `position` in a segment whose first `synced` bytes are known to be synced.
+   */
   start(seed: number, position: number, synced: number): this {
     this.seed = seed;
     this.position = position;
@@ -124,12 +134,15 @@ export class RecordWriter {
     return this;
   }
 
-  /** Position of the next record. */
+  /** The position of the next record. */
   get end(): number {
     return this.position + this.length;
   }
 
-  /** `filling`: bytes behind the payload that belong to no record, fewer than a header has. */
+  /**
+   * Adds a record. `padding` is the number of padding bytes after the payload, and must be less
+   * than the header size.
+   */
   add(
     kind: RecordKind,
     entryKind: number,
@@ -137,24 +150,24 @@ export class RecordWriter {
     term: number,
     timeMs: number,
     payload: Uint8Array,
-    filling = 0,
+    padding = 0,
   ): void {
     const at = this.length;
-    const end = at + RECORD_HEADER_BYTES + payload.length + filling;
+    const end = at + RECORD_HEADER_BYTES + payload.length + padding;
     assert(this.position + end < TWO_32, "a segment stays below 4 GiB");
     if (end > this.bytes.length) this.grow(end);
     const view = this.view;
-    view.setUint32(at + 4, payload.length + filling, true);
+    view.setUint32(at + 4, payload.length + padding, true);
     view.setUint8(at + 8, kind);
     view.setUint8(at + 9, entryKind);
-    view.setUint8(at + 10, filling);
+    view.setUint8(at + 10, padding);
     view.setUint8(at + 11, 0);
     view.setUint32(at + 12, this.synced, true);
     setUint64(view, at + 16, index);
     setUint64(view, at + 24, term);
     view.setFloat64(at + 32, timeMs, true);
     this.bytes.set(payload, at + RECORD_HEADER_BYTES);
-    if (filling > 0) this.bytes.fill(0, end - filling, end);
+    if (padding > 0) this.bytes.fill(0, end - padding, end);
     view.setUint32(at, checksum(this.bytes, at, end, this.seed, this.position + at), true);
     this.length = end;
   }
@@ -163,14 +176,14 @@ export class RecordWriter {
     this.add(kind, entryKind, index, term, timeMs, payload);
   }
 
-  /** The bytes of the write: a view that the next `start` overwrites. */
+  /** Returns the bytes of the write as a view, which the next `start` overwrites. */
   finish(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Gives a buffer back that one large write has blown up. */
+  /** Frees the buffer if a large write has enlarged it. */
   release(): void {
-    if (this.bytes.length <= SCRATCH_KEPT_BYTES) return;
+    if (this.bytes.length <= MAX_RETAINED_BUFFER_BYTES) return;
     this.bytes = new Uint8Array(4096);
     this.view = viewOf(this.bytes);
   }
@@ -199,8 +212,8 @@ export function getUint64(view: DataView, at: number): number {
 }
 
 /**
- * Reads records of one file through a window. Windows are never written again, so payloads are
- * views into them, not copies.
+ * Reads the records of one file through a buffered window. A window is never overwritten, so
+ * payloads are returned as views of it.
  */
 export class RecordReader {
   private window: Uint8Array = new Uint8Array(0);
@@ -211,13 +224,13 @@ export class RecordReader {
     private readonly file: Pick<ReadableFile, "readAt">,
     private readonly name: string,
     private readonly seed: number,
-    /** Where the file, or the part of it that counts, ends. */
+    /** The end of the file, or of its valid part. */
     readonly limit: number,
-    /** How much is read at once, at least. */
+    /** The minimum size of one read. */
     public windowBytes: number,
   ) {}
 
-  /** The record at `position`, or null where the bytes there are not one. */
+  /** Returns the record at `position`, or null if the bytes there are not a valid record. */
   at(position: number): StoredRecord | null {
     if (!this.load(position, RECORD_HEADER_BYTES)) return null;
     if (!this.plausible(position - this.start)) return null;
@@ -243,8 +256,8 @@ export class RecordReader {
   }
 
   /**
-   * The first valid record that starts at or after `from`, found by trying every position. Holds
-   * all bytes from there on in memory; a search of the whole file takes time linear in its length.
+   * Returns the first valid record at or after `from` by trying every position. It loads the rest
+   * of the file into memory, and takes time linear in the file's length.
    */
   find(from: number): StoredRecord | null {
     if (from + RECORD_HEADER_BYTES > this.limit) return null;
@@ -262,7 +275,7 @@ export class RecordReader {
   }
   private search: RecordSearch | null = null;
 
-  /** Cheap checks that most positions fail, before a checksum is computed. */
+  /** Performs cheap checks that rule out most positions before a checksum is computed. */
   private plausible(at: number): boolean {
     const kind = this.window[at + 8];
     return kind >= 1 && kind <= HIGHEST_RECORD_KIND &&
@@ -274,16 +287,16 @@ export class RecordReader {
       this.start + at + RECORD_HEADER_BYTES + this.view.getUint32(at + 4, true) <= this.limit;
   }
 
-  /** Makes `length` bytes from `position` available; false where the file ends before. */
+  /** Loads `length` bytes at `position` into the window. Returns false if the file is too short. */
   private load(position: number, length: number): boolean {
     if (position + length > this.limit) return false;
     const inside = position >= this.start &&
       position + length <= this.start + this.window.length;
     if (inside) return true;
-    const wanted = Math.min(Math.max(length, this.windowBytes), this.limit - position);
-    const window = acquireBytes(wanted);
+    const readBytes = Math.min(Math.max(length, this.windowBytes), this.limit - position);
+    const window = acquireBytes(readBytes);
     const count = readOrCorrupt(this.file, this.name, position, window);
-    this.window = count === wanted ? window : window.subarray(0, count);
+    this.window = count === readBytes ? window : window.subarray(0, count);
     this.view = viewOf(this.window);
     this.start = position;
     return count >= length;

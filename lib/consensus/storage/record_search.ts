@@ -1,9 +1,10 @@
 /**
- * Looks for records at every position of some bytes, in time linear in their number whatever they
- * hold. Payloads may be shaped like record headers that claim long payloads; a checksum computed
- * over each claim would be quadratic. CRC-32 is linear over GF(2), so the checksum of any stretch
- * follows from two others: `C(a, b) = P(b) xor P(a) * x^(8 (b - a))`, where `P(n)` is the checksum
- * of the first `n` bytes. One pass keeps that of every 64th position.
+ * This module supports searching for records at every position of a buffer in linear time,
+ * regardless of its content. Payloads can look like record headers with a large length field, and
+ * computing a checksum for each such header would take quadratic time. CRC-32 is linear over GF(2),
+ * so the checksum of any range follows from two prefix checksums:
+ * `C(a, b) = P(b) xor P(a) * x^(8 (b - a))`, where `P(n)` is the checksum of the first `n` bytes.
+ * A single pass stores `P(n)` for every 64th position.
  *
  * Source: M. Adler, zlib `crc32_combine`.
  */
@@ -16,18 +17,18 @@ const ONE = 0x80000000;
 const SPACING_BYTES = 64;
 const LOW_BITS = 12;
 
-/** Product of two polynomials modulo that of CRC-32. */
+/** Multiplies two polynomials modulo the CRC-32 polynomial. */
 function multiply(left: number, right: number): number {
   let product = 0;
   let factor = right;
-  for (let rest = left; rest !== 0; rest <<= 1) {
-    if (rest < 0) product ^= factor;
+  for (let remainingBits = left; remainingBits !== 0; remainingBits <<= 1) {
+    if (remainingBits < 0) product ^= factor;
     factor = (factor & 1) === 1 ? (factor >>> 1) ^ POLYNOMIAL : factor >>> 1;
   }
   return product;
 }
 
-/** `count` powers of `base`, from its zeroth on. */
+/** Returns the first `count` powers of `base`, starting with exponent 0. */
 function powers(base: number, count: number): Int32Array {
   const result = new Int32Array(count);
   result[0] = ONE;
@@ -35,7 +36,10 @@ function powers(base: number, count: number): Int32Array {
   return result;
 }
 
-/** `x^(8 n)` for `n` below `2 ** LOW_BITS`; made for the first search, as most processes make none. */
+/**
+ * `x^(8 n)` for `n` below `2 ** LOW_BITS`. It is computed lazily, because most processes never
+ * search.
+ */
 let lowPowers: Int32Array;
 
 export class RecordSearch {
@@ -46,23 +50,23 @@ export class RecordSearch {
 
   constructor(readonly bytes: Uint8Array) {
     this.prefixes = new Uint32Array(Math.floor(bytes.length / SPACING_BYTES) + 1);
-    for (let slot = 1; slot < this.prefixes.length; slot += 1) {
-      this.prefixes[slot] = this.prefix(slot * SPACING_BYTES, slot - 1);
+    for (let prefixIndex = 1; prefixIndex < this.prefixes.length; prefixIndex += 1) {
+      this.prefixes[prefixIndex] = this.prefix(prefixIndex * SPACING_BYTES, prefixIndex - 1);
     }
     lowPowers ??= powers(ONE >>> 8, 2 ** LOW_BITS);
     const step = multiply(lowPowers[2 ** LOW_BITS - 1], lowPowers[1]);
     this.highPowers = powers(step, (bytes.length >>> LOW_BITS) + 1);
   }
 
-  /** CRC-32 of the bytes in [from, to), going on from the checksum `seed`, as an unsigned number. */
+  /** Returns the unsigned CRC-32 of the bytes in [from, to), starting from the checksum `seed`. */
   checksum(from: number, to: number, seed: number): number {
     const length = to - from;
     const power = multiply(this.highPowers[length >>> LOW_BITS], lowPowers[length % 2 ** LOW_BITS]);
     return (this.prefix(to) ^ multiply(power, this.prefix(from) ^ seed)) >>> 0;
   }
 
-  /** `P(end)`, from the one that is kept in `slot`. */
-  private prefix(end: number, slot = Math.floor(end / SPACING_BYTES)): number {
-    return crc32(this.bytes.subarray(slot * SPACING_BYTES, end), this.prefixes[slot]);
+  /** Computes `P(end)` from the stored prefix checksum with the given index. */
+  private prefix(end: number, prefixIndex = Math.floor(end / SPACING_BYTES)): number {
+    return crc32(this.bytes.subarray(prefixIndex * SPACING_BYTES, end), this.prefixes[prefixIndex]);
   }
 }

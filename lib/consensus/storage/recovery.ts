@@ -1,13 +1,16 @@
 /**
- * Opening a log: carries out what recovery_plan.ts has decided.
+ * This module opens a log by executing the plan from recovery_plan.ts.
  *
- * A name that the system shows may be in its cache only: a process that was killed between the
- * renaming of a segment and the sync of its directory leaves one. So every opening syncs the
- * directory before anything is written behind such a name.
+ * A visible file name may exist only in the operating system's cache. This happens if a process was
+ * killed between renaming a segment and syncing its directory. Opening therefore syncs the
+ * directory before it writes anything that depends on such a name.
  *
- * Crash windows: the new segment counts from its rename on; before it the old tail is still
- * there, after it the new header says how many bytes of the old segment belong to the log, and
- * whatever lies beyond is cut by this opening or the next.
+ * If the unsynced tail is moved to a new segment, that segment takes effect when it is renamed.
+ * After a crash before the rename, the old tail is still there. After the rename, the new header
+ * states how many bytes of the old segment belong to the log, and this opening or the next
+ * truncates the rest.
+ *
+ * A marker is a record that holds nothing but the number of synced bytes in its segment.
  */
 
 import type { Logger } from "../../base/logger.ts";
@@ -25,45 +28,51 @@ import { RecordKind } from "./record.ts";
 import { type RecoveryPlan, RecoveryPlanner } from "./recovery_plan.ts";
 import { createSegment, type Segment, type SegmentFile } from "./segment.ts";
 import { headerAfter, LogIndex, writeIndexFile } from "./segment_index.ts";
-import type { LogHome } from "./store.ts";
+import type { LogDirectory } from "./store.ts";
 
 export interface RecoveredLog {
   readonly active: Segment;
-  /** Records of the active segment, its header included. */
+  /** The number of records in the active segment, including its header. */
   readonly records: number;
-  /** All segments, ascending; the last one is `active`. */
+  /** All segments in ascending order. The last one is `active`. */
   readonly segments: SegmentFile[];
   readonly index: LogIndex;
   readonly hardState: HardState;
-  /** Snapshots that cannot be used are not listed and not removed. */
+  /** The usable snapshots. Unusable ones are neither listed nor removed. */
   readonly snapshots: readonly SnapshotMeta[];
 }
 
 type Newest = RecoveryPlan["newest"];
 
-/** Opens the log of a directory, or makes a new one with `bootstrap` where there is none. */
-export function recoverLog(home: LogHome, bootstrap: Membership, logger: Logger): RecoveredLog {
-  const { disk, directory, identity } = home;
-  const planner = new RecoveryPlanner(home, "opening");
+/**
+ * Opens the log in a directory, or creates one with the membership `bootstrap` if there is none.
+ */
+export function recoverLog(
+  logDir: LogDirectory,
+  bootstrap: Membership,
+  logger: Logger,
+): RecoveredLog {
+  const { disk, directory, identity } = logDir;
+  const planner = new RecoveryPlanner(logDir, "opening");
   const plan = planner.plan();
-  const note = (note: string) => logger.warn("log recovery", { group: identity.group, note });
-  for (const { problem } of planner.faults) note(`a file is not used: ${problem}`);
-  if (plan === null) return createLog(home, bootstrap);
+  const note = (text: string) => logger.warn("log recovery", { group: identity.group, note: text });
+  for (const { problem } of planner.faults) note(`a file is ignored: ${problem}`);
+  if (plan === null) return createLog(logDir, bootstrap);
   const { newest, successor, segments, index } = plan;
-  if (newest.end < newest.sizeBytes) setAside(home, newest, note);
+  if (newest.end < newest.sizeBytes) setAside(logDir, newest, note);
   if (successor !== null) {
     const tail = newest.tail.filter(({ kind }) => kind !== RecordKind.marker);
-    createSegment(home, successor, tail).file.close();
+    createSegment(logDir, successor, tail).file.close();
     note(`${tail.length} records that may not have been synced are written again`);
-    tidy(home, plan, logger);
-    // What is on the disk now is opened as it would be later.
-    return recoverLog(home, bootstrap, logger);
+    cleanUp(logDir, plan, logger);
+    // Open the resulting files in the same way as a later start would.
+    return recoverLog(logDir, bootstrap, logger);
   }
   const file = disk.open(newest.path, "write");
   try {
-    settle(file, newest);
+    syncTail(file, newest);
     if (plan.hasUnsyncedNames) disk.syncDirectory(directory);
-    tidy(home, plan, logger);
+    cleanUp(logDir, plan, logger);
   } catch (thrown) {
     file.close();
     throw thrown;
@@ -75,42 +84,42 @@ export function recoverLog(home: LogHome, bootstrap: Membership, logger: Logger)
   return { active, records, segments, index, hardState, snapshots };
 }
 
-function createLog(home: LogHome, bootstrap: Membership): RecoveredLog {
-  makeDurableDirectory(home.disk, home.directory);
+function createLog(logDir: LogDirectory, bootstrap: Membership): RecoveredLog {
+  makeDurableDirectory(logDir.disk, logDir.directory);
   const index = new LogIndex(0, null, bootstrap, 0);
   const hardState = { term: 0, vote: null, commit: 0 };
-  const fields = { ...home.identity, number: 1, previousBytes: 0, reset: true, hardState };
-  const active = createSegment(home, headerAfter(index, fields));
+  const fields = { ...logDir.identity, number: 1, previousBytes: 0, reset: true, hardState };
+  const active = createSegment(logDir, headerAfter(index, fields));
   const segments = [{ number: 1, first: 1, bytes: active.initialBytes }];
   return { active, records: 1, segments, index, hardState, snapshots: [] };
 }
 
-/** Keeps a copy of the bytes that never became durable, for people to look at. */
+/** Keeps a copy of the bytes that never became durable, for later inspection. */
 function setAside(
-  { disk, directory }: LogHome,
+  { disk, directory }: LogDirectory,
   { path, header, end, sizeBytes }: Newest,
   note: (text: string) => void,
 ): void {
   const bytes = new Uint8Array(sizeBytes - end);
   withFile(disk, path, "read", (file) => readOrCorrupt(file, path, end, bytes));
   const name = segmentName(header.number, header.first);
-  const aside = joinPath(directory, SET_ASIDE_DIRECTORY);
-  const copy = joinPath(aside, `${name}.${end}`);
+  const setAsideDirectory = joinPath(directory, SET_ASIDE_DIRECTORY);
+  const copy = joinPath(setAsideDirectory, `${name}.${end}`);
   try {
-    disk.makeDirectory(aside);
+    disk.makeDirectory(setAsideDirectory);
     disk.remove(copy);
     withFile(disk, copy, "create", (file) => file.writeAt(0, bytes));
   } catch (thrown) {
-    note(`no copy of the bytes set aside: ${String(thrown)}`);
+    note(`cannot save a copy of the discarded bytes: ${String(thrown)}`);
   }
   note(`${bytes.length} bytes of ${name} from ${end} on were never synced`);
 }
 
 /**
- * Makes the end of the newest segment durable where it holds only markers: they are written
- * again in place, since losing them would only forget what they say.
+ * Makes the end of the newest segment durable if it contains only markers. They are rewritten in
+ * place, because losing them would lose only their synced positions.
  */
-function settle(file: DiskFile, { path, syncedBytes, end, sizeBytes }: Newest): void {
+function syncTail(file: DiskFile, { path, syncedBytes, end, sizeBytes }: Newest): void {
   if (sizeBytes > end) file.truncate(end);
   if (end > syncedBytes) {
     const markers = new Uint8Array(end - syncedBytes);
@@ -120,14 +129,14 @@ function settle(file: DiskFile, { path, syncedBytes, end, sizeBytes }: Newest): 
   if (sizeBytes > syncedBytes) file.syncNow();
 }
 
-/** The steps that wait until the newest segment and its name are durable. */
-function tidy(home: LogHome, plan: RecoveryPlan, logger: Logger): void {
-  const { disk, directory } = home;
+/** Performs the cleanup that must wait until the newest segment and its name are durable. */
+function cleanUp(logDir: LogDirectory, plan: RecoveryPlan, logger: Logger): void {
+  const { disk, directory } = logDir;
   for (const listed of plan.overlong) {
     withFile(disk, segmentPath(directory, listed), "write", (file) => file.truncate(listed.bytes));
   }
-  for (const [number, bytes] of plan.indexFiles) writeIndexFile(home, number, bytes, logger);
+  for (const [number, bytes] of plan.indexFiles) writeIndexFile(logDir, number, bytes, logger);
   for (const name of plan.unneeded) disk.remove(joinPath(directory, name));
   const superseded = plan.unneeded.filter((name) => name.endsWith(".segment")).length;
-  if (superseded > 0) logger.warn("superseded segments are removed", { directory, superseded });
+  if (superseded > 0) logger.warn("removed superseded segments", { directory, superseded });
 }

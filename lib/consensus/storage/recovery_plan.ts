@@ -1,28 +1,37 @@
 /**
- * Finding a log again, and distinguishing bytes that were never synced from bytes that have rotted.
- * This file reads and decides, and changes nothing: rot is shown to people as it was found. An opening
- * carries the plan out (recovery.ts); `inspect` and `verify` print what was found (inspect.ts).
+ * This module plans the recovery of a log, and distinguishes bytes that were never synced from
+ * bytes that are corrupt. It only reads and decides, so corrupt files stay exactly as they were
+ * found. Opening a log executes the plan (recovery.ts), and `inspect` and `verify` print the
+ * findings (inspect.ts).
  *
- * Every record says how many bytes of its segment were known to be synced when it was written,
- * and a segment exists under its name only after the one before was synced to its end. So in a
- * closed segment every bad byte is rot. In the newest one, the highest synced position that the
- * group's mark (sync_mark.ts) or any valid record states (also one behind bad bytes: pages may land
- * in any order) draws the line:
+ * Every record states how many bytes of its segment were known to be synced when it was written. A
+ * segment gets its final name only after the previous segment has been synced to its end. In a
+ * closed segment, every invalid byte is therefore corruption.
  *
- *   bad bytes below it        rot: `corrupt` with file and offset
- *   bad bytes at or after it  never became durable: copied into `set-aside`, then cut
- *   valid records after it    perhaps not durable, perhaps acknowledged: kept, but rewritten
- *                             into a new segment, because after a failed fsync the page cache
- *                             shows bytes that the disk does not have and never will
+ * In the newest segment, the boundary is the highest synced position that the group's sync mark
+ * (sync_mark.ts) or any valid record states. This includes records that follow invalid bytes,
+ * because pages may reach the disk in any order. There are three cases:
+ *
+ * - Invalid bytes below the boundary are corruption. They are reported as `corrupt`, with file and
+ *   offset.
+ * - Invalid bytes at or after the boundary never became durable. They are copied into `set-aside`
+ *   and then truncated.
+ * - Valid records after the boundary may not be durable, but may have been acknowledged. They are
+ *   kept and rewritten into a new segment, because after a failed fsync the page cache shows bytes
+ *   that are not on the disk and never will be.
+ *
+ * The sync mark is a small file that records how many bytes of the newest segment are synced. A
+ * marker is a record that holds nothing but the number of synced bytes in its segment. The base of
+ * a log is the snapshot after which the log starts.
  */
 
 import type { HardState, Index, SnapshotMeta } from "../raft/types.ts";
-import { corrupt, CorruptFileError, type Fault, faultOf, noting } from "./corrupt_file.ts";
+import { collectFault, corrupt, CorruptFileError, type Fault, toFault } from "./corrupt_file.ts";
 import { withFile } from "./disk.ts";
 import {
+  HOSTING_FILE,
   indexName,
   joinPath,
-  NOTES_FILE,
   parseIndexName,
   parseSegmentName,
   parseSnapshotName,
@@ -44,7 +53,7 @@ import {
 } from "./segment.ts";
 import {
   type Chain,
-  checkBlank,
+  checkEmpty,
   checkNewest,
   findChain,
   lengthOfClosed,
@@ -52,75 +61,80 @@ import {
 } from "./segment_chain.ts";
 import { encodeIndexFile, headerAfter, LogIndex, readIndexFile } from "./segment_index.ts";
 import { openSnapshotFile } from "./snapshot_format.ts";
-import type { LogHome } from "./store.ts";
+import type { LogDirectory } from "./store.ts";
 import { readSyncMark, type SyncMark } from "./sync_mark.ts";
 
-/** What a log holds, and what must be done before it is written to. */
+/** The content of a log, and the steps that are needed before it can be written. */
 export interface RecoveryPlan {
-  /** All segments, ascending; the last one is `newest`. */
+  /** All segments in ascending order. The last one is `newest`. */
   readonly segments: SegmentFile[];
-  readonly newest: SegmentHead & Walk;
+  readonly newest: SegmentHead & ScanResult;
   readonly index: LogIndex;
-  /** As stored: its commit index may lie beyond the last entry. */
+  /** The hard state as stored. Its commit index may be beyond the last entry. */
   readonly hardState: HardState;
-  /** The segment that the newest one's tail moves to; null where that is nothing but markers. */
+  /**
+   * The new segment that receives the newest segment's unsynced tail, or null if the tail has only
+   * markers.
+   */
   readonly successor: NewSegment | null;
-  /** Whether a name in the directory may be in the system's cache only. */
+  /** Whether a directory entry may exist only in the operating system's cache. */
   readonly hasUnsyncedNames: boolean;
-  /** Closed segments with bytes behind their end, which never counted. */
+  /**
+   * The closed segments that have extra bytes after their end, which were never part of the log.
+   */
   readonly overlong: readonly SegmentFile[];
-  /** Index files that are missing, by the number of their segment. */
+  /** The content of the index files that must be written, by segment number. */
   readonly indexFiles: ReadonlyMap<number, Uint8Array>;
-  /** Names of unfinished files, and of segments and index files that no longer count. */
+  /** The names of unfinished files, and of obsolete segments and index files. */
   readonly unneeded: readonly string[];
 }
 
-/** What a walk over a segment has found. */
-interface Walk {
+/** The result of scanning a segment. */
+interface ScanResult {
   readonly sizeBytes: number;
-  /** Highest position that a record or the mark calls synced. */
+  /** The highest position that a record or the sync mark states to be synced. */
   readonly syncedBytes: number;
-  /** Where its unbroken row of valid records ends. */
+  /** The end of the unbroken sequence of valid records. */
   readonly end: number;
-  /** Records of that row, the header included. */
+  /** The number of records in that sequence, including the header. */
   readonly records: number;
-  /** The records of that row that are not known to be synced. */
+  /** The records in that sequence that are not known to be synced. */
   readonly tail: readonly StoredRecord[];
 }
 
-export interface SegmentInspection extends Pick<Walk, "sizeBytes" | "syncedBytes"> {
-  /** Path relative to the data directory. */
+export interface SegmentInspection extends Pick<ScanResult, "sizeBytes" | "syncedBytes"> {
+  /** The path relative to the data directory. */
   readonly file: string;
   readonly number: number;
   readonly first: Index;
   readonly entries: number;
   readonly hardStates: number;
   readonly markers: number;
-  /** Closed segments: whether the index file can be used. Null for the newest. */
+  /** Whether the index file of a closed segment is usable. It is null for the newest segment. */
   readonly indexed: boolean | null;
 }
 
 export interface SnapshotInspection {
   readonly file: string;
   readonly meta: SnapshotMeta;
-  /** Bytes of the machine's state. */
+  /** The size of the state machine's state. */
   readonly stateBytes: number;
 }
 
 /**
- * `opening` passes over closed segments that have an index file, and throws the first fault that is
- * not harmless. `records` walks all segments and lists all faults; `states` reads the snapshots'
- * whole content as well.
+ * How thoroughly the files are read. `opening` skips closed segments that have an index file, and
+ * throws the first fault that is not harmless. `records` scans all segments and lists all faults.
+ * `states` also reads the full content of the snapshots.
  */
 export type Depth = "opening" | "records" | "states";
 
-/** One look at the files of a group. */
+/** Examines the files of one group once. */
 export class RecoveryPlanner {
-  /** The segments that were walked. */
+  /** The segments that were scanned. */
   readonly segments: SegmentInspection[] = [];
-  /** The snapshots that can be used. */
+  /** The usable snapshots. */
   readonly snapshots: SnapshotInspection[] = [];
-  /** Bytes at the end of a segment that never became durable. */
+  /** The number of bytes at the end of a segment that never became durable. */
   unsyncedBytes = 0;
   private readonly files: SegmentFile[] = [];
   private readonly overlong: SegmentFile[] = [];
@@ -128,110 +142,124 @@ export class RecoveryPlanner {
   private readonly mark: SyncMark | null;
   private readonly names: readonly string[];
 
-  /** What is found is added to `faults`. */
+  /** The faults that are found are added to `faults`. */
   constructor(
-    private readonly home: LogHome,
+    private readonly logDir: LogDirectory,
     private readonly depth: Depth,
     readonly faults: Fault[] = [],
   ) {
     this.mark = this.readMark();
-    this.names = home.disk.list(home.directory);
+    this.names = logDir.disk.list(logDir.directory);
   }
 
-  /** Null where there is no log, or faults hide it. */
+  /** Returns the plan, or null if there is no log or faults prevent reading it. */
   plan(): RecoveryPlan | null {
-    const chain = this.check(() => findChain(this.home, this.names));
-    const plan = chain === null ? this.walkEach() : this.follow(chain);
+    const chain = this.check(() => findChain(this.logDir, this.names));
+    const plan = chain === null ? this.scanEach() : this.planFromChain(chain);
     this.readSnapshots(plan);
     if (plan !== null) this.checkBase(plan);
     return plan;
   }
 
-  private check<T>(look: () => T, file = this.home.directory): T | null {
-    return this.depth === "opening" ? look() : noting(this.faults, file, look);
+  private check<T>(operation: () => T, file = this.logDir.directory): T | null {
+    return this.depth === "opening" ? operation() : collectFault(this.faults, file, operation);
   }
 
-  private fault(file: string, offset: number, state: string): void {
+  private fault(file: string, offset: number, reason: string): void {
     this.check(() => {
-      throw corrupt(file, offset, state);
+      throw corrupt(file, offset, reason);
     });
   }
 
-  /** Behind a fault the order of the log means nothing. */
-  private ifSound<T>(look: () => T): T | null {
-    return this.faults.every(({ harmless }) => harmless) ? this.check(look) : null;
+  /**
+   * Runs a check only if no fault has been found, because the order of the log is meaningless after
+   * one.
+   */
+  private ifNoFaults<T>(operation: () => T): T | null {
+    return this.faults.every(({ harmless }) => harmless) ? this.check(operation) : null;
   }
 
-  /** A mark that cannot be read costs its evidence: the records must do without. */
+  /**
+   * Reads the sync mark. If the mark is unreadable, only the records show how many bytes were
+   * synced.
+   */
   private readMark(): SyncMark | null {
     try {
-      return readSyncMark(this.home);
+      return readSyncMark(this.logDir);
     } catch (thrown) {
       if (this.depth === "opening" && !(thrown instanceof CorruptFileError)) throw thrown;
-      this.faults.push(faultOf(thrown, this.home.directory, true));
+      this.faults.push(toFault(thrown, this.logDir.directory, true));
       return null;
     }
   }
 
-  /** Without a chain each header is judged by itself, so that every bad one is named. */
-  private walkEach(): null {
-    const { home, mark, names } = this;
-    const places = listSegments(home.disk, home.directory, names);
-    if (places.length === 0) this.check(() => checkBlank(home.directory, mark, names));
-    for (const place of places) this.check(() => this.walk(readHead(home, place), null, () => {}));
+  /**
+   * Checks each segment separately when no chain could be built, so that every bad header is
+   * reported.
+   */
+  private scanEach(): null {
+    const { logDir, mark, names } = this;
+    const segmentIds = listSegments(logDir.disk, logDir.directory, names);
+    if (segmentIds.length === 0) this.check(() => checkEmpty(logDir.directory, mark, names));
+    for (const segmentId of segmentIds) {
+      this.check(() => this.scan(readHead(logDir, segmentId), null, () => {}));
+    }
     return null;
   }
 
-  private follow(chain: Chain): RecoveryPlan | null {
+  private planFromChain(chain: Chain): RecoveryPlan | null {
     const { heads } = chain;
     const { header } = heads.at(-1)!;
-    this.check(() => checkNewest(this.home.directory, header.number, this.mark, this.names));
+    this.check(() => checkNewest(this.logDir.directory, header.number, this.mark, this.names));
     const index = new LogIndex(heads[0].header.first - 1, header.base, header.baseMembership, 0);
     for (let at = 0; at + 1 < heads.length; at += 1) {
-      this.check(() => this.takeClosed(heads[at], lengthOfClosed(heads[at], heads[at + 1]), index));
+      this.check(() => this.addClosed(heads[at], lengthOfClosed(heads[at], heads[at + 1]), index));
     }
     index.lastTimeMs = header.lastTimeMs;
-    return this.check(() => this.takeNewest(chain, index));
+    return this.check(() => this.addNewest(chain, index));
   }
 
-  /** Of a closed segment only the entries count: the header of a later one has the rest. */
-  private takeClosed(head: Chain["heads"][number], bytes: number, index: LogIndex): void {
-    const { directory, identity } = this.home;
+  /**
+   * Adds a closed segment. Only its entries are needed, because a later segment's header has all
+   * other state.
+   */
+  private addClosed(head: Chain["heads"][number], bytes: number, index: LogIndex): void {
+    const { directory, identity } = this.logDir;
     const { path, sizeBytes, header: { number, first, baseMembership } } = head;
-    this.ifSound(() => checkFollows(head, index));
+    this.ifNoFaults(() => checkFollows(head, index));
     this.files.push({ number, first, bytes });
     if (sizeBytes > bytes) this.overlong.push({ number, first, bytes });
-    const runs = readIndexFile(this.home, number, bytes);
+    const runs = readIndexFile(this.logDir, number, bytes);
     const closed = { bytes, indexed: runs !== null };
-    const walkInto = (target: LogIndex) =>
-      this.walk(head, closed, (record) => target.addRecord(number, record, path));
+    const scanInto = (target: LogIndex) =>
+      this.scan(head, closed, (record) => target.addRecord(number, record, path));
     if (runs === null) {
-      const { records } = walkInto(index);
+      const { records } = scanInto(index);
       this.indexFiles.set(number, encodeIndexFile(identity, { number, bytes, records }, index));
       if (!this.names.includes(indexName(number))) return;
       const file = joinPath(directory, indexName(number));
-      const state = "the index does not fit its segment, which is scanned instead";
-      this.faults.push(faultOf(corrupt(file, 0, state), file, true));
+      const reason = "the index file does not match its segment, which is scanned instead";
+      this.faults.push(toFault(corrupt(file, 0, reason), file, true));
       return;
     }
     if (this.depth === "opening") this.checkLength(path, sizeBytes, bytes);
-    else walkInto(new LogIndex(first - 1, null, baseMembership, 0));
-    this.ifSound(() => runs.forEach((run) => index.addRun(run, path)));
+    else scanInto(new LogIndex(first - 1, null, baseMembership, 0));
+    this.ifNoFaults(() => runs.forEach((run) => index.addRun(run, path)));
   }
 
-  private takeNewest({ heads, leftovers }: Chain, index: LogIndex): RecoveryPlan | null {
-    const { home: { identity }, names, files: segments, overlong, indexFiles } = this;
+  private addNewest({ heads, leftovers }: Chain, index: LogIndex): RecoveryPlan | null {
+    const { logDir: { identity }, names, files: segments, overlong, indexFiles } = this;
     const head = heads.at(-1)!;
     const { path, header: { number, first } } = head;
     let { hardState } = head.header;
-    const take = (record: StoredRecord) => {
+    const accept = (record: StoredRecord) => {
       index.addRecord(number, record, path);
       if (record.kind === RecordKind.hardState) hardState = hardStateIn(record);
       if (record.kind === RecordKind.base) index.setBase(baseIn(record, path));
     };
-    this.ifSound(() => checkFollows(head, index));
-    const newest = { ...head, ...this.walk(head, null, take) };
-    return this.ifSound(() => {
+    this.ifNoFaults(() => checkFollows(head, index));
+    const newest = { ...head, ...this.scan(head, null, accept) };
+    return this.ifNoFaults(() => {
       const { tail, syncedBytes: bytes } = newest;
       let successor: NewSegment | null = null;
       if (tail.some(({ kind }) => kind !== RecordKind.marker)) {
@@ -240,12 +268,14 @@ export class RecoveryPlanner {
         const records = newest.records - tail.length;
         indexFiles.set(number, encodeIndexFile(identity, { number, bytes, records }, index));
       }
-      tail.forEach(take);
+      tail.forEach(accept);
       segments.push({ number, first, bytes: newest.end });
-      // The mark names a segment when its name is durable: thousands of idle logs need no sync.
-      const hasUnsyncedNames = this.mark?.segment !== number || !names.every(isMarkedWithLog);
+      // The sync mark refers to a segment only after the segment's directory entry is durable. A
+      // log whose mark refers to its newest segment therefore needs no directory sync, which
+      // matters with thousands of idle logs.
+      const hasUnsyncedNames = this.mark?.segment !== number || !names.every(isCoveredByMark);
       const unneeded = [
-        ...leftovers.map((place) => segmentName(place.number, place.first)),
+        ...leftovers.map((segmentId) => segmentName(segmentId.number, segmentId.first)),
         ...names.filter((name) => name.endsWith(TEMPORARY_SUFFIX)),
         ...names.filter((name) => (parseIndexName(name) ?? Infinity) < segments[0].number),
       ];
@@ -255,93 +285,109 @@ export class RecoveryPlanner {
   }
 
   /**
-   * Walks a segment once. `take` gets the records before the first bad byte, each as soon as
-   * something proves its sync. Bad bytes that were durable are faults.
+   * Scans a segment once. `accept` receives the records before the first invalid byte, each as soon
+   * as it is proven to be synced. Invalid bytes that had been synced are reported as faults.
    */
-  private walk(
+  private scan(
     head: SegmentHead,
     closed: { readonly bytes: number; readonly indexed: boolean } | null,
-    take: (record: StoredRecord) => void,
-  ): Walk {
+    accept: (record: StoredRecord) => void,
+  ): ScanResult {
     const { path, initialBytes, header: { number, first } } = head;
     const counts = { entries: 0, hardStates: 0, markers: 0 };
-    const bad: number[] = [];
+    const invalidOffsets: number[] = [];
     const tail: StoredRecord[] = [];
     let records = 1;
     let syncedBytes = Math.max(initialBytes, this.mark?.segment === number ? this.mark.bytes : 0);
-    const line = () => closed?.bytes ?? syncedBytes;
-    const sizeBytes = withFile(this.home.disk, path, "read", (file) => {
+    const syncedBoundary = () => closed?.bytes ?? syncedBytes;
+    const sizeBytes = withFile(this.logDir.disk, path, "read", (file) => {
       const size = file.size();
-      for (const record of recordsIn({ ...head, file }, size, (offset) => bad.push(offset))) {
+      for (
+        const record of recordsIn({ ...head, file }, size, (offset) => invalidOffsets.push(offset))
+      ) {
         counts.entries += countOf(record);
         if (record.kind === RecordKind.hardState) counts.hardStates += 1;
         if (record.kind === RecordKind.marker) counts.markers += 1;
         syncedBytes = Math.max(syncedBytes, record.synced);
-        if (bad.length === 0) {
+        if (invalidOffsets.length === 0) {
           tail.push(record);
           records += 1;
         }
         let proven = 0;
-        while (proven < tail.length && tail[proven].end <= line()) proven += 1;
-        for (const synced of tail.splice(0, proven)) this.ifSound(() => take(synced));
+        while (proven < tail.length && tail[proven].end <= syncedBoundary()) proven += 1;
+        for (const synced of tail.splice(0, proven)) this.ifNoFaults(() => accept(synced));
       }
       return size;
     });
-    for (const offset of bad) {
-      if (offset < line()) this.fault(path, offset, `it was synced up to ${line()}`);
-      else this.unsyncedBytes = Math.max(this.unsyncedBytes, sizeBytes - offset);
+    for (const offset of invalidOffsets) {
+      if (offset < syncedBoundary()) {
+        const reason =
+          "the bytes at this offset are invalid, although the file was synced up to offset " +
+          `${syncedBoundary()}`;
+        this.fault(path, offset, reason);
+      } else this.unsyncedBytes = Math.max(this.unsyncedBytes, sizeBytes - offset);
     }
-    this.checkLength(path, sizeBytes, line());
+    this.checkLength(path, sizeBytes, syncedBoundary());
     const indexed = closed?.indexed ?? null;
     this.segments.push({ file: path, sizeBytes, syncedBytes, ...counts, number, first, indexed });
-    return { sizeBytes, syncedBytes, end: bad[0] ?? sizeBytes, records, tail };
+    return { sizeBytes, syncedBytes, end: invalidOffsets[0] ?? sizeBytes, records, tail };
   }
 
   private checkLength(path: string, size: number, synced: number): void {
     if (size < synced) this.fault(path, size, `${synced - size} bytes are missing`);
   }
 
-  /** Only the snapshot under the log is needed; without another one more of the log is applied. */
+  /**
+   * Only the snapshot at the log's base is required. If a newer one is unusable, more of the log is
+   * replayed.
+   */
   private readSnapshots(plan: RecoveryPlan | null): void {
-    const { directory } = this.home;
+    const { directory } = this.logDir;
     const base = plan?.index.base?.last;
     for (const name of this.names) {
       const last = parseSnapshotName(name);
       if (last === null) continue;
       const file = joinPath(directory, name);
-      const look = () => {
-        using reader = openSnapshotFile(this.home, last);
+      const operation = () => {
+        using reader = openSnapshotFile(this.logDir, last);
         if (this.depth === "states") { for (const _ of reader.parts()); }
         this.snapshots.push({ file, meta: reader.meta, stateBytes: reader.size });
       };
       const isNeeded = plan === null || (base !== undefined && name === snapshotName(base));
-      if (isNeeded) this.check(look, file);
-      else noting(this.faults, directory, look, true);
+      if (isNeeded) this.check(operation, file);
+      else collectFault(this.faults, directory, operation, true);
     }
   }
 
-  /** The entries must reach down to the base, and the base's snapshot must be there. */
+  /** Checks that the entries reach back to the base, and that the base's snapshot exists. */
   private checkBase({ index: { base, firstIndex }, segments: [oldest] }: RecoveryPlan): void {
     const last = base?.last ?? { index: 0, term: 0 };
-    const fault = (name: string, state: string) =>
-      this.fault(joinPath(this.home.directory, name), 0, state);
+    const fault = (name: string, reason: string) =>
+      this.fault(joinPath(this.logDir.directory, name), 0, reason);
     if (firstIndex > last.index + 1) {
-      const state = `entries ${last.index + 1} to ${firstIndex - 1} before it are missing`;
-      fault(segmentName(oldest.number, oldest.first), state);
+      const reason =
+        `entries ${last.index + 1} to ${firstIndex - 1}, which precede this segment, are ` +
+        "missing";
+      fault(segmentName(oldest.number, oldest.first), reason);
     }
     if (last.index > 0 && !this.names.includes(snapshotName(last))) {
-      fault(snapshotName(last), "the snapshot under the log is missing");
+      fault(snapshotName(last), "the snapshot at the start of the log is missing");
     }
   }
 }
 
 function checkFollows({ path, header: { first } }: SegmentHead, index: LogIndex): void {
   if (first === index.lastIndex + 1) return;
-  throw corrupt(path, 0, `it begins at entry ${first}, the log before ends at ${index.lastIndex}`);
+  const reason = `it begins at entry ${first}, ` +
+    `but the preceding segments end at entry ${index.lastIndex}`;
+  throw corrupt(path, 0, reason);
 }
 
-/** Whether a file's name counts from the log's first mark on; others may have come later. */
-function isMarkedWithLog(name: string): boolean {
+/**
+ * Whether a file's name is known to be durable once the log has a sync mark. Other files may have
+ * been created later.
+ */
+function isCoveredByMark(name: string): boolean {
   return parseSegmentName(name) !== null || name === SYNC_MARK_FILE || name === RESERVE_FILE ||
-    name === NOTES_FILE;
+    name === HOSTING_FILE;
 }

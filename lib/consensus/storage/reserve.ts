@@ -1,30 +1,34 @@
 /**
- * Files that hold space for a full disk. They are filled with bytes that no file system stores as a
- * hole, and nothing depends on their content.
+ * This module reserves disk space for use when the disk is full. The files are filled with non-zero
+ * bytes, so that no file system stores them as holes. Their content is irrelevant.
  *
- * `reserve` is for term and vote: it is given up, so that elections go on, and entries are refused
- * until it exists again. `spare` is for the entries of a log that has to go on, such as that of the
- * managers: without it no topic could be deleted to make room. It is given up block by block, since
- * other processes on the disk wait for room, too. Its last part is for terms and votes.
+ * The file `reserve` is for the term and vote. It is deleted so that elections can continue, and
+ * entries are refused until it exists again. The file `spare` is for the entries of a log that must
+ * keep working, such as the managers' log, without which no topic could be deleted to free space.
+ * It is released one block at a time, because other processes on the disk are waiting for space
+ * too. Its last part is kept for terms and votes.
  */
 
-import { type Disk, fits, isDiskFull, withFile } from "./disk.ts";
+import { type Disk, isDiskFull, tryWrite, withFile } from "./disk.ts";
 import { joinPath, RESERVE_FILE, SPARE_FILE } from "./layout.ts";
 
-/** Some 300 hard states, or the header of a segment and a few. */
+/** Enough for about 300 hard states, or for a segment header and a few hard states. */
 export const RESERVE_BYTES = 32 * 1024;
-/** What file systems give and take at once, with something for their own lists. */
+/** The size of a file system allocation unit, plus some space for the file system's metadata. */
 const BLOCK_BYTES = 8 * 1024;
 const GROWTH_BYTES = 64 * 1024;
-/** Others may be quicker to take what was given up. */
+/**
+ * The number of blocks to release for one write, because another process may take the freed space
+ * first.
+ */
 const ATTEMPTS = 4;
 
 export class Reserve {
   private readonly path: string;
   private readonly sparePath: string;
-  private isHeld = false;
-  /** What is left of the spare room. */
-  private leftBytes = 0;
+  private hasReserveFile = false;
+  /** The remaining size of the spare file. */
+  private remainingSpareBytes = 0;
 
   constructor(
     private readonly disk: Disk,
@@ -33,70 +37,77 @@ export class Reserve {
   ) {
     this.path = joinPath(directory, RESERVE_FILE);
     this.sparePath = joinPath(directory, SPARE_FILE);
-    if (spareBytes > 0 && disk.exists(this.sparePath)) this.leftBytes = this.size(this.sparePath);
-  }
-
-  /**
-   * Makes sure that the reserve exists, and as much of the spare room as fits; throws `disk_full`
-   * where there is no space for the reserve and entries may not be written without it.
-   */
-  restore(): void {
-    if (this.isHeld && this.leftBytes >= this.spareBytes) return;
-    try {
-      this.restoreReserve();
-      if (this.leftBytes < this.spareBytes) this.growSpare();
-    } catch (thrown) {
-      if (!isDiskFull(thrown) || this.leftBytes <= RESERVE_BYTES) throw thrown;
+    if (spareBytes > 0 && disk.exists(this.sparePath)) {
+      this.remainingSpareBytes = this.size(this.sparePath);
     }
   }
 
-  /** The same; a full disk is no error. */
+  /**
+   * Recreates the reserve and as much of the spare file as fits. Throws `disk_full` if there is no
+   * space for the reserve and entries may not be written without it.
+   */
+  restore(): void {
+    if (this.hasReserveFile && this.remainingSpareBytes >= this.spareBytes) return;
+    try {
+      this.restoreReserve();
+      if (this.remainingSpareBytes < this.spareBytes) this.growSpare();
+    } catch (thrown) {
+      if (!isDiskFull(thrown) || this.remainingSpareBytes <= RESERVE_BYTES) throw thrown;
+    }
+  }
+
+  /** Like `restore`, but ignores a full disk. */
   tryRestore(): void {
-    fits(() => this.restore());
+    tryWrite(() => this.restore());
   }
 
   /**
-   * Runs a write that should not fail for want of space: it may take the spare room, and where it is
-   * `vital` the reserve.
+   * Runs a write, releasing reserved space if the disk is full. It may use the spare file, and also
+   * the reserve if `mayUseReserve` is true.
    */
-  use<T>(write: () => T, vital: boolean = true): T {
+  use<T>(write: () => T, mayUseReserve: boolean = true): T {
     for (let attempt = 0;; attempt += 1) {
       try {
         return write();
       } catch (thrown) {
         if (!isDiskFull(thrown)) throw thrown;
-        if (attempt < ATTEMPTS && this.giveUpBlock(vital)) continue;
-        if (!vital || !this.disk.exists(this.path)) throw thrown;
+        if (attempt < ATTEMPTS && this.releaseBlock(mayUseReserve)) continue;
+        if (!mayUseReserve || !this.disk.exists(this.path)) throw thrown;
         this.disk.remove(this.path);
-        this.isHeld = false;
+        this.hasReserveFile = false;
       }
     }
   }
 
-  private giveUpBlock(vital: boolean): boolean {
-    if (this.leftBytes <= (vital ? 0 : RESERVE_BYTES)) return false;
-    this.leftBytes = Math.max(0, this.leftBytes - BLOCK_BYTES);
-    withFile(this.disk, this.sparePath, "either", (file) => file.truncate(this.leftBytes));
+  private releaseBlock(mayUseReserve: boolean): boolean {
+    if (this.remainingSpareBytes <= (mayUseReserve ? 0 : RESERVE_BYTES)) return false;
+    this.remainingSpareBytes = Math.max(0, this.remainingSpareBytes - BLOCK_BYTES);
+    withFile(
+      this.disk,
+      this.sparePath,
+      "either",
+      (file) => file.truncate(this.remainingSpareBytes),
+    );
     return true;
   }
 
   private restoreReserve(): void {
-    if (this.isHeld) return;
+    if (this.hasReserveFile) return;
     if (this.disk.exists(this.path)) {
-      this.isHeld = this.size(this.path) === RESERVE_BYTES;
-      if (this.isHeld) return;
+      this.hasReserveFile = this.size(this.path) === RESERVE_BYTES;
+      if (this.hasReserveFile) return;
       this.disk.remove(this.path);
     }
     withFile(this.disk, this.path, "create", (file) => file.writeAt(0, filler(RESERVE_BYTES)));
-    this.isHeld = true;
+    this.hasReserveFile = true;
   }
 
   private growSpare(): void {
     withFile(this.disk, this.sparePath, "either", (file) => {
-      while (this.leftBytes < this.spareBytes) {
-        const bytes = Math.min(GROWTH_BYTES, this.spareBytes - this.leftBytes);
-        file.writeAt(this.leftBytes, filler(bytes));
-        this.leftBytes += bytes;
+      while (this.remainingSpareBytes < this.spareBytes) {
+        const bytes = Math.min(GROWTH_BYTES, this.spareBytes - this.remainingSpareBytes);
+        file.writeAt(this.remainingSpareBytes, filler(bytes));
+        this.remainingSpareBytes += bytes;
       }
     });
   }

@@ -1,16 +1,19 @@
 /**
- * One segment file: the preamble (file_format.ts), a header record, then records in the order in
- * which they were appended. A segment is made under a temporary name, synced, renamed, and its
- * directory synced, so under its final name its header is always complete. A closed one is never
- * changed: a repair makes a new file under its name in the same way.
+ * This module creates and opens segment files. A segment consists of the preamble (file_format.ts),
+ * a header record, and further records in append order. It is written under a temporary name,
+ * synced and renamed, and then its directory is synced. Under its final name, its header is
+ * therefore always complete. A closed segment is never modified. A repair replaces it with a new
+ * file in the same way.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
 import { assert } from "../../base/assert.ts";
 import {
   type Codec,
   type Decoded,
+  extended,
   flag,
-  grown,
   nullable,
   record,
   text,
@@ -18,7 +21,7 @@ import {
 } from "../../base/codec.ts";
 import { displayText, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { isNewer } from "../../base/levels.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import type { HardState, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
@@ -31,7 +34,7 @@ import {
   writeAndRename,
   writeInSteps,
 } from "./file_format.ts";
-import { segmentPath, type SegmentPlace } from "./layout.ts";
+import { type SegmentId, segmentPath } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import {
   checksumSeed,
@@ -43,11 +46,12 @@ import {
   RecordWriter,
   type StoredRecord,
 } from "./record.ts";
-import type { GroupIdentity, LogHome } from "./store.ts";
+import type { GroupIdentity, LogDirectory } from "./store.ts";
 
 const time: Codec<number> = {
   encode: (value) => value,
-  decode: (packed, thing) => typeof packed === "number" ? packed : whole.decode(packed, thing),
+  decode: (packed, valueName) =>
+    typeof packed === "number" ? packed : whole.decode(packed, valueName),
 };
 const logId: Codec<LogId> = record({ index: whole, term: whole });
 export const membership: Codec<Membership> = {
@@ -57,51 +61,65 @@ export const membership: Codec<Membership> = {
 const hardState: Codec<HardState> = record({ term: whole, vote: nullable(text), commit: whole });
 export const snapshotMeta: Codec<SnapshotMeta> = record({ last: logId, timeMs: time, membership });
 
-/** What a segment that was rewritten says about itself. */
+/** The additional header fields of a rewritten segment. */
 const rewritten = record({
-  /** Bytes of the segment as it was closed, which the next one's `previousBytes` states. */
+  /** The segment's size when it was closed, which equals the next segment's `previousBytes`. */
   closedBytes: whole,
-  /** Bytes that follow the header now. */
+  /** The number of bytes that now follow the header. */
   bodyBytes: whole,
-  /** Superfluous commands before this entry are gone; 0 after a repair, which may bring them back. */
+  /**
+   * Superseded commands before this entry were discarded. It is 0 after a repair, which may restore
+   * them.
+   */
   before: whole,
 });
 
-/** What a segment says about itself and about the log before it. */
+/** The segment header, which describes the segment and the state of the log before it. */
 const fullHeader = record({
   cluster: text,
   group: text,
-  /** Running number, from 1; a number is used again only after its file was set aside empty. */
+  /**
+   * The segment number, counted from 1. A number is reused only if the earlier file with that
+   * number was empty and was moved to the `set-aside` directory.
+   */
   number: whole,
-  /** Index that follows the log before this segment. */
+  /** The index that follows the last entry before this segment. */
   first: whole,
-  /** Bytes of the previous segment that belong to the log; 0 for the first segment. */
+  /**
+   * The number of bytes of the previous segment that belong to the log, or 0 for the first segment.
+   */
   previousBytes: whole,
-  /** The log begins again here, on `base`: no earlier segment counts. */
+  /** Whether the log restarts here on `base`, which makes all earlier segments obsolete. */
   reset: flag,
   hardState,
-  /** Snapshot after which the log begins, if any. */
+  /** The snapshot after which the log starts, if any. */
   base: nullable(snapshotMeta),
-  /** Membership before all entries of the log: that of `base`, or the bootstrap's. */
+  /** The membership before the first entry of the log, from `base` or from bootstrap. */
   baseMembership: membership,
-  /** Membership in force where this segment begins. */
+  /** The membership in effect at the start of this segment. */
   membership,
-  /** `timeMs` of the last entry before this segment. */
+  /** The `timeMs` of the last entry before this segment. */
   lastTimeMs: time,
-  /** Replica that wrote it; null in format version 1, and where the writer has no identity. */
+  /**
+   * The replica that wrote the segment. It is null in format version 1, and if the writer has no
+   * identity.
+   */
   replica: nullable(text),
-  /** Of a closed segment that was written again: repaired, or by a release without superfluous commands. */
+  /**
+   * This is set if the closed segment was rewritten, by a repair or by a release that discarded
+   * superseded commands.
+   */
   rewritten: nullable(rewritten),
 });
 type SegmentHeader = Decoded<typeof fullHeader>;
 
-/** The header of a segment that is made; a replica that is left out is stored as unknown. */
+/** The header of a new segment. If the replica is omitted, it is stored as unknown. */
 export type NewSegment =
   & Omit<SegmentHeader, "replica" | "rewritten">
   & Pick<GroupIdentity, "replica">;
 
-const headerCodec = grown(
-  grown(fullHeader, { fields: 11, added: [null, null] }),
+const headerCodec = extended(
+  extended(fullHeader, { fields: 11, added: [null, null] }),
   { fields: 12, added: [null] },
 );
 
@@ -115,18 +133,21 @@ export function addHardState(writer: RecordWriter, state: HardState): void {
   writer.add(RecordKind.hardState, voted, state.commit, state.term, 0, vote);
 }
 
-/** Term, vote and commit of a hard state's record. */
+/** Returns the term, vote and commit index from a hard state record. */
 export function hardStateIn(record: StoredRecord): HardState {
   const vote = record.entryKind === 1 ? displayText(record.payload) : null;
   return { term: record.term, vote, commit: record.index };
 }
 
-/** Nearly every write has a hard state, for its commit index, and there are few replicas to vote for. */
+/**
+ * A cache of encoded votes. Nearly every write includes a hard state for its commit index, and
+ * there are few distinct votes.
+ */
 const votes = new Map<string, Uint8Array>();
-const MOST_VOTES = 256;
+const MAX_CACHED_VOTES = 256;
 
 function bytesOfVote(vote: string): Uint8Array {
-  if (votes.size > MOST_VOTES) votes.clear();
+  if (votes.size > MAX_CACHED_VOTES) votes.clear();
   if (!votes.has(vote)) votes.set(vote, utf8(vote));
   return votes.get(vote)!;
 }
@@ -136,47 +157,50 @@ export function addBase(writer: RecordWriter, base: SnapshotMeta): void {
   writer.add(RecordKind.base, 0, last.index, last.term, timeMs, pack(snapshotMeta.encode(base)));
 }
 
-/** The snapshot that a base record names. */
+/** Returns the snapshot that a base record names. */
 export function baseIn(record: StoredRecord, path: string): SnapshotMeta {
   return snapshotMeta.decode(unpack(record.payload), `${path} at ${record.position}`);
 }
 
 /** A segment file that belongs to the log. */
-export interface SegmentFile extends SegmentPlace {
-  /** Bytes that belong to the log; the newest segment's grow. */
+export interface SegmentFile extends SegmentId {
+  /** The number of bytes that belong to the log. It grows for the newest segment. */
   bytes: number;
 }
 
-/** A segment, and how to read it. */
+/** A segment's header and the values needed to read its records. */
 export interface SegmentHead {
   readonly path: string;
   readonly seed: number;
   readonly header: SegmentHeader;
-  /** Where the header record ends. */
+  /** The end position of the header record. */
   readonly headerEnd: number;
-  /** Bytes that were synced before the file got its name. */
+  /** The number of bytes that were synced before the file got its final name. */
   readonly initialBytes: number;
 }
 
-/** The same with its open file. */
+/** A segment together with its open file. */
 export interface Segment extends SegmentHead {
   readonly file: DiskFile;
 }
 
-/** Shared by all logs of the process: a segment is made within one call. */
+/**
+ * All logs of the process share this writer, which is safe because a segment is created
+ * synchronously.
+ */
 const writer = new RecordWriter();
 
 /**
- * Makes a segment that begins with `tail`, durable with its name. Throws `disk_full` (nothing is
- * left behind) or `disk_failed`.
+ * Durably creates a segment that starts with the records in `tail`. Throws `disk_full`, in which
+ * case nothing is left behind, or `disk_failed`.
  */
 export function createSegment(
-  home: LogHome,
+  logDir: LogDirectory,
   fields: NewSegment,
   tail: readonly RecordFields[] = [],
 ): Segment {
   const header: SegmentHeader = { ...fields, replica: fields.replica ?? null, rewritten: null };
-  const path = segmentPath(home.directory, header);
+  const path = segmentPath(logDir.directory, header);
   const payload = encodeHeader(header);
   const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + payload.length;
   let initialBytes = headerEnd;
@@ -185,41 +209,42 @@ export function createSegment(
   writer.start(seed, PREAMBLE_BYTES, initialBytes);
   writer.add(RecordKind.header, 0, header.first, header.hardState.term, 0, payload);
   for (const item of tail) writer.addRecord(item);
-  assert(writer.end === initialBytes, "a new segment is as long as it says");
-  const file = writeAndRename(home.disk, path, (file) => {
+  assert(writer.end === initialBytes, "a new segment has the length that its header record states");
+  const file = writeAndRename(logDir.disk, path, (file) => {
     file.writeAt(0, preamble(Magic.segment));
     file.writeAt(PREAMBLE_BYTES, writer.finish());
   });
   writer.release();
-  syncName(home, path);
+  syncName(logDir, path);
   return { path, file, seed, header, headerEnd, initialBytes };
 }
 
-/** What is read or written at a time where a whole segment is. */
+/** The chunk size for reading or writing a whole segment. */
 const PART_BYTES = 1024 * 1024;
 
 /**
- * Replaces a closed segment of `bytes` bytes, durably, by one with these records, in steps of a few
- * milliseconds; `placed` gets each record with its place. Returns the new length, which is never the
- * old one: an index file states the length that it was made for. Throws `disk_full` (the old file
- * stays) or `disk_failed`.
+ * Durably replaces a closed segment of `bytes` bytes with one that has these records, in steps of a
+ * few milliseconds. `onRecord` receives each record with its new position. Returns the new length,
+ * which always differs from the old one, because an index file is matched to its segment by length.
+ * Throws `disk_full`, in which case the old file stays, or `disk_failed`.
  */
 export function* rewriteSegment(
-  home: LogHome,
+  logDir: LogDirectory,
   { path, seed, header }: Segment,
   bytes: number,
   records: Iterable<RecordFields>,
-  placed: (record: StoredRecord) => void,
+  onRecord: (record: StoredRecord) => void,
 ): Generator<void, number, void> {
   const closedBytes = header.rewritten?.closedBytes ?? bytes;
   const headerOf = (bodyBytes: number) =>
     encodeHeader({ ...header, rewritten: { closedBytes, bodyBytes, before: 0 } });
-  // The header states the length of what follows: it is written last, into room for the longest one.
-  const room = headerOf(closedBytes).length;
-  const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + room;
+  // The header contains the length of the body, so it is written last, into space reserved for its
+  // largest size.
+  const headerSpace = headerOf(closedBytes).length;
+  const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + headerSpace;
   let end = headerEnd;
   const writer = new RecordWriter().start(seed, end, 0);
-  const named = yield* writeInSteps(home.disk, path, function* (file) {
+  const file = yield* writeInSteps(logDir.disk, path, function* (file) {
     const flush = () => {
       file.writeAt(end, writer.finish());
       end = writer.end;
@@ -229,7 +254,7 @@ export function* rewriteSegment(
     for (const record of records) {
       const position = writer.end;
       writer.addRecord(record);
-      placed({ ...record, position, end: writer.end, synced: 0 });
+      onRecord({ ...record, position, end: writer.end, synced: 0 });
       if (writer.end - end < PART_BYTES) continue;
       flush();
       file.syncNow();
@@ -237,33 +262,36 @@ export function* rewriteSegment(
     }
     if (writer.end === bytes) writer.add(RecordKind.marker, 0, 0, 0, 0, EMPTY_BYTES);
     flush();
-    // They all were in it when it was closed.
-    if (end - headerEnd > closedBytes) throw corrupt(path, 0, "the entries do not fit there");
+    // All of these entries fitted into the segment when it was closed.
+    if (end - headerEnd > closedBytes) {
+      throw corrupt(path, 0, "the repaired entries are larger than the original segment");
+    }
     const payload = headerOf(end - headerEnd);
     const { first, hardState: { term } } = header;
     writer.start(seed, PREAMBLE_BYTES, end);
-    writer.add(RecordKind.header, 0, first, term, 0, payload, room - payload.length);
+    writer.add(RecordKind.header, 0, first, term, 0, payload, headerSpace - payload.length);
     file.writeAt(PREAMBLE_BYTES, writer.finish());
   });
-  named.close();
-  syncName(home, path);
+  file.close();
+  syncName(logDir, path);
   return end;
 }
 
 /**
- * From its name on the segment before counts as it was closed. Whether a crash would show the name is
- * open until this returns: so the log cannot go on without it, whatever the reason is.
+ * Makes a segment's name durable. Once the name exists, the previous segment counts as closed.
+ * Until this returns, it is unknown whether the name would survive a crash, so any failure here is
+ * fatal for the log.
  */
-function syncName({ disk, directory }: LogHome, path: string): void {
+function syncName({ disk, directory }: LogDirectory, path: string): void {
   unlessFull(() => disk.syncDirectory(directory), (cause) => {
     throw new TrilogError("disk_failed", `Cannot begin ${path}: ${cause.message}`, { cause });
   });
 }
 
-/** A header is shorter, as a rule. */
+/** Most headers are shorter than this. */
 const HEAD_BYTES = 4096;
 
-/** A file whose first bytes are read once: a start reads the headers of thousands of segments. */
+/** Caches the first bytes of a file, because a start reads the headers of thousands of segments. */
 class FileHead implements ReadableFile {
   private static readonly scratch = new Uint8Array(HEAD_BYTES);
   private readonly bytes: number;
@@ -285,7 +313,7 @@ class FileHead implements ReadableFile {
     return Math.max(0, end - position);
   }
 
-  /** Where the disk cannot read all of it, the header may still be there. */
+  /** If the disk cannot read the whole block, the header alone may still be readable. */
   private read(): number {
     try {
       return this.file.readAt(0, FileHead.scratch);
@@ -295,22 +323,24 @@ class FileHead implements ReadableFile {
   }
 }
 
-/** Without an identity the segment may be any group's: for inspection. */
-type AnyHome = LogHome<GroupIdentity | null>;
+/** Without an identity, a segment of any group is accepted. This is used for inspection. */
+type AnyLogDirectory = LogDirectory<GroupIdentity | null>;
 
-/** Opens a segment for reading, with its header. Throws `corrupt` or `unsupported_version`. */
-export function openSegment(home: AnyHome, place: SegmentPlace): Segment & Disposable {
-  const name = segmentPath(home.directory, place);
-  const file = home.disk.open(name, "read");
+/**
+ * Opens a segment for reading and decodes its header. Throws `corrupt` or `unsupported_version`.
+ */
+export function openSegment(logDir: AnyLogDirectory, segmentId: SegmentId): Segment & Disposable {
+  const name = segmentPath(logDir.directory, segmentId);
+  const file = logDir.disk.open(name, "read");
   try {
     const head = new FileHead(file);
     checkStart(head, Magic.segment, name);
-    const identity = home.identity ?? claimedIdentity(head, name);
-    const seed = checksumSeed(identity, place.number);
+    const identity = logDir.identity ?? claimedIdentity(head, name);
+    const seed = checksumSeed(identity, segmentId.number);
     const stored = new RecordReader(head, name, seed, head.size(), HEAD_BYTES - PREAMBLE_BYTES)
       .at(PREAMBLE_BYTES);
-    if (stored === null) throw wrongHeader(head, name, identity, place.number);
-    const header = readHeader(stored, name, identity, place);
+    if (stored === null) throw wrongHeader(head, name, identity, segmentId.number);
+    const header = readHeader(stored, name, identity, segmentId);
     const sizes = { headerEnd: stored.end, initialBytes: stored.synced };
     return { path: name, file, seed, header, ...sizes, [Symbol.dispose]: () => file.close() };
   } catch (thrown) {
@@ -319,24 +349,30 @@ export function openSegment(home: AnyHome, place: SegmentPlace): Segment & Dispo
   }
 }
 
-/** The same for a look at the header alone; `sizeBytes` is the length of the file. */
-export function readHead(home: AnyHome, place: SegmentPlace): SegmentHead & { sizeBytes: number } {
-  using segment = openSegment(home, place);
+/** Reads only the header of a segment. `sizeBytes` is the length of the file. */
+export function readHead(
+  logDir: AnyLogDirectory,
+  segmentId: SegmentId,
+): SegmentHead & { sizeBytes: number } {
+  using segment = openSegment(logDir, segmentId);
   const { file, ...head } = segment;
   return { ...head, sizeBytes: file.size() };
 }
 
-/** The valid records before `limit` in file order; `bad` gets the places of the bytes that are none. */
+/**
+ * Yields the valid records before `limit` in file order. `onInvalid` receives the offset of each run of
+ * invalid bytes.
+ */
 export function* recordsIn(
   { file, path, seed, headerEnd }: Segment,
   limit: number,
-  bad: (offset: number) => void,
+  onInvalid: (offset: number) => void,
 ): Generator<StoredRecord, void, void> {
   const reader = new RecordReader(file, path, seed, limit, PART_BYTES);
   for (let at = headerEnd; at < limit;) {
     let record = reader.at(at);
     if (record === null) {
-      bad(at);
+      onInvalid(at);
       record = reader.find(at + 1);
       if (record === null) return;
     }
@@ -349,24 +385,27 @@ function readHeader(
   stored: StoredRecord,
   name: string,
   identity: GroupIdentity,
-  place: SegmentPlace,
+  segmentId: SegmentId,
 ): SegmentHeader {
   if (stored.kind !== RecordKind.header) {
-    throw corrupt(name, PREAMBLE_BYTES, "its first record is no header");
+    throw corrupt(name, PREAMBLE_BYTES, "its first record is not a header");
   }
   const header = headerCodec.decode(unpack(stored.payload), `header of ${name}`);
-  const fits = header.cluster === identity.cluster && header.group === identity.group &&
-    header.number === place.number && header.first === place.first;
-  if (!fits) throw corrupt(name, PREAMBLE_BYTES, "its header names another place");
+  const matches = header.cluster === identity.cluster && header.group === identity.group &&
+    header.number === segmentId.number && header.first === segmentId.first;
+  if (!matches) throw corrupt(name, PREAMBLE_BYTES, "its header belongs to another segment");
   const { replica } = identity;
   if (replica !== undefined && header.replica !== null && header.replica !== replica) {
-    const state = `it belongs to replica ${header.replica}, not to ${replica}`;
-    throw corrupt(name, PREAMBLE_BYTES, state);
+    const reason = `it belongs to replica ${header.replica}, not to ${replica}`;
+    throw corrupt(name, PREAMBLE_BYTES, reason);
   }
   return header;
 }
 
-/** The error for a header that fails its checksum: another group's file, or damage? */
+/**
+ * Returns the error for a header with a wrong checksum, distinguishing another group's file from
+ * corruption.
+ */
 function wrongHeader(file: ReadableFile, name: string, expected: GroupIdentity, number: number) {
   let claimed: GroupIdentity;
   try {
@@ -375,14 +414,14 @@ function wrongHeader(file: ReadableFile, name: string, expected: GroupIdentity, 
     return corrupt(name, PREAMBLE_BYTES, "its header fails its checksum");
   }
   const same = claimed.cluster === expected.cluster && claimed.group === expected.group;
-  const state = same
+  const reason = same
     ? `its header fails its checksum as segment ${number}`
     : `it belongs to group ${claimed.group} of cluster ${claimed.cluster}, ` +
       `not to ${expected.group} of ${expected.cluster}`;
-  return corrupt(name, PREAMBLE_BYTES, state);
+  return corrupt(name, PREAMBLE_BYTES, reason);
 }
 
-/** The replica that a header names, before the header could be verified. */
+/** Returns the identity that a header names, without verifying its checksum. */
 function claimedIdentity(file: ReadableFile, name: string): GroupIdentity {
   const size = file.size() - PREAMBLE_BYTES - RECORD_HEADER_BYTES;
   const record = new Uint8Array(RECORD_HEADER_BYTES);
@@ -396,7 +435,7 @@ function claimedIdentity(file: ReadableFile, name: string): GroupIdentity {
     const { cluster, group, replica } = header;
     return { cluster, group, replica: replica ?? undefined };
   } catch (thrown) {
-    if (isNewer(thrown)) throw thrown;
+    if (isUnsupportedVersion(thrown)) throw thrown;
     throw corrupt(name, PREAMBLE_BYTES, "its header cannot be read", thrown);
   }
 }

@@ -1,4 +1,10 @@
-/** Which segment files of a directory make up the log, and which no longer count. */
+/**
+ * This module determines which segment files in a directory make up the log, and which are
+ * obsolete.
+ *
+ * The sync mark is a small file that records how many bytes of the newest segment are synced. A log
+ * is reset when a snapshot from the leader replaces all its entries.
+ */
 
 import type { Disk } from "./disk.ts";
 import {
@@ -6,48 +12,53 @@ import {
   parseIndexName,
   parseSegmentName,
   parseSnapshotName,
-  type SegmentPlace,
+  type SegmentId,
   SYNC_MARK_FILE,
 } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
 import { readHead, type SegmentHead } from "./segment.ts";
-import type { LogHome } from "./store.ts";
+import type { LogDirectory } from "./store.ts";
 import type { SyncMark } from "./sync_mark.ts";
 
 export interface Chain {
-  /** Segments of the log, ascending, numbered without gaps. */
+  /** The segments of the log in ascending order, with consecutive numbers. */
   readonly heads: readonly ReturnType<typeof readHead>[];
-  /** Older files: below a fresh start, or below a gap that an interrupted removal left. */
-  readonly leftovers: readonly SegmentPlace[];
+  /**
+   * The obsolete files, which precede a reset of the log or a gap left by an interrupted removal.
+   */
+  readonly leftovers: readonly SegmentId[];
 }
 
-/** Segment files of a directory, ascending by number; `names` are those of all its files. */
+/**
+ * Returns the segment files of a directory in ascending order. `names` lists all files in the
+ * directory.
+ */
 export function listSegments(
   disk: Disk,
   directory: string,
   names: readonly string[] = disk.list(directory),
-): SegmentPlace[] {
+): SegmentId[] {
   return names.flatMap((name) => parseSegmentName(name) ?? [])
     .sort((left, right) => left.number - right.number);
 }
 
 /**
- * Reads headers from the newest segment back to the one where the log begins; null where there
- * are no segments. Throws `corrupt` or `unsupported_version`.
+ * Reads the headers from the newest segment back to the start of the log. Returns null if there are
+ * no segments. Throws `corrupt` or `unsupported_version`.
  */
-export function findChain(home: LogHome, names: readonly string[]): Chain | null {
-  const leftovers = listSegments(home.disk, home.directory, names);
+export function findChain(logDir: LogDirectory, names: readonly string[]): Chain | null {
+  const leftovers = listSegments(logDir.disk, logDir.directory, names);
   if (leftovers.length === 0) return null;
   const heads = [];
-  do heads.unshift(readHead(home, leftovers.pop()!)); while (
+  do heads.unshift(readHead(logDir, leftovers.pop()!)); while (
     !heads[0].header.reset && leftovers.at(-1)?.number === heads[0].header.number - 1
   );
   return { heads, leftovers };
 }
 
 /**
- * Bytes that a closed segment must have, given the one after it. Throws `corrupt` where it was
- * rewritten in place of another one than was closed.
+ * Returns the expected size of a closed segment, given its successor. Throws `corrupt` if it is a
+ * rewrite of a different segment than the one that was closed.
  */
 export function lengthOfClosed(
   { path, headerEnd, header: { rewritten } }: SegmentHead,
@@ -56,26 +67,31 @@ export function lengthOfClosed(
   if (rewritten === null) return previousBytes;
   const { closedBytes, bodyBytes } = rewritten;
   if (closedBytes === previousBytes) return headerEnd + bodyBytes;
-  throw corrupt(path, 0, `it takes the place of ${closedBytes} bytes, not of ${previousBytes}`);
+  const reason = `it was rewritten from a segment of ${closedBytes} bytes, ` +
+    `but the next segment expects one of ${previousBytes} bytes`;
+  throw corrupt(path, 0, reason);
 }
 
-/** Throws `corrupt` where something proves that a directory without segments had a log. */
-export function checkBlank(
+/** Throws `corrupt` if other files prove that a directory without segments once had a log. */
+export function checkEmpty(
   directory: string,
   mark: SyncMark | null,
   names: readonly string[],
 ): void {
-  const remains = names.find((name) =>
+  const leftover = names.find((name) =>
     parseSnapshotName(name) !== null || parseIndexName(name) !== null ||
     (name === SYNC_MARK_FILE && mark !== null)
   );
-  if (remains === undefined) return;
-  throw corrupt(joinPath(directory, remains), 0, "its log, with term and vote, is missing");
+  if (leftover === undefined) return;
+  const reason =
+    "this file belongs to a log whose segments, including the term and vote, are missing";
+  throw corrupt(joinPath(directory, leftover), 0, reason);
 }
 
 /**
- * Throws `corrupt` where something proves that a segment after the newest one existed: a segment
- * gets its index file after its successor has its name, and the mark names no segment before that.
+ * Throws `corrupt` if other files prove that a segment after `newest` existed. An index file is
+ * such proof, because a segment gets its index file only after the next segment has its final name.
+ * The sync mark is proof too, because it refers only to segments that have their final name.
  */
 export function checkNewest(
   directory: string,
@@ -84,13 +100,15 @@ export function checkNewest(
   names: readonly string[],
 ): void {
   if (mark !== null && mark.segment > newest) {
-    const state = `it names segment ${mark.segment}, the newest one here is ${newest}`;
-    throw corrupt(joinPath(directory, SYNC_MARK_FILE), 0, state);
+    const reason =
+      `this file records a sync of segment ${mark.segment}, but the newest segment on disk ` +
+      `is ${newest}`;
+    throw corrupt(joinPath(directory, SYNC_MARK_FILE), 0, reason);
   }
   for (const name of names) {
     const number = parseIndexName(name);
     if (number === null || number < newest) continue;
-    const state = `segment ${number} was closed, but segment ${number + 1} after it is missing`;
-    throw corrupt(joinPath(directory, name), 0, state);
+    const reason = `segment ${number} was closed, but segment ${number + 1} after it is missing`;
+    throw corrupt(joinPath(directory, name), 0, reason);
   }
 }

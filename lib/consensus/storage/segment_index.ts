@@ -1,20 +1,23 @@
 /**
- * Where the entries are. A run is a stretch of consecutive indexes of one term that lies in one
- * segment without gaps in file order; the log is a list of runs, ascending. An entry at or below
- * the last index ends or drops the runs from there on: that is how a later record supersedes
- * what follows it, although nothing is cut.
+ * This module maps log indexes to file positions. A run is a range of consecutive entries of one
+ * term that are stored in order in one segment, and the log is an ascending list of runs. An entry
+ * at or below the last index shortens or drops the runs from that index on. A later record thus
+ * supersedes earlier entries without any file being truncated.
  *
- * A run keeps the position of about one entry in 16 KiB; a read walks from there. When a segment
- * closes, its runs are written to an index file, so that opening a long log reads only its end.
- * The file is no authority: if it is missing or fails its checksum, the segment is scanned.
+ * A run stores the position of about one entry per 16 KiB, and a read scans forward from there.
+ * When a segment is closed, its runs are written to an index file, so that opening a long log scans
+ * only its last segment. The index file is only a cache. If it is missing or corrupt, the segment
+ * is scanned.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import { binary, type Decoded, list, record as fields, text, whole } from "../../base/codec.ts";
 import { viewOf } from "../../base/bytes.ts";
-import { isNewer } from "../../base/levels.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { packFast, unpack } from "../../base/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import {
   type Entry,
@@ -32,7 +35,7 @@ import { indexName, joinPath } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
 import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
 import { membership, type NewSegment } from "./segment.ts";
-import type { GroupIdentity, LogHome } from "./store.ts";
+import type { GroupIdentity, LogDirectory } from "./store.ts";
 
 const POINT_SPACING_BYTES = 16 * 1024;
 
@@ -48,20 +51,23 @@ interface Point {
 
 export class Run {
   last: Index;
-  /** Position after the record of `last`, or after records that were superseded since. */
+  /** The position after the record of `last`, or after records that have since been superseded. */
   end = 0;
-  /** Ascending pairs of an index and the position of its record. */
+  /** The sparse index, as ascending pairs of a log index and the position of its record. */
   readonly pointIndexes: Index[] = [];
   readonly pointPositions: number[] = [];
   memberships: IndexedMembership[] = [];
-  /** The record that was read last: a consumer at the log's end would else walk for each message. */
+  /**
+   * The record that was read last. It saves a consumer at the end of the log a scan for each
+   * message.
+   */
   lastRead: Point | null = null;
 
   constructor(readonly segment: number, readonly term: Term, readonly first: Index) {
     this.last = first - 1;
   }
 
-  /** Takes in a record that holds `count` entries from `index` on. */
+  /** Adds a record that holds `count` entries from `index` on. */
   add(index: Index, count: number, position: number, end: number): void {
     const newest = this.pointPositions.length - 1;
     if (newest < 0 || position - this.pointPositions[newest] >= POINT_SPACING_BYTES) {
@@ -72,17 +78,17 @@ export class Run {
     this.end = end;
   }
 
-  /** The nearest known record from which a walk meets that of `index`. */
+  /** Returns the nearest known record at or before the record of `index`. */
   pointBefore(index: Index): Point {
-    const slot = lastAtMost(this.pointIndexes, index);
+    const pointNumber = lastAtMost(this.pointIndexes, index);
     const { lastRead } = this;
     const isNearer = lastRead !== null && lastRead.index <= index &&
-      lastRead.index > this.pointIndexes[slot];
+      lastRead.index > this.pointIndexes[pointNumber];
     if (isNearer) return lastRead;
-    return { index: this.pointIndexes[slot], position: this.pointPositions[slot] };
+    return { index: this.pointIndexes[pointNumber], position: this.pointPositions[pointNumber] };
   }
 
-  /** A position at or behind the end of the record of `index`. */
+  /** Returns a position at or after the end of the record of `index`. */
   positionAfter(index: Index): number {
     return this.pointPositions[lastAtMost(this.pointIndexes, index) + 1] ?? this.end;
   }
@@ -93,18 +99,21 @@ export class Run {
   }
 }
 
-/** Slot of the last value at or below `bound` in an ascending list; -1 where there is none. */
+/**
+ * Returns the array index of the last value at or below `bound` in an ascending list, or -1 if
+ * there is none.
+ */
 function lastAtMost(values: readonly number[], bound: number): number {
-  return firstPlace(0, values.length, (at) => values[at] > bound) - 1;
+  return binarySearch(0, values.length, (at) => values[at] > bound) - 1;
 }
 
 export class LogIndex {
   readonly runs: Run[] = [];
-  /** Counts the changes of `runs`, for caches that are derived from them. */
+  /** The number of changes to `runs`, which is used to invalidate derived caches. */
   changes = 0;
 
   constructor(
-    /** Index before the first entry, while there are no runs. */
+    /** The index before the first entry. It is used only if there are no runs. */
     private floor: Index,
     public base: SnapshotMeta | null,
     public baseMembership: Membership,
@@ -119,9 +128,9 @@ export class LogIndex {
     return this.runs.length === 0 ? this.floor : this.runs[this.runs.length - 1].last;
   }
 
-  /** The run that holds `index`, or null. */
+  /** Returns the run that contains `index`, or null. */
   runOf(index: Index): Run | null {
-    const run = this.runs[firstPlace(0, this.runs.length, (at) => this.runs[at].last >= index)];
+    const run = this.runs[binarySearch(0, this.runs.length, (at) => this.runs[at].last >= index)];
     return run !== undefined && run.first <= index ? run : null;
   }
 
@@ -129,7 +138,7 @@ export class LogIndex {
     return this.runs.filter((run) => run.segment === segment);
   }
 
-  /** Whether a segment's record is the entry, or the entries, that the log has from its index on. */
+  /** Whether a segment's record holds current entries of the log, as opposed to superseded ones. */
   isLive(record: StoredRecord, segment: number): boolean {
     if (countOf(record) === 0) return false;
     const run = this.runOf(record.index);
@@ -148,7 +157,7 @@ export class LogIndex {
     return { index, term: this.termAt(index) ?? 0 };
   }
 
-  /** Takes the record of `count` entries into the index; `name` is its file, for the error. */
+  /** Adds the record of `count` entries to the index. `name` is its file, for error messages. */
   addEntry(
     segment: number,
     entry: Pick<Entry, "index" | "term" | "timeMs">,
@@ -159,9 +168,9 @@ export class LogIndex {
     count = 1,
   ): void {
     const { index, term } = entry;
-    this.makeRoomAt(index, name, position);
+    this.truncateFrom(index, name, position);
     let run = this.runs[this.runs.length - 1];
-    // Records of other kinds may lie between two entries of a run, superseded entries may not.
+    // A run may contain records of other kinds between its entries, but no superseded entries.
     const follows = run !== undefined && run.segment === segment && run.term === term &&
       run.last === index - 1 && !this.superseded;
     if (!follows) {
@@ -176,7 +185,7 @@ export class LogIndex {
   }
   private superseded = false;
 
-  /** The same of any record of a segment; those that hold no entries change nothing. */
+  /** Adds any record of a segment. Records without entries are ignored. */
   addRecord(segment: number, record: StoredRecord, name: string): void {
     const count = countOf(record);
     if (count === 0) return;
@@ -184,18 +193,18 @@ export class LogIndex {
     this.addEntry(segment, record, membershipIn(record, name), position, end, name, count);
   }
 
-  /** Takes a closed segment's run into the index. */
+  /** Adds a run of a closed segment. */
   addRun(run: Run, name: string): void {
-    this.makeRoomAt(run.first, name, run.pointPositions[0]);
+    this.truncateFrom(run.first, name, run.pointPositions[0]);
     this.superseded = false;
     this.runs.push(run);
     this.changes += 1;
   }
 
-  private makeRoomAt(index: Index, name: string, position: number): void {
+  private truncateFrom(index: Index, name: string, position: number): void {
     const last = this.lastIndex;
     if (index === last + 1) return;
-    if (index > last) throw corrupt(name, position, `entry ${index} does not follow ${last}`);
+    if (index > last) throw corrupt(name, position, `entry ${index} does not follow entry ${last}`);
     while (this.runs.length > 0 && this.runs[this.runs.length - 1].first >= index) this.runs.pop();
     if (this.runs.length > 0) this.runs[this.runs.length - 1].endAt(index - 1);
     else this.floor = index - 1;
@@ -203,13 +212,13 @@ export class LogIndex {
     this.changes += 1;
   }
 
-  /** The log now begins after a snapshot. */
+  /** Records that the log now starts after a snapshot. */
   setBase(base: SnapshotMeta): void {
     this.base = base;
     this.baseMembership = base.membership;
   }
 
-  /** Forgets all entries: the log goes on after `index`. */
+  /** Discards all entries, so that the log continues after `index`. */
   reset(index: Index, timeMs: number): void {
     this.runs.length = 0;
     this.changes += 1;
@@ -217,12 +226,15 @@ export class LogIndex {
     this.lastTimeMs = timeMs;
   }
 
-  /** Whether an entry above `index` lies in that segment. */
-  holdsAbove(segment: number, index: Index): boolean {
+  /** Whether the segment contains an entry above `index`. */
+  hasEntriesAbove(segment: number, index: Index): boolean {
     return this.runs.some((run) => run.segment === segment && run.last > index);
   }
 
-  /** A segment has these runs now: the same entries in other places, or none when it is removed. */
+  /**
+   * Replaces a segment's runs with the same entries at new positions, or with none if it is
+   * removed.
+   */
   replaceRuns(segment: number, runs: readonly Run[]): void {
     const last = this.lastIndex;
     const at = this.runs.findIndex((run) => run.segment === segment);
@@ -231,7 +243,7 @@ export class LogIndex {
     if (this.runs.length === 0) this.floor = last;
   }
 
-  /** Memberships of the entries after the base, ascending. */
+  /** Returns the memberships of the entries after the base, in ascending order. */
   memberships(): IndexedMembership[] {
     const floor = this.base?.last.index ?? 0;
     return this.runs.flatMap((run) => run.memberships).filter((item) => item.index > floor);
@@ -241,21 +253,21 @@ export class LogIndex {
     return this.memberships().at(-1)?.membership ?? this.baseMembership;
   }
 
-  /** Runs of the terms from the base's last entry on. */
+  /** Returns the term runs from the base's last entry on. */
   termRuns(): TermRun[] {
     const base = this.base?.last ?? null;
     const result: TermRun[] = base === null ? [] : [[base.term, base.index]];
     for (const run of this.runs) {
       if (base !== null && run.last <= base.index) continue;
-      const known = result.at(-1);
-      if (known !== undefined && known[0] === run.term) continue;
+      const previous = result.at(-1);
+      if (previous !== undefined && previous[0] === run.term) continue;
       result.push([run.term, Math.max(run.first, (base?.index ?? 0) + 1)]);
     }
     return result;
   }
 }
 
-/** The header of the segment `number`, in which the log goes on as `index` has it. */
+/** Returns the header for a new segment that continues the log described by `index`. */
 export function headerAfter(
   index: LogIndex,
   fields: GroupIdentity & Pick<NewSegment, "number" | "previousBytes" | "reset" | "hardState">,
@@ -265,23 +277,23 @@ export function headerAfter(
   return { ...fields, first: index.lastIndex + 1, base, baseMembership, membership, lastTimeMs };
 }
 
-/** The membership that an entry's record carries, or null; `name` is its file, for the error. */
+/** Returns the membership in an entry's record, or null. `name` is its file, for error messages. */
 function membershipIn(entry: StoredRecord, name: string): Membership | null {
   if (entry.entryKind !== EntryKind.membership) return null;
   try {
     return decodeMembership(entry.payload);
   } catch (thrown) {
-    if (isNewer(thrown)) throw thrown;
-    throw corrupt(name, entry.position, `entry ${entry.index} is no membership`, thrown);
+    if (isUnsupportedVersion(thrown)) throw thrown;
+    throw corrupt(name, entry.position, `entry ${entry.index} is not a valid membership`, thrown);
   }
 }
 
-/** The membership that an entry carries, or null; throws `malformed`. */
+/** Returns the membership in an entry, or null. Throws `malformed`. */
 export function membershipOf(entry: Entry): Membership | null {
   return entry.kind === EntryKind.membership ? decodeMembership(entry.data) : null;
 }
 
-/** A run as an index file has it. */
+/** A run as it is stored in an index file. */
 const runCodec = fields({
   term: whole,
   first: whole,
@@ -291,7 +303,7 @@ const runCodec = fields({
   memberships: list(fields({ index: whole, membership })),
 });
 
-/** Content of an index file: it takes the place of reading a closed segment. */
+/** The content of an index file, which saves scanning a closed segment. */
 const indexFileCodec = fields({
   cluster: text,
   group: text,
@@ -305,7 +317,10 @@ function indexSeed(identity: GroupIdentity, number: number): number {
   return checksumSeed(identity, `index ${number}`);
 }
 
-/** The index file of a segment that closes now: `index` must not contain any later one. */
+/**
+ * Encodes the index file of a segment that is being closed. `index` must not contain a later
+ * segment.
+ */
 export function encodeIndexFile(
   identity: GroupIdentity,
   segment: { readonly number: number; readonly bytes: number; readonly records: number },
@@ -313,16 +328,16 @@ export function encodeIndexFile(
 ): Uint8Array {
   const { cluster, group } = identity;
   const runs = index.runsOf(segment.number).map((run) => ({ ...run, points: packPoints(run) }));
-  const payload = pack(indexFileCodec.encode({ cluster, group, ...segment, runs }));
+  const payload = packFast(indexFileCodec.encode({ cluster, group, ...segment, runs }));
   return encodeChecked(Magic.index, indexSeed(identity, segment.number), payload);
 }
 
 /**
- * Writes an index file. It is not synced: damage is found by its checksum and costs a scan, as does
- * a failure of this write.
+ * Writes an index file without syncing it. If the write fails or the file is later found corrupt,
+ * the segment is scanned instead.
  */
 export function writeIndexFile(
-  { disk, directory }: LogHome,
+  { disk, directory }: LogDirectory,
   segment: number,
   bytes: Uint8Array,
   logger: Logger,
@@ -332,13 +347,16 @@ export function writeIndexFile(
     disk.remove(path);
     withFile(disk, path, "create", (file) => file.writeAt(0, bytes));
   } catch (thrown) {
-    logger.warn("no index file for a segment", { segment, error: String(thrown) });
+    logger.warn("cannot write the index file of a segment", { segment, error: String(thrown) });
   }
 }
 
-/** Runs of a closed segment from its index file; null where that is missing or wrong. */
-export function readIndexFile(home: LogHome, number: number, bytes: number): Run[] | null {
-  const { disk, directory, identity } = home;
+/**
+ * Reads the runs of a closed segment from its index file. Returns null if the file is missing or
+ * invalid.
+ */
+export function readIndexFile(logDir: LogDirectory, number: number, bytes: number): Run[] | null {
+  const { disk, directory, identity } = logDir;
   const path = joinPath(directory, indexName(number));
   if (!disk.exists(path)) return null;
   try {
@@ -354,9 +372,9 @@ export function readIndexFile(home: LogHome, number: number, bytes: number): Run
 function packPoints(run: Run): Uint8Array {
   const bytes = new Uint8Array(run.pointIndexes.length * 8);
   const view = viewOf(bytes);
-  run.pointIndexes.forEach((index, slot) => {
-    view.setUint32(slot * 8, index - run.first, true);
-    view.setUint32(slot * 8 + 4, run.pointPositions[slot], true);
+  run.pointIndexes.forEach((index, pointNumber) => {
+    view.setUint32(pointNumber * 8, index - run.first, true);
+    view.setUint32(pointNumber * 8 + 4, run.pointPositions[pointNumber], true);
   });
   return bytes;
 }

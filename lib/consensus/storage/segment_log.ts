@@ -1,16 +1,25 @@
 /**
- * The log of one group in segment files: see segment.ts and record.ts for the format, and
- * recovery_plan.ts for the way back. One `append` is one write; a record says how far its segment was
- * known to be synced; a closed segment was synced before its successor got its name.
+ * This module stores the log of one Raft group in segment files. See segment.ts and record.ts for
+ * the format, and recovery_plan.ts for recovery. One `append` is one write. Each record states how
+ * much of its segment was known to be synced. A segment is synced before its successor gets its
+ * final name.
  *
- * A full disk: entries are refused while `reserve` cannot be kept. Term and vote, the base and a
- * new segment of an installed snapshot may use its space: the file is given up for them.
+ * On a full disk, entries are refused while the `reserve` file cannot be kept. That file is deleted
+ * to make space for the term and vote, a base record, or the new segment after an installed
+ * snapshot.
  *
- * Crash windows of a trim: the base record is synced before the first file goes. Files go
- * oldest first; an opening ignores and removes whatever lies below a gap, once it has seen that
- * the entries above reach down to the base. Of `adoptSnapshot`: where the tail is kept, term and
- * base go out in one write, and either counts alone; else a new segment that is marked as a fresh
- * start counts from its rename on, and the older ones are no longer read.
+ * Trimming is safe against crashes because the base record is synced before the first file is
+ * removed. Files are removed oldest first. Opening the log ignores and removes everything below a
+ * gap, after checking that the entries above it reach back to the base.
+ *
+ * `adoptSnapshot` is also safe against crashes. If the tail is kept, the term and the base are
+ * written together, and each is valid without the other. Otherwise, a new segment that is marked as
+ * a reset takes effect when it is renamed, and older segments are no longer read.
+ *
+ * The base of a log is the snapshot after which the log starts. The sync mark is a small file that
+ * records how many bytes of the newest segment are synced. A run is a range of consecutive entries
+ * of one term in one segment. A log is reset when a snapshot from the leader replaces all its
+ * entries.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -18,7 +27,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { type Logger, silentLogger } from "../../base/logger.ts";
 import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
-import { type Disk, fits, isDiskFull } from "./disk.ts";
+import { type Disk, isDiskFull, tryWrite } from "./disk.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { indexName, joinPath, segmentPath } from "./layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
@@ -40,7 +49,7 @@ import { SyncMarkFile } from "./sync_mark.ts";
 import type {
   Damage,
   GroupIdentity,
-  LogHome,
+  LogDirectory,
   LogStore,
   OpenOptions,
   RecoveredState,
@@ -53,26 +62,26 @@ export interface SegmentLogOptions extends OpenOptions {
 }
 
 /**
- * Opens the log in a directory, or makes a new one. Throws `corrupt` on rot, `unsupported_version`
- * on files of a newer trilog, `disk_full` or `disk_failed`.
+ * Opens the log in a directory, or creates one. Throws `corrupt`, `disk_full` or `disk_failed`, or
+ * `unsupported_version` for files from a newer trilog.
  */
 export function openSegmentLog(disk: Disk, options: SegmentLogOptions): LogStore {
   const { directory, identity, bootstrap, segmentBytes, logger = silentLogger } = options;
-  const home = { disk, directory, identity };
+  const logDir = { disk, directory, identity };
   const reserve = new Reserve(disk, directory, options.spareBytes);
-  const recovered = reserve.use(() => recoverLog(home, bootstrap ?? NO_MEMBERS, logger));
-  return new SegmentLog(home, segmentBytes, logger, reserve, recovered);
+  const recovered = reserve.use(() => recoverLog(logDir, bootstrap ?? NO_MEMBERS, logger));
+  return new SegmentLog(logDir, segmentBytes, logger, reserve, recovered);
 }
 
-/** Shared by all logs of the process: a write begins and ends within one call. */
+/** All logs of the process share this writer, which is safe because each write is synchronous. */
 const writer = new RecordWriter();
 
 /** The segment that is being written. */
 interface Active {
   readonly segment: Segment;
-  /** Entry of this segment in the list of all. */
-  readonly listed: SegmentFile;
-  /** Bytes of the file that are known to be synced. */
+  /** This segment's element in the list of all segments. */
+  readonly segmentFile: SegmentFile;
+  /** The number of bytes of the file that are known to be synced. */
   synced: number;
   records: number;
 }
@@ -82,8 +91,8 @@ class SegmentLog implements LogStore {
   readonly recovered: RecoveredState;
   readonly segmentSize: SegmentSize;
   rollAfterMs = 0;
-  /** Stamp of the first entry of the active segment; null where it has none. */
-  private firstStampMs: number | null | "unread" = "unread";
+  /** The timestamp of the active segment's first entry, or null if it has no entries. */
+  private firstTimestampMs: number | null | "unread" = "unread";
   private readonly snapshotFiles: SnapshotFiles;
   private readonly commit = new GroupCommit(() => this.flush());
   private readonly index: LogIndex;
@@ -94,27 +103,27 @@ class SegmentLog implements LogStore {
   private hardState: HardState;
   private active: Active;
   private starts: { readonly number: number; readonly first: Index; bytes: number }[] = [];
-  /** State of the index that `starts` was listed from. */
-  private startsAsOf = -1;
+  /** The value of the index's change counter when `starts` was computed. */
+  private startsChangeCount = -1;
 
   constructor(
-    private readonly home: LogHome,
+    private readonly logDir: LogDirectory,
     segmentBytes: number,
     private readonly logger: Logger,
     private readonly reserve: Reserve,
     recovered: RecoveredLog,
   ) {
-    this.identity = home.identity;
+    this.identity = logDir.identity;
     this.index = recovered.index;
     this.segments = recovered.segments;
     this.hardState = recovered.hardState;
-    const listed = this.segments[this.segments.length - 1];
+    const segmentFile = this.segments[this.segments.length - 1];
     const { active: segment, records } = recovered;
-    this.active = { segment, listed, synced: listed.bytes, records };
-    this.segmentSize = new SegmentSize(home.disk, segmentBytes, this.bytes());
-    this.syncMark = new SyncMarkFile(home);
-    this.files = new SegmentFiles(home);
-    this.snapshotFiles = new SnapshotFiles(home, recovered.snapshots);
+    this.active = { segment, segmentFile, synced: segmentFile.bytes, records };
+    this.segmentSize = new SegmentSize(logDir.disk, segmentBytes, this.bytes());
+    this.syncMark = new SyncMarkFile(logDir);
+    this.files = new SegmentFiles(logDir);
+    this.snapshotFiles = new SnapshotFiles(logDir, recovered.snapshots);
     const { index, hardState } = recovered;
     this.recovered = {
       hardState,
@@ -145,10 +154,10 @@ class SegmentLog implements LogStore {
     this.commit.check();
     checkEntries(entries, this.index.base?.last.index ?? 0, this.index.lastIndex);
     const memberships = entries.map(membershipOf);
-    const isSmall = maySpendReserve(entries);
+    const mayUseReserve = maySpendReserve(entries);
     let from = 0;
     do {
-      if (!isSmall) {
+      if (!mayUseReserve) {
         this.reserve.restore();
         this.rollIfFull();
         this.rollIfOld(entries[from]);
@@ -160,13 +169,13 @@ class SegmentLog implements LogStore {
     } while (from < entries.length);
   }
 
-  /** Appends what goes into one segment. */
+  /** Appends the entries that go into one segment. */
   private appendPart(
     hardState: HardState | null,
     entries: readonly Entry[],
     memberships: readonly (Membership | null)[],
   ): void {
-    const { segment, listed } = this.active;
+    const { segment, segmentFile } = this.active;
     this.startWrite();
     if (hardState !== null) addHardState(writer, hardState);
     const entriesAt = writer.end;
@@ -178,7 +187,7 @@ class SegmentLog implements LogStore {
     if (count === 0) return;
     this.write(maySpendReserve(entries), count);
     if (hardState !== null) this.hardState = hardState;
-    if (entries.length > 0) this.firstStampMs ??= entries[0].timeMs;
+    if (entries.length > 0) this.firstTimestampMs ??= entries[0].timeMs;
     const { number } = segment.header;
     let position = entriesAt;
     for (let at = 0; at < entries.length; at += 1) {
@@ -186,26 +195,29 @@ class SegmentLog implements LogStore {
       this.index.addEntry(number, entries[at], memberships[at], position, end, segment.path);
       position = end;
     }
-    assert(entries.length === 0 || position === listed.bytes, "positions add up");
+    assert(
+      entries.length === 0 || position === segmentFile.bytes,
+      "the indexed positions must end at the segment's length",
+    );
   }
 
   private startWrite(): void {
-    const { segment, listed, synced } = this.active;
-    writer.start(segment.seed, listed.bytes, synced);
+    const { segment, segmentFile, synced } = this.active;
+    writer.start(segment.seed, segmentFile.bytes, synced);
   }
 
-  /** Writes what the writer holds at the end of the active segment. */
+  /** Appends the writer's content to the active segment. */
   private write(mayUseReserve: boolean, records: number): void {
     const { active } = this;
     const bytes = writer.finish();
-    const write = () => active.segment.file.writeAt(active.listed.bytes, bytes);
+    const write = () => active.segment.file.writeAt(active.segmentFile.bytes, bytes);
     this.orPoison(() => this.reserve.use(write, mayUseReserve));
-    active.listed.bytes += bytes.length;
+    active.segmentFile.bytes += bytes.length;
     active.records += records;
     writer.release();
   }
 
-  /** Runs a change of the disk; only a full disk leaves the log usable. */
+  /** Runs a disk operation. Any error other than a full disk makes the log permanently unusable. */
   private orPoison<T>(change: () => T): T {
     try {
       return change();
@@ -216,66 +228,71 @@ class SegmentLog implements LogStore {
   }
 
   private rollIfFull(): void {
-    const { segment: { headerEnd }, listed: { bytes } } = this.active;
+    const { segment: { headerEnd }, segmentFile: { bytes } } = this.active;
     if (bytes < this.segmentSize.bytes || bytes <= headerEnd) return;
     this.reserve.use(() => this.startSegment(null), false);
   }
 
   private rollIfOld({ timeMs }: Entry): void {
-    if (this.rollAfterMs === 0 || timeMs - (this.firstStamp() ?? timeMs) < this.rollAfterMs) return;
-    // Dropping by age is worth no refusal of entries.
-    fits(() => this.startSegment(null));
+    if (this.rollAfterMs === 0 || timeMs - (this.firstTimestamp() ?? timeMs) < this.rollAfterMs) {
+      return;
+    }
+    // Rolling by age is not important enough to refuse entries on a full disk.
+    tryWrite(() => this.startSegment(null));
   }
 
-  /** End of the entries from `from` on whose stamps let them share the active segment. */
+  /**
+   * Returns the position in `entries` of the first entry after `from` whose timestamp is too late
+   * for the active segment, or the length of `entries` if there is none.
+   */
   private endOfPart(entries: readonly Entry[], from: number): number {
     if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
-    const firstMs = this.firstStamp() ?? entries[from].timeMs;
+    const firstMs = this.firstTimestamp() ?? entries[from].timeMs;
     let end = from + 1;
     while (end < entries.length && entries[end].timeMs - firstMs < this.rollAfterMs) end += 1;
     return end;
   }
 
-  private firstStamp(): number | null {
-    if (this.firstStampMs !== "unread") return this.firstStampMs;
+  private firstTimestamp(): number | null {
+    if (this.firstTimestampMs !== "unread") return this.firstTimestampMs;
     const newest = this.segmentStarts().at(-1);
-    const holdsEntries = newest?.number === this.active.listed.number;
-    return this.firstStampMs = holdsEntries ? this.read(newest.first, 0)[0].timeMs : null;
+    const holdsEntries = newest?.number === this.active.segmentFile.number;
+    return this.firstTimestampMs = holdsEntries ? this.read(newest.first, 0)[0].timeMs : null;
   }
 
   /**
-   * Syncs and closes the active segment and starts the next one: it continues the log,
-   * or begins it again on a snapshot with a hard state.
+   * Syncs and closes the active segment and starts the next one. The new segment continues the log,
+   * or resets it to a snapshot and hard state if `reset` is given.
    */
   private startSegment(
     reset: { readonly base: SnapshotMeta; readonly hardState: HardState } | null,
   ): void {
-    const { segment, listed, records } = this.active;
+    const { segment, segmentFile, records } = this.active;
     this.orPoison(() => segment.file.syncNow());
-    this.active.synced = listed.bytes;
+    this.active.synced = segmentFile.bytes;
     const base = reset?.base;
     const from = base
       ? new LogIndex(base.last.index, base, base.membership, base.timeMs)
       : this.index;
     const header = headerAfter(from, {
       ...this.identity,
-      number: listed.number + 1,
-      previousBytes: listed.bytes,
+      number: segmentFile.number + 1,
+      previousBytes: segmentFile.bytes,
       reset: reset !== null,
       hardState: reset?.hardState ?? this.hardState,
     });
-    const created = this.orPoison(() => createSegment(this.home, header));
+    const created = this.orPoison(() => createSegment(this.logDir, header));
     segment.file.close();
     if (reset === null) {
-      const content = encodeIndexFile(this.identity, { ...listed, records }, this.index);
-      writeIndexFile(this.home, listed.number, content, this.logger);
+      const content = encodeIndexFile(this.identity, { ...segmentFile, records }, this.index);
+      writeIndexFile(this.logDir, segmentFile.number, content, this.logger);
     }
     const { header: { number, first }, initialBytes: bytes } = created;
     const next: SegmentFile = { number, first, bytes };
     this.segments.push(next);
     this.segmentSize.measure(this.bytes());
-    this.active = { segment: created, listed: next, synced: next.bytes, records: 1 };
-    this.firstStampMs = null;
+    this.active = { segment: created, segmentFile: next, synced: next.bytes, records: 1 };
+    this.firstTimestampMs = null;
     this.mark();
   }
 
@@ -285,20 +302,20 @@ class SegmentLog implements LogStore {
 
   private async flush(): Promise<void> {
     const { active } = this;
-    const written = active.listed.bytes;
+    const written = active.segmentFile.bytes;
     if (written === active.synced) return;
     await active.segment.file.sync();
     active.synced = Math.max(active.synced, written);
-    this.markIfFar();
+    this.markIfFarBehind();
   }
 
   syncNow(): void {
     this.commit.check();
     const { active } = this;
-    if (active.listed.bytes === active.synced) return;
+    if (active.segmentFile.bytes === active.synced) return;
     this.orPoison(() => active.segment.file.syncNow());
-    active.synced = active.listed.bytes;
-    this.markIfFar();
+    active.synced = active.segmentFile.bytes;
+    this.markIfFarBehind();
   }
 
   read(from: Index, maxBytes: number): Entry[] {
@@ -310,40 +327,43 @@ class SegmentLog implements LogStore {
     this.commit.check();
     const run = this.index.runOf(index);
     if (run === null) return null;
-    // What other records of the newest segment say is in the header of the next one.
-    if (run.segment === this.active.listed.number) this.startSegment(null);
+    // Rolling copies the state from the active segment's other records into the next segment's
+    // header.
+    if (run.segment === this.active.segmentFile.number) this.startSegment(null);
     return this.repairOf(run.segment).find();
   }
 
-  mend(damage: Damage, entries: readonly Entry[]): Damage | null {
-    // A repair leaves superseded entries out: a crash must not bring them back to life.
+  repairWith(damage: Damage, entries: readonly Entry[]): Damage | null {
+    // A repair omits superseded entries, so the entries that superseded them must be durable first.
     this.syncNow();
     const { segment } = damage;
     const oldest = this.segments[0].number;
     if (segment < oldest) return null;
     const next = this.segments[segment - oldest + 1];
     const writeIndex = (bytes: Uint8Array) =>
-      writeIndexFile(this.home, segment, bytes, this.logger);
-    return this.orPoison(() => this.repairOf(segment).mend(damage, entries, next, writeIndex));
+      writeIndexFile(this.logDir, segment, bytes, this.logger);
+    return this.orPoison(() =>
+      this.repairOf(segment).repairWith(damage, entries, next, writeIndex)
+    );
   }
 
   private repairOf(number: number): SegmentRepair {
-    // A file that is open stays the one that it was when another takes its name.
-    this.files.forget(number);
-    if (this.repair?.isOf(number)) return this.repair;
+    // An open descriptor would still refer to the old file after the repair replaces it.
+    this.files.closeSegment(number);
+    if (this.repair?.isValidFor(number)) return this.repair;
     this.repair?.close();
-    const listed = this.segments[number - this.segments[0].number];
-    return this.repair = new SegmentRepair(this.home, this.index, listed);
+    const segmentFile = this.segments[number - this.segments[0].number];
+    return this.repair = new SegmentRepair(this.logDir, this.index, segmentFile);
   }
 
   /**
-   * A replica asks at every turn, and a long log has thousands of segments: the list is kept while
-   * the log's runs stay as they are.
+   * The result is cached until the log's runs change, because a replica calls this in every
+   * event-loop turn and a long log has thousands of segments.
    */
   segmentStarts() {
-    const { segments, index, active: { listed } } = this;
-    if (this.startsAsOf !== index.changes) {
-      this.startsAsOf = index.changes;
+    const { segments, index, active: { segmentFile } } = this;
+    if (this.startsChangeCount !== index.changes) {
+      this.startsChangeCount = index.changes;
       this.starts = [];
       for (const { segment: number, first } of index.runs) {
         if (this.starts.at(-1)?.number === number) continue;
@@ -351,7 +371,7 @@ class SegmentLog implements LogStore {
       }
     }
     const newest = this.starts[this.starts.length - 1];
-    if (newest?.number === listed.number) newest.bytes = listed.bytes;
+    if (newest?.number === segmentFile.number) newest.bytes = segmentFile.bytes;
     return this.starts;
   }
 
@@ -359,10 +379,13 @@ class SegmentLog implements LogStore {
     return this.segments.reduce((sum, segment) => sum + segment.bytes, 0);
   }
 
-  noteBase(base: SnapshotMeta): boolean {
+  recordBase(base: SnapshotMeta): boolean {
     this.commit.check();
     assert(this.snapshotFiles.has(base.last), "a log is trimmed to a stored snapshot");
-    assert(base.last.index <= this.index.lastIndex, "a log is trimmed to what it holds");
+    assert(
+      base.last.index <= this.index.lastIndex,
+      "a log is trimmed to an entry that it contains",
+    );
     if (base.last.index <= (this.index.base?.last.index ?? 0)) return false;
     this.writeBase(base, null);
     return true;
@@ -372,7 +395,8 @@ class SegmentLog implements LogStore {
     this.commit.check();
     const [{ number }] = this.segments;
     const base = this.index.base?.last.index ?? 0;
-    const needed = number === this.active.listed.number || this.index.holdsAbove(number, base);
+    const needed = number === this.active.segmentFile.number ||
+      this.index.hasEntriesAbove(number, base);
     if (needed) {
       this.reserve.tryRestore();
       return false;
@@ -387,7 +411,7 @@ class SegmentLog implements LogStore {
     assert(this.snapshotFiles.has(meta.last), "a log adopts a stored snapshot");
     if (this.index.termAt(meta.last.index) === meta.last.term) {
       this.writeBase(meta, hardState);
-      this.commit.orEnd(() => this.syncNow());
+      this.commit.runOrPoison(() => this.syncNow());
       while (this.dropSegment());
       return;
     }
@@ -398,37 +422,41 @@ class SegmentLog implements LogStore {
     while (this.dropSegment());
   }
 
-  /** Writes a new base, and a hard state before it. */
+  /** Writes a new base record, preceded by a hard state if one is given. */
   private writeBase(base: SnapshotMeta, hardState: HardState | null): void {
     this.startWrite();
     if (hardState !== null) addHardState(writer, hardState);
     addBase(writer, base);
-    this.writeMakingRoom(base, hardState === null ? 1 : 2);
+    this.writeBaseOnFullDisk(base, hardState === null ? 1 : 2);
     if (hardState !== null) this.hardState = hardState;
     this.index.setBase(base);
   }
 
   /**
-   * Writes a record that makes room. Where not even the reserve is left, the index files of the
-   * segments that go have what it needs: a crash in between costs scans.
+   * Writes the base record that allows freeing space. If even the reserve is used up, it first
+   * removes the index files of the segments that will be dropped. A crash in between only causes
+   * those segments to be scanned.
    */
-  private writeMakingRoom(base: SnapshotMeta, records: number): void {
-    if (fits(() => this.write(true, records))) return;
+  private writeBaseOnFullDisk(base: SnapshotMeta, records: number): void {
+    if (tryWrite(() => this.write(true, records))) return;
     this.orPoison(() => {
       for (const { number } of this.segments) {
-        if (this.index.holdsAbove(number, base.last.index)) break;
-        if (number === this.active.listed.number) break;
-        this.home.disk.remove(joinPath(this.home.directory, indexName(number)));
+        if (this.index.hasEntriesAbove(number, base.last.index)) break;
+        if (number === this.active.segmentFile.number) break;
+        this.logDir.disk.remove(joinPath(this.logDir.directory, indexName(number)));
       }
     });
     this.write(true, records);
   }
 
-  /** Not synced: a file that returns lies below a gap or below the base, and goes again. */
+  /**
+   * The removal is not synced. A file that reappears after a crash lies below a gap or the base,
+   * and is removed again.
+   */
   private removeSegment({ number, first }: SegmentFile): void {
-    const { disk, directory } = this.home;
-    this.files.forget(number);
-    if (this.repair?.listed.number === number) this.repair.close();
+    const { disk, directory } = this.logDir;
+    this.files.closeSegment(number);
+    if (this.repair?.segmentFile.number === number) this.repair.close();
     disk.remove(segmentPath(directory, { number, first }));
     disk.remove(joinPath(directory, indexName(number)));
     this.index.replaceRuns(number, []);
@@ -459,14 +487,17 @@ class SegmentLog implements LogStore {
 
   mark(): void {
     this.commit.check();
-    const { listed, synced } = this.active;
-    this.orPoison(() => this.syncMark.write(listed.number, synced));
+    const { segmentFile, synced } = this.active;
+    this.orPoison(() => this.syncMark.write(segmentFile.number, synced));
   }
 
-  /** See `LogStore.mark` for logs that are not under load. */
-  private markIfFar(): void {
-    const { listed, synced } = this.active;
-    if (this.syncMark.isFarBehind(listed.number, synced)) this.mark();
+  /**
+   * Updates the sync mark if it is far behind. See `LogStore.mark` for logs that are not under
+   * load.
+   */
+  private markIfFarBehind(): void {
+    const { segmentFile, synced } = this.active;
+    if (this.syncMark.isFarBehind(segmentFile.number, synced)) this.mark();
   }
 
   close(): void {
@@ -483,7 +514,10 @@ class SegmentLog implements LogStore {
   }
 }
 
-/** Entries follow each other, leave no gap after `last`, and replace nothing at or below `base`. */
+/**
+ * Checks that the entries are consecutive, leave no gap after `last`, and replace nothing at or
+ * below `base`.
+ */
 function checkEntries(entries: readonly Entry[], base: Index, last: Index): void {
   if (entries.length === 0) return;
   const { index } = entries[0];
@@ -494,7 +528,9 @@ function checkEntries(entries: readonly Entry[], base: Index, last: Index): void
   }
 }
 
-/** No-ops are what a new leader must commit before it serves: they come with its election. */
+/**
+ * No-ops may use the reserve, because a new leader must commit one before it can serve requests.
+ */
 function maySpendReserve(entries: readonly Entry[]): boolean {
   return entries.every(({ data }) => data.length === 0);
 }

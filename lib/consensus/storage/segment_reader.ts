@@ -1,4 +1,8 @@
-/** Reading entries of a log back from its segments, with a few files kept open. */
+/**
+ * This module reads log entries from segments, and keeps a few segment files open.
+ *
+ * A run is a range of consecutive entries of one term in one segment.
+ */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
@@ -6,41 +10,43 @@ import { corrupt, CorruptFileError } from "./corrupt_file.ts";
 import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
 import { openSegment, type Segment, type SegmentFile } from "./segment.ts";
 import type { LogIndex, Run } from "./segment_index.ts";
-import type { LogHome } from "./store.ts";
+import type { LogDirectory } from "./store.ts";
 
 const OPEN_FILES = 4;
-const LEAST_WINDOW_BYTES = 16 * 1024;
-const MOST_WINDOW_BYTES = 4 * 1024 * 1024;
+const MIN_WINDOW_BYTES = 16 * 1024;
+const MAX_WINDOW_BYTES = 4 * 1024 * 1024;
 
-/** What a read has gathered so far. */
-interface Gathering {
+/** The entries that a read has collected so far. */
+interface ReadResult {
   readonly entries: Entry[];
   bytes: number;
   readonly maxBytes: number;
 }
 
-/** What an emptied entry counts for, so that no read brings millions of them. */
+/**
+ * The size that is counted for an emptied entry, so that one read cannot return millions of them.
+ */
 const EMPTIED_ENTRY_BYTES = 32;
 
-/** Adds an entry; false where there is no room for it. */
-function take(entry: Entry, bytes: number, gathering: Gathering): boolean {
-  const { entries, maxBytes } = gathering;
-  if (entries.length > 0 && gathering.bytes + bytes > maxBytes) return false;
-  gathering.bytes += bytes;
+/** Adds an entry. Returns false if it would exceed the size limit. */
+function addEntry(entry: Entry, bytes: number, result: ReadResult): boolean {
+  const { entries, maxBytes } = result;
+  if (entries.length > 0 && result.bytes + bytes > maxBytes) return false;
+  result.bytes += bytes;
   entries.push(entry);
   return true;
 }
 
-/** The entries [from, to) of a record that holds several. */
-function takeEmptied(
+/** Adds the entries [from, to) of a record of emptied entries. */
+function addEmptied(
   { term, timeMs }: StoredRecord,
   from: Index,
   to: Index,
-  gathering: Gathering,
+  result: ReadResult,
 ): boolean {
   for (let index = from; index < to; index += 1) {
     const entry: Entry = { index, term, kind: EntryKind.emptied, timeMs, data: EMPTY_BYTES };
-    if (!take(entry, EMPTIED_ENTRY_BYTES, gathering)) return false;
+    if (!addEntry(entry, EMPTIED_ENTRY_BYTES, result)) return false;
   }
   return true;
 }
@@ -50,10 +56,12 @@ function entryIn({ index, term, entryKind, timeMs, payload }: StoredRecord): Ent
 }
 
 /**
- * The record of entry `index`, where the walk to it has met bad bytes at `position`. Another replica
- * may need it for its own repair, and have the only good copy of what is damaged here.
+ * Searches for the record of entry `index` after the scan hit invalid bytes at `position`. The
+ * search matters when two replicas are corrupt in different places. The other replica may need this
+ * entry for its repair, and may in turn hold the only good copy of the entries that are corrupt in
+ * this file.
  */
-function behindDamage(
+function findAfterCorruption(
   { file, path, seed }: Segment,
   run: Run,
   position: number,
@@ -61,19 +69,22 @@ function behindDamage(
 ): StoredRecord | null {
   const reader = new RecordReader(file, path, seed, run.positionAfter(index), 0);
   for (let found = reader.find(position + 1); found !== null; found = reader.find(found.end)) {
-    const holdsIt = found.index <= index && index < found.index + countOf(found);
-    if (holdsIt && found.term === run.term) return found;
+    const containsIndex = found.index <= index && index < found.index + countOf(found);
+    if (containsIndex && found.term === run.term) return found;
   }
   return null;
 }
 
 export class SegmentFiles {
-  /** Closed segments that are open for reading, least recently used first. */
+  /** The closed segments that are open for reading, least recently used first. */
   private readonly open = new Map<number, Segment>();
 
-  constructor(private readonly home: LogHome) {}
+  constructor(private readonly logDir: LogDirectory) {}
 
-  /** See `LogStore.read`; `segments` are numbered without gaps, `active` is the last, if it is open. */
+  /**
+   * See `LogStore.read`. `segments` have consecutive numbers, and `active` is the last one if it is
+   * open.
+   */
   read(
     index: LogIndex,
     segments: readonly SegmentFile[],
@@ -81,71 +92,72 @@ export class SegmentFiles {
     maxBytes: number,
     active?: Segment,
   ): Entry[] {
-    const gathering: Gathering = { entries: [], bytes: 0, maxBytes };
+    const result: ReadResult = { entries: [], bytes: 0, maxBytes };
     try {
       for (let run = index.runOf(from); run !== null; run = index.runOf(run.last + 1)) {
-        const listed = segments[run.segment - segments[0].number];
-        const segment = run.segment === active?.header.number ? active : this.segment(listed);
-        if (!this.readRun(segment, run, Math.max(from, run.first), gathering)) break;
+        const segmentFile = segments[run.segment - segments[0].number];
+        const segment = run.segment === active?.header.number ? active : this.segment(segmentFile);
+        if (!this.readRun(segment, run, Math.max(from, run.first), result)) break;
       }
     } catch (thrown) {
-      // What comes before damaged bytes is served; a read that begins at them throws.
-      if (!(thrown instanceof CorruptFileError) || gathering.entries.length === 0) throw thrown;
+      // The entries before corrupt bytes are returned. Only a read that starts at them throws.
+      if (!(thrown instanceof CorruptFileError) || result.entries.length === 0) throw thrown;
     }
-    return gathering.entries;
+    return result.entries;
   }
 
-  /** Gathers entries of one run; false when the read has enough. */
-  private readRun(segment: Segment, run: Run, from: Index, gathering: Gathering): boolean {
+  /** Collects entries from one run. Returns false when the read has reached its size limit. */
+  private readRun(segment: Segment, run: Run, from: Index, result: ReadResult): boolean {
     const { path } = segment;
     const reader = new RecordReader(segment.file, path, segment.seed, run.end, 0);
     let { index: expected, position } = run.pointBefore(from);
     while (expected <= run.last) {
-      // The record that does not fit any more must not cost a whole window.
-      const wantedBytes = Math.max(0, gathering.maxBytes - gathering.bytes) + LEAST_WINDOW_BYTES;
-      reader.windowBytes = Math.min(wantedBytes, MOST_WINDOW_BYTES);
+      // Limit the window, so that the first record beyond the size limit does not cause a large
+      // read.
+      const readAheadBytes = Math.max(0, result.maxBytes - result.bytes) + MIN_WINDOW_BYTES;
+      reader.windowBytes = Math.min(readAheadBytes, MAX_WINDOW_BYTES);
       let record = reader.at(position);
       if (record === null && expected < from) {
-        record = behindDamage(segment, run, position, from);
+        record = findAfterCorruption(segment, run, position, from);
         expected = record?.index ?? expected;
       }
       if (record === null) throw corrupt(path, position, "the bytes there fail their checksum");
       position = record.end;
       const count = countOf(record);
       if (count === 0) continue;
-      const isOther = record.index !== expected || record.term !== run.term;
-      // In a segment that was patched in place, the walk to a run's first entry may begin before it.
-      if (isOther && expected === run.first && position < run.end) continue;
-      if (isOther) {
-        throw corrupt(path, record.position, `there is another entry than ${expected}`);
+      const isUnexpected = record.index !== expected || record.term !== run.term;
+      // In a segment that was patched in place, the scan may start before the run's first entry.
+      if (isUnexpected && expected === run.first && position < run.end) continue;
+      if (isUnexpected) {
+        throw corrupt(path, record.position, `expected entry ${expected}, but found another`);
       }
       expected += count;
       if (expected <= from) continue;
-      const gathered = record.kind === RecordKind.entry
-        ? take(entryIn(record), record.payload.length, gathering)
-        : takeEmptied(record, Math.max(from, record.index), expected, gathering);
-      if (!gathered) return false;
+      const added = record.kind === RecordKind.entry
+        ? addEntry(entryIn(record), record.payload.length, result)
+        : addEmptied(record, Math.max(from, record.index), expected, result);
+      if (!added) return false;
       run.lastRead = { index: record.index, position: record.position };
     }
     return true;
   }
 
-  private segment(listed: SegmentFile): Segment {
-    const { number } = listed;
-    const segment = this.open.get(number) ?? openSegment(this.home, listed);
+  private segment(segmentFile: SegmentFile): Segment {
+    const { number } = segmentFile;
+    const segment = this.open.get(number) ?? openSegment(this.logDir, segmentFile);
     this.open.delete(number);
     this.open.set(number, segment);
-    if (this.open.size > OPEN_FILES) this.forget(this.open.keys().next().value!);
+    if (this.open.size > OPEN_FILES) this.closeSegment(this.open.keys().next().value!);
     return segment;
   }
 
   /** Closes a segment that is no longer needed. */
-  forget(number: number): void {
+  closeSegment(number: number): void {
     this.open.get(number)?.file.close();
     this.open.delete(number);
   }
 
   close(): void {
-    for (const number of [...this.open.keys()]) this.forget(number);
+    for (const number of [...this.open.keys()]) this.closeSegment(number);
   }
 }

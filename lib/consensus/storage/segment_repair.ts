@@ -1,19 +1,24 @@
 /**
- * Repairing a closed segment: it is written again as a new file, with the live entries that can be
- * read and those that another replica gave. By log matching, an entry of that index and term is the
- * same everywhere. Its other records (hard states, bases, superseded entries) count no more, once
- * what superseded them is durable. Entries that were given wait in memory until none is missing and
- * the disk has room for the segment once more. It is copied in steps: 64 MiB at once would take
- * longer than an election timeout.
+ * This module repairs a closed segment by rewriting it as a new file, from its readable live
+ * entries and from entries that another replica supplies. By log matching, an entry with a given
+ * index and term is the same everywhere. The other records (hard states, bases and superseded
+ * entries) are dropped, because they are obsolete once their replacements are durable. Supplied
+ * entries are held in memory until none is missing and the disk has space for a second copy of the
+ * segment. The copy is made in steps, because copying 64 MiB at once would take longer than an
+ * election timeout.
  *
- * Crash windows: before the new file has the name, the damaged one and its index file are as they
- * were. That index file must stay: without it an opening would have to read the whole segment, and
- * could not. Afterwards it states another length and is not used, until the new one replaces it.
+ * After a crash before the rename, the corrupt file and its index file are unchanged. That index
+ * file must be kept, because without it, opening the log would have to scan the corrupt segment and
+ * would fail. After the rename, the old index file states the wrong length and is ignored until the
+ * new one replaces it.
+ *
+ * An entry is live if no later record has replaced it with another entry at the same index. The
+ * base of a log is the snapshot after which the log starts.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Entry, Index } from "../raft/types.ts";
-import { finish } from "./file_format.ts";
+import { runToCompletion } from "./file_format.ts";
 import { countOf, emptiedRecord, type RecordFields, RecordKind } from "./record.ts";
 import {
   openSegment,
@@ -23,140 +28,154 @@ import {
   type SegmentFile,
 } from "./segment.ts";
 import { encodeIndexFile, LogIndex } from "./segment_index.ts";
-import type { Damage, LogHome } from "./store.ts";
+import type { Damage, LogDirectory } from "./store.ts";
 
-/** Ends a copy that has met entries which nobody has given yet. */
-class MoreDamage extends Error {
+/** Aborts a copy that reached missing entries which have not been supplied yet. */
+class MissingEntriesError extends Error {
   constructor(readonly damage: Damage) {
     super("more entries are missing");
   }
 }
 
-/** The repair of the closed segment `listed`, for as long as its live entries are the same. */
+/**
+ * The repair of the closed segment `segmentFile`. It is valid as long as the segment's live entries stay
+ * the same.
+ */
 export class SegmentRepair {
-  /** Its live entries. Later ones may supersede them from the end. */
+  /** The range of the segment's live entries. Later entries may supersede the end of this range. */
   private readonly first: Index;
   private readonly last: Index;
-  /** The same; null where it has none. */
+  /** The last live entry when the repair started, or null if there was none. */
   private readonly lastAtStart: Index | null;
-  /** The copy that is under way; it ends with the index file of the new segment. */
+  /** The copy in progress. Its result is the index file of the new segment. */
   private copy: Generator<void, Uint8Array | null, void> | null = null;
 
   constructor(
-    private readonly home: LogHome,
+    private readonly logDir: LogDirectory,
     private readonly index: LogIndex,
-    readonly listed: SegmentFile,
+    readonly segmentFile: SegmentFile,
   ) {
-    this.first = index.runsOf(listed.number)[0]?.first ?? listed.first;
+    this.first = index.runsOf(segmentFile.number)[0]?.first ?? segmentFile.first;
     this.lastAtStart = this.lastLive();
-    this.last = this.lastAtStart ?? listed.first - 1;
+    this.last = this.lastAtStart ?? segmentFile.first - 1;
   }
 
   private lastLive(): Index | null {
-    return this.index.runsOf(this.listed.number).at(-1)?.last ?? null;
+    return this.index.runsOf(this.segmentFile.number).at(-1)?.last ?? null;
   }
 
-  /** Whether it is of that segment, and nothing of it was superseded since it began. */
-  isOf(number: number): boolean {
-    return number === this.listed.number && this.lastLive() === this.lastAtStart;
+  /**
+   * Whether this repair is for the given segment, and none of its entries has been superseded since
+   * it started.
+   */
+  isValidFor(number: number): boolean {
+    return number === this.segmentFile.number && this.lastLive() === this.lastAtStart;
   }
 
-  /** The first damage; null where there is none. */
+  /** Returns the first corrupt range, or null if there is none. */
   find(): Damage | null {
-    using old = openSegment(this.home, this.listed);
-    return finish(this.walk(old, []));
+    using old = openSegment(this.logDir, this.segmentFile);
+    return runToCompletion(this.scan(old, []));
   }
 
-  /** Drops an unfinished copy. */
+  /** Discards an unfinished copy. */
   close(): void {
     this.copy?.return(null);
     this.copy = null;
   }
 
   /**
-   * See `LogStore.mend`. `next` is the segment after this one; `writeIndex` gets the index file of
-   * the new one.
+   * See `LogStore.repairWith`. `next` is the following segment, and `writeIndex` receives the new index
+   * file.
    */
-  mend(
+  repairWith(
     damage: Damage,
     entries: readonly Entry[],
     next: SegmentFile,
     writeIndex: (content: Uint8Array) => void,
   ): Damage | null {
-    const given = [...damage.given, ...entries];
+    const supplied = [...damage.supplied, ...entries];
     const first = damage.first + entries.length;
     const last = Math.min(damage.last, this.last);
-    if (first <= last) return { ...damage, first, last, given };
-    const copy = this.copy ?? this.rewrite(given, next.first - 1);
+    if (first <= last) return { ...damage, first, last, supplied };
+    const copy = this.copy ?? this.rewrite(supplied, next.first - 1);
     this.copy = null;
     try {
       const step = copy.next();
       if (step.done) writeIndex(step.value!);
       else this.copy = copy;
-      return step.done ? null : { ...damage, first, last, given };
+      return step.done ? null : { ...damage, first, last, supplied };
     } catch (thrown) {
-      if (!(thrown instanceof MoreDamage)) throw thrown;
+      if (!(thrown instanceof MissingEntriesError)) throw thrown;
       return thrown.damage;
     }
   }
 
-  /** `closedAt`: where the log ended when the segment was closed. */
-  private *rewrite(given: readonly Entry[], closedAt: Index): Generator<void, Uint8Array, void> {
-    const { home, listed } = this;
-    const { number } = listed;
-    using old = openSegment(home, listed);
-    // To find that out by writing would take the last room from all other logs, again and again.
-    if ((home.disk.freeBytes() ?? Infinity) < listed.bytes) {
+  /** `lastIndexAtClose` is the log's last index at the time the segment was closed. */
+  private *rewrite(
+    supplied: readonly Entry[],
+    lastIndexAtClose: Index,
+  ): Generator<void, Uint8Array, void> {
+    const { logDir, segmentFile } = this;
+    const { number } = segmentFile;
+    using old = openSegment(logDir, segmentFile);
+    // The free space is checked first, because a copy that fails would temporarily use up the space
+    // that all other logs need.
+    if ((logDir.disk.freeBytes() ?? Infinity) < segmentFile.bytes) {
       throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
     }
-    const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
-    const content = this.content(old, given, closedAt);
+    const written = new LogIndex(segmentFile.first - 1, null, old.header.baseMembership, 0);
+    const content = this.content(old, supplied, lastIndexAtClose);
     let records = 1;
-    listed.bytes = yield* rewriteSegment(home, old, listed.bytes, content, (record) => {
+    segmentFile.bytes = yield* rewriteSegment(logDir, old, segmentFile.bytes, content, (record) => {
       written.addRecord(number, record, old.path);
       records += 1;
     });
     this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
-    return encodeIndexFile(home.identity, { number, bytes: listed.bytes, records }, written);
+    return encodeIndexFile(logDir.identity, { number, bytes: segmentFile.bytes, records }, written);
   }
 
   private *content(
     old: Segment,
-    given: readonly Entry[],
-    closedAt: Index,
+    supplied: readonly Entry[],
+    lastIndexAtClose: Index,
   ): Generator<RecordFields> {
-    const left = yield* this.walk(old, given);
-    if (left !== null && left.first <= left.last) throw new MoreDamage(left);
-    if (this.last === closedAt) return;
-    // The next segment follows superseded entries. Emptied ones of no term stand in for them.
-    const index = Math.min(this.last + 1, closedAt);
-    yield emptiedRecord({ index, term: 0, timeMs: 0 }, closedAt - index + 1);
+    const remaining = yield* this.scan(old, supplied);
+    if (remaining !== null && remaining.first <= remaining.last) {
+      throw new MissingEntriesError(remaining);
+    }
+    if (this.last === lastIndexAtClose) return;
+    // The last entries of this segment were superseded, but the next segment's header still starts
+    // after them. Emptied entries with term 0 fill that gap.
+    const index = Math.min(this.last + 1, lastIndexAtClose);
+    yield emptiedRecord({ index, term: 0, timeMs: 0 }, lastIndexAtClose - index + 1);
   }
 
   /**
-   * The live entries in order, from the file or from `given`, up to the first ones that neither has.
-   * Those are the damage; else it is one without entries, or null for a sound file.
+   * Yields the live entries in order, from the file or from `supplied`, until some are missing from
+   * both, and returns their range. If none is missing, it returns an empty range for a corrupt file
+   * and null for an intact one.
    */
-  private *walk(
+  private *scan(
     old: Segment,
-    given: readonly Entry[],
+    supplied: readonly Entry[],
   ): Generator<RecordFields, Damage | null, void> {
-    const { last, listed: { number: segment, bytes } } = this;
-    const byIndex = new Map(given.map((entry) => [entry.index, entry]));
+    const { last, segmentFile: { number: segment, bytes } } = this;
+    const byIndex = new Map(supplied.map((entry) => [entry.index, entry]));
     let first = this.first;
-    function* givenBefore(index: Index) {
+    function* suppliedBefore(index: Index) {
       for (; first < index && byIndex.has(first); first += 1) yield recordOf(byIndex.get(first)!);
     }
-    let isSound = true;
-    for (const record of recordsIn(old, bytes, () => isSound = false)) {
+    let isIntact = true;
+    for (const record of recordsIn(old, bytes, () => isIntact = false)) {
       if (!this.index.isLive(record, segment) || record.index < first) continue;
-      if (first < record.index) yield* givenBefore(record.index);
-      if (first < record.index) return { segment, first, last: record.index - 1, given };
+      if (first < record.index) yield* suppliedBefore(record.index);
+      if (first < record.index) return { segment, first, last: record.index - 1, supplied };
       yield record;
       first += countOf(record);
     }
-    yield* givenBefore(last + 1);
-    return first > last && isSound ? null : { segment, first, last, given };
+    yield* suppliedBefore(last + 1);
+    return first > last && isIntact ? null : { segment, first, last, supplied };
   }
 }
 

@@ -1,22 +1,25 @@
 /**
- * When a segment is full. Whole segments are dropped, so a log must consist of several before
- * anything of it can go: of a limit of its size, and of the disk that it shares.
+ * This module determines the size at which a segment is full. Only whole segments are deleted, so a
+ * log must have several before any data can be deleted. A segment is therefore a fraction of both
+ * the log's size limit and the available disk space.
  */
 
 import { limits } from "../../base/limits.ts";
 import type { Disk } from "./disk.ts";
 
-/** Segments that a log's limit, or the room that a disk has for it, is divided into at least. */
-export const SEGMENTS = 8;
-/** A small disk or limit makes no segments smaller than this. */
-const LEAST_BYTES = 1024 * 1024;
+/**
+ * The minimum number of segments into which the size limit or the available disk space is divided.
+ */
+export const MIN_SEGMENTS = 8;
+/** A small disk or size limit does not reduce the segment size below this. */
+const MIN_BYTES = 1024 * 1024;
 
 export class SegmentSize {
   /** See `LogStore.segmentSize`. */
   retainedBytes = 0;
-  private roomBytes = Infinity;
+  private availableBytes = Infinity;
 
-  /** `logBytes`: what the log has of the disk now. */
+  /** `logBytes` is the log's current size on disk. */
   constructor(
     private readonly disk: Disk,
     private readonly configuredBytes: number,
@@ -25,16 +28,19 @@ export class SegmentSize {
     this.measure(logBytes);
   }
 
-  /** Takes a look at the disk, of which the log has `logBytes` by now; for each roll. */
+  /**
+   * Measures the disk space that is available to a log of `logBytes` bytes. It is called at each
+   * roll.
+   */
   measure(logBytes: number): void {
     const freeBytes = this.disk.freeBytes();
-    this.roomBytes = freeBytes === null ? Infinity : freeBytes + logBytes;
+    this.availableBytes = freeBytes === null ? Infinity : freeBytes + logBytes;
   }
 
-  /** Bytes from which on a segment is full. */
+  /** The size at which a segment is full. */
   get bytes(): number {
     const retained = this.retainedBytes === 0 ? Infinity : this.retainedBytes;
-    const part = Math.floor(Math.min(retained, this.roomBytes) / SEGMENTS);
-    return Math.min(this.configuredBytes, limits.segmentBytes, Math.max(part, LEAST_BYTES));
+    const part = Math.floor(Math.min(retained, this.availableBytes) / MIN_SEGMENTS);
+    return Math.min(this.configuredBytes, limits.segmentBytes, Math.max(part, MIN_BYTES));
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Reading and writing one snapshot file:
+ * This module reads and writes a snapshot file, which has this format:
  *
- *   0  preamble (file_format.ts)
- *  16  u32  length of the meta, u32 its CRC-32, the meta as MessagePack
- *      blocks of 64 KiB of the state, each followed by its u32 CRC-32; the last may be shorter
- *      u64  bytes of the state, u32 CRC-32 of those eight bytes
+ *      0  preamble (file_format.ts)
+ *     16  u32  length of the metadata, u32 its CRC-32, the metadata as MessagePack
+ *         64 KiB blocks of the state, each followed by its u32 CRC-32; the last may be shorter
+ *         trailer: u64 size of the state, u32 CRC-32 of those eight bytes
  *
- * All checksums are seeded with cluster, group, last index and term, those of blocks and of the
- * end also with the number of the block.
+ * All checksums are seeded with the cluster, group, last index and term. The checksums of the
+ * blocks and the trailer also include the block number.
  */
 
 import { crc32 } from "node:zlib";
@@ -21,11 +21,11 @@ import { checkPreamble, encodeChecked, Magic, PREAMBLE_BYTES } from "./file_form
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import { checksumSeed, getUint64, setUint64 } from "./record.ts";
 import { snapshotMeta } from "./segment.ts";
-import type { GroupIdentity, LogHome, SnapshotReader, SnapshotWriter } from "./store.ts";
+import type { GroupIdentity, LogDirectory, SnapshotReader, SnapshotWriter } from "./store.ts";
 
 export const BLOCK_BYTES = 64 * 1024;
 const STORED_BLOCK_BYTES = BLOCK_BYTES + 4;
-/** What is read in one step. */
+/** The number of bytes that are read in one step. */
 const PART_BYTES = 4 * BLOCK_BYTES;
 const META_AT = PREAMBLE_BYTES + 8;
 const END_BYTES = 12;
@@ -42,12 +42,12 @@ export function sameId(left: LogId, right: LogId): boolean {
   return left.index === right.index && left.term === right.term;
 }
 
-/** Opens a stored snapshot; throws `corrupt` where its start or end is not what was written. */
-export function openSnapshotFile(home: LogHome, last: LogId): SnapshotReader {
-  const path = joinPath(home.directory, snapshotName(last));
-  const file = home.disk.open(path, "read");
+/** Opens a stored snapshot. Throws `corrupt` if its header or trailer is invalid. */
+export function openSnapshotFile(logDir: LogDirectory, last: LogId): SnapshotReader {
+  const path = joinPath(logDir.directory, snapshotName(last));
+  const file = logDir.disk.open(path, "read");
   try {
-    return new SnapshotFileReader(file, path, snapshotSeed(home.identity, last), last);
+    return new SnapshotFileReader(file, path, snapshotSeed(logDir.identity, last), last);
   } catch (thrown) {
     file.close();
     throw thrown;
@@ -59,7 +59,7 @@ class SnapshotFileReader implements SnapshotReader {
   readonly size: number;
   private readonly blocksAt: number;
 
-  /** Throws `corrupt` where the file's start or end is not what was written. */
+  /** Throws `corrupt` if the file's header or trailer is invalid. */
   constructor(
     private readonly file: DiskFile,
     private readonly path: string,
@@ -70,7 +70,7 @@ class SnapshotFileReader implements SnapshotReader {
     checkPreamble(start, Magic.snapshot, path);
     const payload = this.bytesAt(META_AT, viewOf(start).getUint32(PREAMBLE_BYTES, true));
     if (viewOf(start).getUint32(PREAMBLE_BYTES + 4, true) !== crc32(payload, seed)) {
-      throw corrupt(path, META_AT, "its meta fails its checksum");
+      throw corrupt(path, META_AT, "its metadata fails its checksum");
     }
     this.meta = snapshotMeta.decode(unpack(payload), `meta of ${path}`);
     if (!sameId(this.meta.last, last)) throw corrupt(path, META_AT, "it holds another snapshot");
@@ -137,7 +137,10 @@ class SnapshotFileReader implements SnapshotReader {
   }
 }
 
-/** The block of a writer that has ended, for the next one: most states are far smaller. */
+/**
+ * The block buffer of a finished writer, kept for reuse because most states are much smaller than a
+ * block.
+ */
 let spareBlock: Uint8Array | null = null;
 
 export class SnapshotFileWriter implements SnapshotWriter {
@@ -156,8 +159,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
     private readonly path: string,
     private readonly seed: number,
     readonly meta: SnapshotMeta,
-    /** Gives the finished file its name. */
-    private readonly name: () => void,
+    /** Renames the finished file to its final name. */
+    private readonly renameToFinal: () => void,
   ) {
     spareBlock = null;
     disk.remove(path);
@@ -169,12 +172,12 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   write(part: Uint8Array): void {
     assert(this.state === "open", "a snapshot is written before it is ended or aborted");
-    let taken = 0;
-    while (taken < part.length) {
-      const count = Math.min(part.length - taken, BLOCK_BYTES - this.filled);
-      this.block.set(part.subarray(taken, taken + count), this.filled);
+    let copiedBytes = 0;
+    while (copiedBytes < part.length) {
+      const count = Math.min(part.length - copiedBytes, BLOCK_BYTES - this.filled);
+      this.block.set(part.subarray(copiedBytes, copiedBytes + count), this.filled);
       this.filled += count;
-      taken += count;
+      copiedBytes += count;
       if (this.filled === BLOCK_BYTES) this.guard(() => this.flush());
     }
     this.size += part.length;
@@ -200,7 +203,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
       this.readBack ??= new SnapshotFileReader(this.file, this.path, this.seed, this.meta.last);
       const { size } = this.readBack;
       if (size !== this.size) {
-        const state = `it holds ${size} bytes of state, ${this.size} were written`;
+        const state = `it holds ${size} bytes of state, but ${this.size} bytes were written`;
         throw corrupt(this.path, 0, state);
       }
       this.checked += this.readBack.read(this.checked, PART_BYTES).length;
@@ -212,7 +215,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   publish(): void {
     assert(this.state === "checked", "a snapshot is published when it was checked");
-    this.guard(() => this.name());
+    this.guard(() => this.renameToFinal());
     this.close();
   }
 
@@ -229,8 +232,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
     try {
       this.disk.remove(this.path);
     } catch {
-      // The reason for the end is what counts. The name says that the file was never finished: the
-      // next opening removes it.
+      // The original error is the one to report. The file has a temporary name, so the next opening
+      // removes it.
     }
   }
 
@@ -240,7 +243,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.file.close();
   }
 
-  /** The end has the form of a block, too. */
+  /** Writes one block. The trailer has the same format as a block. */
   private flush(): void {
     const checksum = blockChecksum(this.block.subarray(0, this.filled), this.seed, this.blocks);
     viewOf(this.block).setUint32(this.filled, checksum, true);
@@ -250,7 +253,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.filled = 0;
   }
 
-  /** A snapshot that could not be written is dropped: on a full disk its space is needed. */
+  /** Aborts the snapshot if a write fails, because its space is needed on a full disk. */
   private guard<T>(write: () => T): T {
     try {
       return write();

@@ -1,20 +1,24 @@
 /**
- * The file `starts` in the root of a data directory: the start counter of the identity once more,
- * in bytes that are there already. Replacing the identity file needs room for a second one; on a
- * disk without room the counter is overwritten here, in place and durably, so that a server starts.
+ * This module manages the file `starts` in the root of a data directory, which holds a second copy
+ * of the identity's start counter. Replacing the identity file needs free space. On a full disk,
+ * the counter is instead durably overwritten in this file, so that the server can still start.
  *
- *   0  preamble, length and checksum as in every small file (file_format.ts)
- *  24  u64  start counter
- *  32  u64  CRC-32 of the replica id that it belongs to
+ *      0  preamble, length and checksum as in every small file (file_format.ts)
+ *     24  u64  start counter
+ *     32  u64  CRC-32 of the replica id that it belongs to
  *
- * The greater of the two counters counts. The 40 bytes lie within one sector: a crash leaves the
- * old counter or the new one, and the new one is used only after the sync. A file that is missing,
- * damaged or another replica's counts as 0.
+ * The higher of the two counters applies. The 40 bytes lie within one sector, so a crash leaves
+ * either the old or the new counter, and the new one is used only after the sync. A file that is
+ * missing, corrupt or from another replica counts as 0.
+ *
+ * A start is one run of a server process on a data directory, and the start counter numbers these
+ * runs. The identity file records the replica id, the cluster and the Raft groups of a data
+ * directory.
  */
 
 import { crc32 } from "node:zlib";
 import { utf8, viewOf } from "../../base/bytes.ts";
-import { type Disk, fits, withFile } from "./disk.ts";
+import { type Disk, tryWrite, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { STARTS_FILE } from "./layout.ts";
 import { getUint64, packUint64s } from "./record.ts";
@@ -25,29 +29,29 @@ export interface Start {
   readonly startCounter: number;
 }
 
-/** The counter in the file; 0 where there is none for this replica. Throws `corrupt`. */
+/** Returns the counter in the file, or 0 if there is none for this replica. Throws `corrupt`. */
 export function readStartCount(disk: Disk, replicaId: string): number {
   if (!disk.exists(STARTS_FILE)) return 0;
   const view = viewOf(readChecked(disk, STARTS_FILE, Magic.starts, 0));
   return getUint64(view, 8) === crc32(utf8(replicaId)) ? getUint64(view, 0) : 0;
 }
 
-/** The last start, by the greater of the two counters. Throws `corrupt`. */
+/** Returns the last start, using the higher of the two counters. Throws `corrupt`. */
 export function lastStart(disk: Disk, { replicaId, startCounter }: Start): Start {
   return { replicaId, startCounter: Math.max(startCounter, readStartCount(disk, replicaId)) };
 }
 
-/** Makes the file if it is missing and there is room for it. */
+/** Creates the file if it is missing and the disk has space. */
 export function reserveStartCount(disk: Disk, start: Start): void {
   if (disk.exists(STARTS_FILE)) return;
-  const isMade = fits(() => {
+  const isCreated = tryWrite(() => {
     writeStartCount(disk, start);
     disk.syncDirectory("");
   });
-  if (!isMade) disk.remove(STARTS_FILE);
+  if (!isCreated) disk.remove(STARTS_FILE);
 }
 
-/** Stores the counter durably in the file; where that is there, it needs no room. */
+/** Stores the counter durably. This needs no free space if the file exists. */
 export function writeStartCount(disk: Disk, { replicaId, startCounter }: Start): void {
   const payload = packUint64s(startCounter, crc32(utf8(replicaId)));
   withFile(disk, STARTS_FILE, "either", (file) => {

@@ -1,6 +1,8 @@
 /**
- * What a replica asks of its storage: one ordered log of entries and hard states per group, and
- * its snapshots. `segment_log.ts` keeps them in files.
+ * This module defines the storage interface that a replica uses. Each Raft group has one ordered
+ * log of entries and hard states, plus its snapshots. `segment_log.ts` implements it with files.
+ *
+ * The base of a log is the snapshot after which the log starts.
  */
 
 import type {
@@ -14,198 +16,221 @@ import type {
 } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
 
-/** Bytes of a segment that cannot be read, by the live entries that were there. */
+/**
+ * A corrupt part of a segment, described by the entries that it held and that are still in the log.
+ */
 export interface Damage {
-  /** Number of the segment. */
+  /** The number of the segment. */
   readonly segment: number;
-  /** Entries that are missing; none where `last` is below `first`. */
+  /** The range of missing entries. It is empty if `last` is below `first`. */
   readonly first: Index;
   readonly last: Index;
-  /** Entries of the segment that other replicas gave before. */
-  readonly given: readonly Entry[];
+  /** The entries of the segment that other replicas have already supplied. */
+  readonly supplied: readonly Entry[];
 }
 
 /** A segment that holds entries. */
 export interface SegmentStart {
-  /** Its first entry. */
+  /** The index of the segment's first entry. */
   readonly first: Index;
   readonly bytes: number;
 }
 
-/** The permanent identity of a group; stored in every file and part of every checksum. */
+/** The permanent identity of a group. It is stored in every file and is part of every checksum. */
 export interface GroupIdentity {
-  /** 16 hexadecimal digits. */
+  /** The cluster id, which has 16 hexadecimal digits. */
   readonly cluster: string;
-  /** Group id, such as `atm` or `p/42/0`: never reused, at most 249 bytes of UTF-8. */
+  /**
+   * The Raft group id, such as `atm` or `p/42/0`. It is never reused and has at most 249 bytes of
+   * UTF-8.
+   */
   readonly group: string;
   /**
-   * Replica whose directory this is: stored in the header of every segment, and a segment of
-   * another replica is refused. Left out by tools that read any replica's files; segments of
-   * format version 1 do not name theirs and are accepted.
+   * The replica that owns the directory. It is stored in every segment header, and segments of
+   * other replicas are refused. Tools that read any replica's files omit it. Segments of format
+   * version 1 name no replica and are accepted.
    */
   readonly replica?: string | undefined;
 }
 
-/** Where the files of a group are, and whose they must be. */
-export interface LogHome<Identity = GroupIdentity> {
+/** The location of a group's files, and the identity that they must have. */
+export interface LogDirectory<Identity = GroupIdentity> {
   readonly disk: Disk;
-  /** Relative to the disk's root. */
+  /** The path relative to the disk's root. */
   readonly directory: string;
   readonly identity: Identity;
 }
 
-/** What a log was opened with. `applied` is left to the replica, which has the machine. */
+/**
+ * The state that was recovered when a log was opened. The replica, which owns the state machine,
+ * supplies `applied`.
+ */
 export type RecoveredState = Omit<InitialState, "applied">;
 
 /**
- * Rot: bytes that were durable are not what was written. The replica must neither vote nor count;
- * it is rebuilt from its peers under a new identity. Thrown by `open` as a `corrupt` error whose
- * message names file and offset.
+ * The log and snapshots of one group. If durable bytes are found to be corrupt, opening throws a
+ * `corrupt` error that names the file and offset. The replica must then neither vote nor count
+ * toward a quorum, and is rebuilt from its peers under a new identity.
  */
 export interface LogStore {
   readonly identity: GroupIdentity;
-  /** State as recovered by opening; all of it durable. */
+  /** The state that was recovered at opening, all of which is durable. */
   readonly recovered: RecoveredState;
   /**
-   * A segment ends also when the stamps of its entries would span this many milliseconds, so that
-   * entries can be dropped by age. 0, as after opening: by size only. Takes effect with the next
-   * `append`.
+   * A segment is also closed when the timestamps of its entries would span this many milliseconds,
+   * so that entries can be deleted by age. The initial value of 0 rolls by size only. A change
+   * takes effect at the next `append`.
    */
   rollAfterMs: number;
   /**
-   * `retainedBytes`: how much is kept of the log, 0 for all. Segments are at most an eighth of that,
-   * but no smaller than a mebibyte for it, so that the log exceeds the limit by little.
+   * `retainedBytes` is the log's retention size, or 0 for no limit. Segments are limited to an
+   * eighth of it, but not below 1 MiB, so that the log exceeds the limit only slightly.
    */
   readonly segmentSize: { retainedBytes: number };
 
-  /** Lowest index that `read` can return; last index + 1 where the log is empty. */
+  /** Returns the lowest index that `read` can return, or the last index + 1 if the log is empty. */
   firstIndex(): Index;
   lastIndex(): Index;
-  /** Term of the entry at `index`, or of the snapshot that ends there; null outside the log. */
+  /**
+   * Returns the term of the entry at `index`, or of the snapshot that ends there, or null outside
+   * the log.
+   */
   termAt(index: Index): Term | null;
 
   /**
-   * Orders a hard state and then entries behind all earlier calls. Entries follow each other;
-   * the first may lie at or below the last index and then replaces the log from there. The write
-   * reaches the file before this returns, but is durable only after `sync`. May roll to a new
-   * segment. Throws `disk_full` (nothing was appended; call again later) or `disk_failed`.
+   * Appends a hard state and then entries. The entries must be consecutive. If the first is at or
+   * below the last index, they replace the log from there. The data is written before this returns,
+   * but is durable only after `sync`. The log may roll to a new segment. Throws `disk_full`, in
+   * which case nothing was appended and the call can be retried, or `disk_failed`.
    */
   append(hardState: HardState | null, entries: readonly Entry[]): void;
   /**
-   * Group commit: resolves when everything appended before this call is durable. One sync is in
-   * flight per log; calls made meanwhile share the next. A rejection is final (`disk_failed`):
-   * the process must exit (a later fsync would report success for lost pages).
+   * Resolves when everything appended before this call is durable. Each log has one sync in flight,
+   * and calls made in the meantime share the next one (group commit). After a rejection
+   * (`disk_failed`) the process must exit, because a later fsync would report success for lost
+   * pages.
    */
   sync(): Promise<void>;
-  /** The same at once, for a caller with nothing else to do. Not while a `sync` is in flight. */
+  /**
+   * Syncs synchronously, for a caller with nothing else to do. Do not call it while a `sync` is in
+   * flight.
+   */
   syncNow(): void;
 
   /**
-   * Entries from `from` on: at least one, then as many as fit in `maxBytes` of data. Empty when
-   * `from` is outside the log. Ends before bytes that are not those written; throws `corrupt` when
-   * not even the first entry can be read. Their bytes are the caller's, who may change them.
+   * Returns the entries from `from` on that fit into `maxBytes` of data, but at least one. The
+   * result is empty if `from` is outside the log. It stops before corrupt bytes, and throws
+   * `corrupt` if the first entry is unreadable. The caller owns the returned bytes and may modify
+   * them.
    */
   read(from: Index, maxBytes: number): Entry[];
 
   /**
-   * What of the segment that holds `index` cannot be read, up to the next entry that can; null
-   * where all can. Reads the whole segment, and closes it if it is the newest. Throws `corrupt`
-   * where not even its header can be read, or `disk_full`.
+   * Returns the first unreadable range in the segment that contains `index`, or null if the segment
+   * is intact. It reads the whole segment, and closes it first if it is the active one. Throws
+   * `corrupt` if even the header is unreadable, or `disk_full`.
    */
   findDamage(index: Index): Damage | null;
   /**
-   * Takes entries from `damage.first` on, as another replica gave them: their terms must be
-   * {@link termAt} of their indexes. Returns what is still missing: nothing while the segment is
-   * copied, a step each call; null when it is whole again, or gone.
-   * Throws `disk_full` (call again later) or `disk_failed`.
+   * Repairs a segment with entries from another replica, starting at `damage.first`. Their terms
+   * must match {@link termAt}. Returns the range that is still missing. Once no entry is missing,
+   * the returned range is empty, and each further call copies one part of the segment. Returns null
+   * when the segment is repaired or was deleted. Throws `disk_full`, after which the call can be
+   * retried, or `disk_failed`.
    */
-  mend(damage: Damage, entries: readonly Entry[]): Damage | null;
+  repairWith(damage: Damage, entries: readonly Entry[]): Damage | null;
 
-  /** Every segment that holds entries, ascending; the last one is being written. */
+  /**
+   * Returns every segment that holds entries, in ascending order. The last one is being written.
+   */
   segmentStarts(): readonly SegmentStart[];
-  /** Bytes of all segment files. */
+  /** Returns the total size of the segment files. */
   bytes(): number;
   /**
-   * Notes a new base behind all earlier writes; false: it is no newer than the present one. `base`
-   * must be the meta of a stored snapshot; it becomes `recovered.snapshot` at the next opening and is
-   * what followers are sent. When a `sync` that was begun later has resolved, {@link dropSegment}
-   * drops the whole segments up to it, one a call, and returns false when there is none.
+   * Appends a record that makes `base` the start of the log. Returns false if it is not newer than
+   * the current base. `base` must describe a stored snapshot, which is then sent to followers and
+   * becomes `recovered.snapshot` at the next opening. After a later `sync` has resolved, each call
+   * of {@link dropSegment} deletes one whole segment below the base, and returns false if none is
+   * left.
    */
-  noteBase(base: SnapshotMeta): boolean;
+  recordBase(base: SnapshotMeta): boolean;
   dropSegment(): boolean;
   /**
-   * Replaces the whole log by an installed snapshot (paper figure 13, step 7) and the given hard
-   * state, durably and atomically; entries that follow `meta.last` in this log are kept
-   * when its term there matches (step 6). The snapshot must be stored already.
+   * Atomically and durably replaces the log with an installed snapshot (paper figure 13, step 7)
+   * and the given hard state. The entries after `meta.last` are kept if the log has a matching term
+   * at that index (step 6). The snapshot must already be stored.
    */
   adoptSnapshot(meta: SnapshotMeta, hardState: HardState): void;
 
-  /** Stored snapshots, ascending by index. */
+  /** Returns the stored snapshots in ascending order of index. */
   snapshots(): readonly SnapshotMeta[];
-  /** Starts writing a snapshot; nothing is visible until `publish`. */
+  /** Starts writing a snapshot. It is not visible until `publish`. */
   beginSnapshot(meta: SnapshotMeta): SnapshotWriter;
-  /** Opens a stored snapshot for reading by parts; null where there is none at that index. */
+  /** Opens a stored snapshot for reading, or returns null if there is none at that index. */
   openSnapshot(index: Index): SnapshotReader | null;
-  /** Removes a stored snapshot; never the log's base. */
+  /** Removes a stored snapshot, which must not be the log's base. */
   removeSnapshot(index: Index): void;
   /**
-   * The same in steps: the snapshot is not listed any more, and each call of the returned function
-   * frees a part of its space, until it returns false.
+   * Removes a snapshot in steps. It is unlisted at once, and each call of the returned function
+   * frees part of its space, until the function returns false.
    */
   retireSnapshot(index: Index): () => boolean;
 
   /**
-   * Notes outside the log how far it is synced. Rot at its end can then be distinguished from bytes
-   * that were never synced. Cheap and without a sync: to be called when the log falls idle, and every
-   * second while it does not.
+   * Records the log's synced position in a separate file, so that corruption at the end of the log
+   * can be distinguished from bytes that were never synced. It is cheap and does not sync. Call it
+   * when the log becomes idle, and once per second while it is busy.
    */
   mark(): void;
-  /** Syncs, marks durably and closes. The store must not be used afterwards. */
+  /** Syncs the log and its sync mark, and closes it. The store must not be used afterwards. */
   close(): void;
 }
 
 /**
- * Writes a snapshot by parts. `write`, then `end`, `sync`, `check` until it is done, `publish`: so a
- * large one never keeps the process for long. Every failure drops what was written. Throws
- * `disk_full` or `disk_failed`.
+ * Writes a snapshot in steps, so that a large one does not block the process. Call `write`, then
+ * `end` and `sync`, then `check` until it returns true, and finally `publish`. Any failure discards
+ * what was written. Throws `disk_full` or `disk_failed`.
  */
 export interface SnapshotWriter {
   readonly meta: SnapshotMeta;
-  /** Bytes written so far: where an interrupted transfer resumes. */
+  /** The number of bytes written so far. An interrupted transfer resumes at this offset. */
   readonly size: number;
-  /** Appends a part of the state; parts of a few hundred KiB at most. */
+  /** Appends part of the state. A part should not exceed a few hundred KiB. */
   write(part: Uint8Array): void;
-  /** Writes the rest and the checksum of the whole. */
+  /** Writes the remaining data and the trailer. */
   end(): void;
   /** Resolves when everything written before the call is durable. */
   sync(): Promise<void>;
-  /** Reads a part back and compares; true: all is as written. Throws `corrupt` when it is not. */
+  /**
+   * Reads one part back and verifies it. Returns true when everything is verified. Throws `corrupt`
+   * on a mismatch.
+   */
   check(): boolean;
-  /** Gives the checked file its name and makes that durable; then it is stored. */
+  /** Durably renames the verified file to its final name, which makes the snapshot visible. */
   publish(): void;
-  /** From `end` to `publish` at once, for a caller with nothing else to do. */
+  /** Runs all steps from `end` to `publish` synchronously, for a caller with nothing else to do. */
   commit(): void;
-  /** Drops what was written; nothing happens after `publish`. */
+  /** Discards what was written. It has no effect after `publish`. */
   abort(): void;
 }
 
 export interface SnapshotReader extends Disposable {
   readonly meta: SnapshotMeta;
-  /** Bytes of the machine's state. */
+  /** The size of the state machine's state. */
   readonly size: number;
-  /** The bytes at `offset`, at most `length`; throws `corrupt` when a part's checksum fails. */
+  /** Returns up to `length` bytes at `offset`. Throws `corrupt` if a checksum is wrong. */
   read(offset: number, length: number): Uint8Array;
-  /** The whole state, read part by part; a few hundred KiB each by default. */
+  /** Yields the whole state in parts, of a few hundred KiB each by default. */
   parts(bytes?: number): Iterable<Uint8Array>;
   close(): void;
 }
 
-/** How a store is made for a new group or found again. */
-export interface OpenOptions extends Omit<LogHome, "disk"> {
-  /** Membership of a new group; ignored where the directory already holds a log. */
+/** The options for creating or opening a store. */
+export interface OpenOptions extends Omit<LogDirectory, "disk"> {
+  /** The membership of a new group. It is ignored if the directory already holds a log. */
   readonly bootstrap: Membership | null;
-  /** A segment is closed when it has grown to this many bytes, at most `limits.segmentBytes`. */
+  /** The size at which a segment is closed, at most `limits.segmentBytes`. */
   readonly segmentBytes: number;
-  /** Room that is kept for entries on a full disk; none by default. */
+  /** The space to reserve for entries on a full disk. By default, none is reserved. */
   readonly spareBytes?: number | undefined;
 }

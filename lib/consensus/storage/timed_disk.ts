@@ -1,4 +1,4 @@
-/** A disk that counts how long its syncs take, for metrics. */
+/** This module wraps a disk and records the duration of its syncs as a metric. */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Histogram } from "../../base/metrics.ts";

@@ -1,56 +1,65 @@
 /**
- * The users of a cluster, as one server has them, and the check of their rights.
- * Managers, brokers, the HTTP API and the Kafka protocol all judge by this one file.
+ * This module holds a server's copy of the cluster's users and checks their permissions. Managers,
+ * brokers, the HTTP API and the Kafka gateway all use it.
  *
- * - `access.authorize(principal, "produce", topic)` throws where a right is missing.
- * - `access.find(name)` gives the verifiers of a user's password, for logins of any kind.
+ * - `access.authorize(principal, "produce", topic)` throws if the permission is missing.
+ * - `access.find(name)` returns the password verifiers of a user, for any kind of login.
  *
- * A cluster without users is open to every client that reaches it. With the first user, only
- * clients that log in are served, besides servers of the cluster and holders of its token.
+ * A cluster without users is open to every client that can reach it. Once it has a user, it serves
+ * only clients that log in, its own servers, and holders of its token.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import {
-  LEAST_ITERATIONS,
+  MIN_ITERATIONS,
   type Principal,
   type UserDirectory,
   type UserVerifiers,
 } from "../../consensus/net/credentials.ts";
-import type { Grant, Right, UserRecord } from "../protocol/users.ts";
-import { HOMES_TOPIC } from "../protocol/work.ts";
+import type { Grant, Permission, UserRecord } from "../protocol/users.ts";
+import { COORDINATOR_TOPIC } from "../protocol/work.ts";
 
-export type { Principal, Right };
+export type { Permission, Principal };
 
-/** The whole cluster, where a right is checked; no topic has this name. */
+/** Stands for the whole cluster in a permission check. No topic can have this name. */
 export const CLUSTER = "*";
-/** Stands for a topic in a check that a grant for any one topic satisfies. */
+/**
+ * Stands for the topic in a permission check that passes if the caller has the permission for at
+ * least one topic.
+ */
 export const ANY_TOPIC = "any topic";
 
 export class Access implements UserDirectory {
   private users: ReadonlyMap<string, UserRecord> | null;
-  private present = 0;
-  private share = 0;
-  /** Set by what keeps this copy up to date; see `UserDirectory.current`. */
+  private loadedVersion = 0;
+  private legacyHashFraction = 0;
+  /**
+   * The component that updates this copy of the users replaces this function. See
+   * `UserDirectory.current`.
+   */
   isCurrent: () => boolean = () => true;
 
-  /** `known`: whether there are no users, rather than none that are known yet. */
-  constructor(known: boolean) {
-    this.users = known ? new Map() : null;
+  /**
+   * `knownEmpty` is true if the cluster is known to have no users, and false if the users are not
+   * loaded yet.
+   */
+  constructor(knownEmpty: boolean) {
+    this.users = knownEmpty ? new Map() : null;
   }
 
-  /** Version of the users that are known; 0: none yet. */
+  /** The version of the loaded users, or 0 if none have been loaded. */
   get version(): number {
-    return this.present;
+    return this.loadedVersion;
   }
 
-  /** Replaces the users that are known. */
-  take(version: number, users: Iterable<UserRecord>): void {
-    this.present = version;
+  /** Replaces the loaded users. */
+  setUsers(version: number, users: Iterable<UserRecord>): void {
+    this.loadedVersion = version;
     this.users = new Map([...users].map((user) => [user.name, user]));
-    const isOlder = ({ verifiers }: UserRecord) =>
-      verifiers["sha-256"].iterations === LEAST_ITERATIONS;
-    const older = [...this.users.values()].filter(isOlder);
-    this.share = older.length / Math.max(1, this.users.size);
+    const hasLegacyHash = ({ verifiers }: UserRecord) =>
+      verifiers["sha-256"].iterations === MIN_ITERATIONS;
+    const legacyUsers = [...this.users.values()].filter(hasLegacyHash);
+    this.legacyHashFraction = legacyUsers.length / Math.max(1, this.users.size);
   }
 
   get ready(): boolean {
@@ -61,74 +70,77 @@ export class Access implements UserDirectory {
     return this.isCurrent();
   }
 
-  /** Whether clients have to log in. Where the users are not known yet, they have to. */
+  /** Whether clients must log in. This is also true until the users have been loaded. */
   get required(): boolean {
     return this.users === null || this.users.size > 0;
   }
 
-  get olderShare(): number {
-    return this.share;
+  get legacyFraction(): number {
+    return this.legacyHashFraction;
   }
 
   find(name: string): UserVerifiers | null {
     return this.users?.get(name)?.verifiers ?? null;
   }
 
-  /** The user that a caller is; null for other kinds of callers and for a removed user. */
+  /** Returns the caller's user record, or null if the caller is not a user or was removed. */
   userOf(principal: Principal): UserRecord | null {
     return principal.kind === "user" ? this.users?.get(principal.name) ?? null : null;
   }
 
-  /** Rights of a user; none where there is no such user. */
+  /** Returns the grants of a user, or an empty list if the user does not exist. */
   grantsOf(name: string): readonly Grant[] {
     return this.users?.get(name)?.grants ?? [];
   }
 
-  /** Whether a caller has a right for a topic, or for the {@link CLUSTER}. */
-  allows(principal: Principal, right: Right, topic: string): boolean {
+  /** Returns whether a caller has a permission for a topic, or for the {@link CLUSTER}. */
+  allows(principal: Principal, permission: Permission, topic: string): boolean {
     if (principal.kind === "peer" || principal.kind === "client") return true;
     if (principal.kind === "anonymous") return !this.required;
     return this.grantsOf(principal.name).some((grant) =>
-      (grant.right === right || grant.right === "admin") && covers(grant.topics, topic)
+      (grant.right === permission || grant.right === "admin") && covers(grant.topics, topic)
     );
   }
 
-  /** Throws like {@link authorize} where the caller has the right for no topic. */
-  authorizeSomewhere(principal: Principal, right: Right): void {
-    this.authorize(principal, right, ANY_TOPIC);
+  /** Throws like {@link authorize} unless the caller has the permission for at least one topic. */
+  authorizeAnyTopic(principal: Principal, permission: Permission): void {
+    this.authorize(principal, permission, ANY_TOPIC);
   }
 
   /**
-   * Whether a caller may read the entries of a log: that of a topic's partition, or with
-   * {@link CLUSTER} that of the managers, which names users and their rights.
+   * Returns whether a caller may read the Raft log of a topic's partitions. {@link CLUSTER} selects
+   * the managers' log, which contains the names and permissions of users.
    */
   mayReadLog(principal: Principal, topic: string): boolean {
     return this.allows(principal, topic === CLUSTER ? "admin" : "consume", topic);
   }
 
   /**
-   * Throws `not_authorized` where a user lacks the right, which the message names; `unauthorized`
-   * where the caller has to log in; `unavailable` where the users are not known here yet.
+   * Checks a permission. Throws `not_authorized` if the user lacks it, `unauthorized` if the caller
+   * must log in first, and `unavailable` if this server has not loaded the users yet.
    */
-  authorize(principal: Principal, right: Right, topic: string): void {
-    if (this.allows(principal, right, topic)) return;
+  authorize(principal: Principal, permission: Permission, topic: string): void {
+    if (this.allows(principal, permission, topic)) return;
     const isTopic = topic !== CLUSTER && topic !== ANY_TOPIC;
     const object = isTopic ? `topic ${topic}` : topic === CLUSTER ? "all topics" : topic;
-    const isWhole = right === "admin" && topic === CLUSTER;
-    const act = isWhole ? "administer the cluster" : `${verbs[right]} ${object}`;
+    const isClusterAdmin = permission === "admin" && topic === CLUSTER;
+    const operation = isClusterAdmin ? "administer the cluster" : `${verbs[permission]} ${object}`;
     if (this.users === null) {
-      const state = "this server has not heard yet which users there are";
-      throw new TrilogError("unavailable", `Cannot ${act}: ${state}`);
+      const reason = "this server has not received the list of users yet";
+      throw new TrilogError("unavailable", `Cannot ${operation}: ${reason}`);
     }
     if (principal.kind !== "user") {
-      throw new TrilogError("unauthorized", `Cannot ${act}: the cluster has users, log in as one`);
+      throw new TrilogError(
+        "unauthorized",
+        `Cannot ${operation}: the cluster requires authentication. Log in as a user`,
+      );
     }
-    const state = `user ${principal.name} has no right ${right} for ${topic}`;
-    throw new TrilogError("not_authorized", `Cannot ${act}: ${state}`);
+    const reason = `user ${principal.name} lacks the ${permission} permission for ${topic}`;
+    throw new TrilogError("not_authorized", `Cannot ${operation}: ${reason}`);
   }
 }
 
-const verbs: Readonly<Record<Right, string>> = {
+const verbs: Readonly<Record<Permission, string>> = {
   produce: "produce to",
   consume: "consume",
   admin: "administer",
@@ -136,12 +148,13 @@ const verbs: Readonly<Record<Right, string>> = {
 
 function covers(pattern: string, topic: string): boolean {
   if (topic === ANY_TOPIC || pattern === CLUSTER) return true;
-  // The internal topic holds the groups of all users; a prefix such as `t*` does not mean it.
-  if (topic === HOMES_TOPIC) return pattern === topic;
+  // The internal topic stores the groups of all users, so a prefix pattern such as `t*` must not
+  // match it.
+  if (topic === COORDINATOR_TOPIC) return pattern === topic;
   return pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : pattern === topic;
 }
 
-/** The name of a caller in audit logs. */
-export function nameOf(principal: Principal): string {
+/** Returns the name under which a caller appears in the audit log. */
+export function principalName(principal: Principal): string {
   return principal.kind === "user" ? principal.name : principal.kind;
 }

@@ -1,8 +1,9 @@
 /**
- * Requests that a server makes for a client of its own. The HTTP API and the Kafka gateway take a
- * client's request and pass it to the managers, which judge it by the client's rights and note it in
- * the audit log as the client's. Requests about work groups go to brokers in the same way. Only a
- * caller that has all permissions may name another caller.
+ * This module implements delegated requests, which a server sends on behalf of one of its clients.
+ * The HTTP API and the Kafka gateway forward a client's request to the managers, which check it
+ * against the client's permissions and attribute it to the client in the audit log. Requests about
+ * work groups are delegated to brokers in the same way. Only a caller that has all permissions may
+ * act on behalf of another caller.
  */
 
 import * as t from "../../base/codec.ts";
@@ -10,61 +11,62 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import { serve } from "../protocol/calls.ts";
-import { type Asker, askerFields } from "../protocol/homes.ts";
+import { type Requester, requesterFields } from "../protocol/coordinators.ts";
 import { type Method, method } from "../protocol/method.ts";
 
-/** The way to the managers; `Managers` of `lib/queue/client/managers.ts` is one. */
+/** Sends requests to the managers. `Managers` in `lib/queue/client/managers.ts` implements it. */
 export interface ManagerRequests {
   request<Request, Answer>(
     method: Method<Request, Answer>,
     request: Request,
     deadlineMs: number,
-    heldMs?: number,
+    longPollMs?: number,
   ): Promise<Answer>;
 }
 
 const delegatedRequest = t.record({
-  ...askerFields,
-  /** The method that the client's request is for, and its parameters as they travel. */
+  ...requesterFields,
+  /** The method that the client called, and its encoded parameters. */
   method: t.token,
   params: t.packed,
 });
 
-/** For servers of the cluster only. */
+/** Wraps a delegated request to the managers. Only servers of the cluster may call it. */
 export const delegatedMethod = method("manager.delegated", delegatedRequest, t.packed);
 
 /**
- * The same at a broker. It changes no stored state, so it needs no feature level: brokers that know it
- * enforce it during an upgrade already.
+ * Wraps a delegated request to a broker. The method changes no stored state and so needs no feature
+ * level. A broker that implements it checks the client's permissions even while an upgrade is in
+ * progress.
  */
 export const brokerDelegatedMethod = method("broker.delegated", delegatedRequest, t.packed);
 
-/** The managers as a client reaches them through this server. */
+/** Returns a wrapper that sends each request to the managers on behalf of `principal`. */
 export function delegated(
   managers: ManagerRequests,
   principal: Principal,
   from: string,
 ): ManagerRequests {
-  const asker = askerOf(principal, from);
+  const requester = requesterOf(principal, from);
   return {
-    async request({ name, request: codec, answer }, request, deadlineMs, heldMs) {
+    async request({ name, request: codec, answer }, request, deadlineMs, longPollMs) {
       const params = codec.encode(request);
-      const passed = { ...asker, method: name, params };
-      const result = await managers.request(delegatedMethod, passed, deadlineMs, heldMs);
+      const wrapped = { ...requester, method: name, params };
+      const result = await managers.request(delegatedMethod, wrapped, deadlineMs, longPollMs);
       return answer.decode(result, name);
     },
   };
 }
 
-/** The managers' end of that. */
+/** Registers the managers' handler for delegated requests. */
 export function serveDelegated(rpc: Pick<RpcServer, "handle" | "handler">): void {
-  serve(rpc, delegatedMethod, ({ method, params, ...asker }, call: Call) => {
-    const made = callOf(call, asker, method);
-    return rpc.handler(method, made.principal)(params, made);
+  serve(rpc, delegatedMethod, ({ method, params, ...requester }, call: Call) => {
+    const delegatedCall = callOnBehalfOf(call, requester, method);
+    return rpc.handler(method, delegatedCall.principal)(params, delegatedCall);
   }, "peers");
 }
 
-/** The way to the partition leaders; `Client` of `lib/queue/client/client.ts` is one. */
+/** Sends requests to partition leaders. `Client` in `lib/queue/client/client.ts` implements it. */
 interface Partitions<Bounds> {
   partitionRequest<Request extends Addressed, Answer>(
     topic: string,
@@ -75,75 +77,88 @@ interface Partitions<Bounds> {
   ): Promise<Answer>;
 }
 
-/** The fields that name a partition in a request; the client fills them in. */
+/** The fields that identify a partition in a request. The client fills them in. */
 interface Addressed {
-  readonly groupId: string;
+  readonly raftGroupId: string;
   readonly epoch: number;
 }
 
-/** The partition leaders as a client reaches them through this server: they check its permissions. */
+/**
+ * Returns a wrapper that sends each request to a partition leader on behalf of `principal`, so that
+ * the leader checks that principal's permissions.
+ */
 export function delegatedPartitions<Bounds>(
   queue: Partitions<Bounds>,
   principal: Principal,
   from: string,
 ): Partitions<Bounds> {
-  const asker = askerOf(principal, from);
+  const requester = requesterOf(principal, from);
   return {
     async partitionRequest(topic, partition, method, request, bounds) {
-      const send = (sent: typeof method) =>
-        queue.partitionRequest(topic, partition, sent, request, bounds);
-      // Every other caller that a gateway has admitted has all permissions.
+      const send = (methodToSend: typeof method) =>
+        queue.partitionRequest(topic, partition, methodToSend, request, bounds);
+      // The gateway has already authenticated this caller. A caller that is not a named user has
+      // all permissions.
       if (principal.kind !== "user") return await send(method);
       try {
-        return await send(enveloped(method, asker));
+        return await send(wrapForDelegation(method, requester));
       } catch (thrown) {
         if (toTrilogError(thrown).code !== "unknown_method") throw thrown;
-        // The broker is of an earlier release, so only the gateway's own checks apply.
+        // The broker runs an earlier release, so only the gateway's own checks apply.
         return await send(method);
       }
     },
   };
 }
 
-/** A method that travels inside {@link brokerDelegatedMethod}; routing and retries stay the same. */
-function enveloped<Request, Answer>(
+/** Wraps a method in {@link brokerDelegatedMethod}, without changing its routing or retries. */
+function wrapForDelegation<Request, Answer>(
   inner: Method<Request, Answer>,
-  asker: Asker,
+  requester: Requester,
 ): Method<Request, Answer> {
   const { name, request: codec } = inner;
   const request: t.Codec<Request> = {
     encode: (value, ...reader) =>
-      delegatedRequest.encode({ ...asker, method: name, params: codec.encode(value, ...reader) }),
-    decode: (packed, thing) => codec.decode(delegatedRequest.decode(packed, thing).params, thing),
+      delegatedRequest.encode({
+        ...requester,
+        method: name,
+        params: codec.encode(value, ...reader),
+      }),
+    decode: (packed, description) =>
+      codec.decode(delegatedRequest.decode(packed, description).params, description),
   };
   return { ...inner, name: brokerDelegatedMethod.name, request };
 }
 
 /**
- * The broker's end of that. The HTTP API connects with the clients' token, so holders of that token may
- * call it too. They can only give up permissions, because the request always runs as a user.
+ * Registers a broker's handler for delegated requests. The HTTP API connects with the client token,
+ * so holders of that token may call it too. They cannot gain permissions that way, because the
+ * request always runs as a user.
  */
 export function serveBrokerDelegated(rpc: Pick<RpcServer, "handle" | "handler">): void {
-  serve(rpc, brokerDelegatedMethod, ({ method, params, ...asker }, call: Call) => {
+  serve(rpc, brokerDelegatedMethod, ({ method, params, ...requester }, call: Call) => {
     const { kind } = call.principal;
-    // A manager in the same process would write the named user into the audit log.
-    const isOfBroker = /^(broker|groups)\./.test(method);
-    if ((kind !== "peer" && kind !== "client") || asker.kind !== "user" || !isOfBroker) {
-      const state = "it is for servers of the cluster only";
-      throw new TrilogError("unauthorized", `Cannot call "${call.method}": ${state}`);
+    // Only broker methods are allowed, because a manager in the same process would record the named
+    // user in the audit log.
+    const isBrokerMethod = /^(broker|groups)\./.test(method);
+    if ((kind !== "peer" && kind !== "client") || requester.kind !== "user" || !isBrokerMethod) {
+      const reason = "only servers of the cluster may call it";
+      throw new TrilogError("unauthorized", `Cannot call "${call.method}": ${reason}`);
     }
-    const made = callOf(call, asker, method);
-    return rpc.handler(method, made.principal)(params, made);
+    const delegatedCall = callOnBehalfOf(call, requester, method);
+    return rpc.handler(method, delegatedCall.principal)(params, delegatedCall);
   });
 }
 
-export function askerOf(principal: Principal, from: string): Asker {
+export function requesterOf(principal: Principal, from: string): Requester {
   const { kind } = principal;
   return { kind, user: kind === "user" ? principal.name : "", from };
 }
 
-/** The call that a server makes for somebody: it is judged by the rights of that one. */
-export function callOf(call: Call, { kind, user, from }: Asker, method: string): Call {
+/**
+ * Returns a call that carries the identity of the original client, so that its permissions apply.
+ */
+export function callOnBehalfOf(call: Call, { kind, user, from }: Requester, method: string): Call {
   const { caller, connection } = call;
   return {
     method,
@@ -160,7 +175,12 @@ export function callOf(call: Call, { kind, user, from }: Asker, method: string):
   };
 }
 
-/** The call as that of whom a server of the cluster asks for; null: the caller asks for itself. */
-export function speaking(call: Call, asker: Asker | null, method: string): Call {
-  return asker !== null && call.principal.kind === "peer" ? callOf(call, asker, method) : call;
+/**
+ * Returns the call with the identity of `requester` if a server of the cluster forwarded the call.
+ * Otherwise returns the call unchanged. `requester` is null if the caller acts for itself.
+ */
+export function effectiveCall(call: Call, requester: Requester | null, method: string): Call {
+  return requester !== null && call.principal.kind === "peer"
+    ? callOnBehalfOf(call, requester, method)
+    : call;
 }

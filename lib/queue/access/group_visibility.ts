@@ -1,6 +1,6 @@
 /**
- * What a caller may see of a consumer group. There are no grants for groups: a permission for a
- * group follows from the permissions for its topics.
+ * This module determines which parts of a consumer group a caller may see. Groups have no grants of
+ * their own. Permissions for a group follow from the permissions for its topics.
  */
 
 import type { GroupDescription } from "../protocol/mod.ts";
@@ -9,19 +9,27 @@ import { ANY_TOPIC } from "./access.ts";
 /** Whether the caller may consume a topic. */
 export type MayConsume = (topic: string) => boolean;
 
-/** The topics that stand for a group or a member; one without topics is closed to non-consumers. */
+/**
+ * Returns the topics to check for a group or member. If the group or member has no topics, the
+ * caller needs permission to consume at least one topic of the cluster.
+ */
 export function topicsOrAny(topics: readonly string[]): readonly string[] {
   return topics.length > 0 ? topics : [ANY_TOPIC];
 }
 
-/** The topics of which a caller has to consume at least one to describe a group. */
+/**
+ * Returns the topics of a group. A caller must be allowed to consume at least one of them to
+ * describe the group.
+ */
 export function describedTopics({ group, members }: GroupDescription): readonly string[] {
   return topicsOrAny([...new Set([...group.topics, ...members.flatMap(({ topics }) => topics)])]);
 }
 
 /**
- * The members and partitions of the topics that the caller may consume; null if there is no such
- * topic. A refusal for one foreign topic would let any other consumer lock the group's owner out.
+ * Returns the description restricted to the topics that the caller may consume, or null if there
+ * are none. The request is not refused merely because the group has a forbidden topic. Otherwise
+ * another user could lock the group's owner out by joining the group with a topic that the owner
+ * may not consume.
  */
 export function visibleDescription(
   description: GroupDescription,

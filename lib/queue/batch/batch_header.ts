@@ -1,52 +1,62 @@
 /**
- * The header of Kafka's record batch, version 2 ("magic 2"), 61 bytes, big-endian:
+ * This module reads and writes the header of Kafka's record batch format version 2 ("magic 2",
+ * KIP-98). It has 61 bytes in big-endian order:
  *
- *     0  int64  baseOffset            21  int16  attributes (CRC from here to the end)
- *     8  int32  length behind byte 12 23  int32  lastOffsetDelta
- *    12  int32  partitionLeaderEpoch  27  int64  baseTimestamp
- *    16  int8   magic = 2             35  int64  maxTimestamp
- *    17  uint32 CRC-32C               43  int64  producerId (-1: none)
- *                                     51  int16  producerEpoch
- *                                     53  int32  baseSequence
- *                                     57  int32  number of records
+ *      0  int64  baseOffset             21  int16  attributes (the CRC covers from here on)
+ *      8  int32  length after byte 12   23  int32  lastOffsetDelta
+ *     12  int32  partitionLeaderEpoch   27  int64  baseTimestamp
+ *     16  int8   magic = 2              35  int64  maxTimestamp
+ *     17  uint32 CRC-32C                43  int64  producerId (-1 for none)
+ *                                       51  int16  producerEpoch
+ *                                       53  int32  baseSequence
+ *                                       57  int32  number of records
  *
- * Base offset and leader epoch lie outside the checksum: a broker fixes them without touching the
- * records. Attributes: bits 0 to 2 name the compression, bit 4 says that the batch belongs to a
- * transaction; log append time (bit 3) and control batches (5) are not spoken here and are refused.
+ * The checksum does not cover the base offset and leader epoch, so a broker can set them without
+ * touching the records. Attribute bits 0 to 2 select the compression, and bit 4 marks a
+ * transactional batch. Log append time (bit 3) and control batches (bit 5) are not supported and
+ * are refused.
+ *
+ * A partition's state machine can return the error reasons of this module, so their text must not
+ * change. In them, "it" is the batch, and "not known here" means that trilog lacks support.
  */
 
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { type Compression, compressionCodes, compressionOf } from "./compression.ts";
-import { crc32c } from "./crc32c.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { invalidBatch } from "./varint.ts";
 
-/** Bytes before the first record. */
+/** The number of bytes before the first record. */
 export const BATCH_HEADER_BYTES = 61;
-/** Bytes before the part that the length field counts. */
+/** The number of bytes before the part that the length field covers. */
 export const BATCH_PREFIX_BYTES = 12;
-/** Where the checksummed part begins. */
-export const CHECKED_FROM = 21;
+/** The position at which the checksummed part starts. */
+export const CRC_START = 21;
 export const BATCH_MAGIC = 2;
-/** The producer id of a batch without one. */
+/** The producer id of a batch that has no producer. */
 export const NO_PRODUCER = -1;
 /**
- * Producer ids from here on are used for one batch each: a hash of a request's id, with epoch 0
- * and sequence 0. They are remembered apart, so that they drive out no producer that goes on.
+ * Producer ids from this value up are used for one batch each. Such an id is a hash of a request
+ * id, with epoch 0 and sequence 0. They are tracked separately, so that they do not evict
+ * long-lived producers.
  */
-export const ONE_BATCH_PRODUCERS_FROM = 2 ** 52;
+export const FIRST_SINGLE_BATCH_PRODUCER_ID = 2 ** 52;
 
 /**
- * Producer ids from here on, up to those of one batch, belong to Kafka clients. These do not begin
- * again when a partition has forgotten them: it takes whatever sequence number comes first.
+ * Producer ids from this value up to {@link FIRST_SINGLE_BATCH_PRODUCER_ID} belong to Kafka clients.
+ * These clients do not restart their sequence after a partition has forgotten them, so the
+ * partition accepts any first sequence number.
  */
-export const KAFKA_PRODUCERS_FROM = 2 ** 51;
+export const FIRST_KAFKA_PRODUCER_ID = 2 ** 51;
 
-/** What is looked at of the attributes to find batches of transactions. */
-const NOT_COMPRESSION = 0x38;
+/**
+ * The attribute bits 3 to 5, which are the timestamp type, the transactional flag and the control
+ * flag.
+ */
+const FLAG_BITS = 0x38;
 const TRANSACTIONAL = 0x10;
 
-/** Positions of the fields, as drawn above. */
+/** The positions of the header fields. */
 export const field = {
   baseOffset: 0,
   length: 8,
@@ -64,38 +74,38 @@ export const field = {
 } as const;
 
 export interface BatchHeader {
-  /** Offset of the first record; 0 as produced, patched when it is read. */
+  /** The offset of the first record. It is 0 when produced, and is set when the batch is read. */
   readonly baseOffset: number;
-  /** Bytes of the whole batch, header included. */
+  /** The size of the whole batch, including the header. */
   readonly sizeBytes: number;
   readonly leaderEpoch: number;
-  /** CRC-32C as stored, not checked. */
+  /** The stored CRC-32C, which has not been verified. */
   readonly crc: number;
   readonly compression: Compression;
-  /** Whether it belongs to a transaction of its producer. */
+  /** Whether the batch belongs to a transaction. */
   readonly isTransactional: boolean;
-  /** Number of records. */
+  /** The number of records. */
   readonly count: number;
   /**
-   * Offsets that it takes from `baseOffset` on: as many as records, or more where a compaction has
-   * left messages out.
+   * The number of offsets that the batch covers from `baseOffset` on. It exceeds the number of
+   * records if compaction has removed some.
    */
   readonly offsets: number;
-  /** Milliseconds since 1970, of the first record. */
+  /** The timestamp of the first record, in milliseconds since 1970. */
   readonly baseTimestampMs: number;
-  /** Milliseconds since 1970, the producer's latest. */
+  /** The latest producer timestamp in the batch, in milliseconds since 1970. */
   readonly maxTimestampMs: number;
-  /** {@link NO_PRODUCER} or the id under which retries are recognised. */
+  /** The id that is used to detect retries, or {@link NO_PRODUCER}. */
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Sequence number of the first record, in [0, 2^31); sequences wrap around. */
+  /** The sequence number of the first record, in [0, 2^31). Sequence numbers wrap around. */
   readonly baseSequence: number;
 }
 
 /**
- * The header of the batch that begins at `at`, with all its fields in range and in agreement, and
- * the whole batch within `bytes`. Neither checksum nor records are looked at: see `validateBatch`.
- * Throws `invalid_batch`.
+ * Reads the header of the batch at `at`. Checks that its fields are in range and consistent, and
+ * that the whole batch lies within `bytes`. It checks neither the checksum nor the records (see
+ * `validateBatch`). Throws `invalid_batch`.
  */
 export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
   if (bytes.length - at < BATCH_HEADER_BYTES) throw invalidBatch("it is shorter than its header");
@@ -108,9 +118,9 @@ export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
   const magic = view.getInt8(at + field.magic);
   if (magic !== BATCH_MAGIC) throw invalidBatch(`format version ${magic} is not known here`);
   const attributes = view.getInt16(at + field.attributes);
-  const isTransactional = (attributes & NOT_COMPRESSION) === TRANSACTIONAL;
+  const isTransactional = (attributes & FLAG_BITS) === TRANSACTIONAL;
   const header: BatchHeader = {
-    baseOffset: readSafe(view, at + field.baseOffset),
+    baseOffset: readSafeInt64(view, at + field.baseOffset),
     sizeBytes,
     leaderEpoch: view.getInt32(at + field.leaderEpoch),
     crc: view.getUint32(at + field.crc),
@@ -118,9 +128,9 @@ export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
     isTransactional,
     count: view.getInt32(at + field.count),
     offsets: view.getInt32(at + field.lastOffsetDelta) + 1,
-    baseTimestampMs: readSafe(view, at + field.baseTimestamp),
-    maxTimestampMs: readSafe(view, at + field.maxTimestamp),
-    producerId: readSafe(view, at + field.producerId),
+    baseTimestampMs: readSafeInt64(view, at + field.baseTimestamp),
+    maxTimestampMs: readSafeInt64(view, at + field.maxTimestamp),
+    producerId: readSafeInt64(view, at + field.producerId),
     producerEpoch: view.getInt16(at + field.producerEpoch),
     baseSequence: view.getInt32(at + field.baseSequence),
   };
@@ -145,44 +155,49 @@ function checkRelations(header: BatchHeader): void {
   }
 }
 
-/** Whether a batch belongs to a transaction: costs less than its header. */
+/** Whether a batch is transactional. This is cheaper than reading its header. */
 export function isTransactional(batch: Uint8Array): boolean {
   return (batch[field.attributes + 1] & TRANSACTIONAL) !== 0;
 }
 
-/** Throws for a batch of a transaction as builds do that know none. */
+/**
+ * Throws for a transactional batch, with the same error as builds that do not support transactions.
+ */
 export function requireNoTransaction({ isTransactional, compression }: BatchHeader): void {
   if (isTransactional) compressionOf(compressionCodes[compression] | TRANSACTIONAL);
 }
 
-/** Makes a batch one of no transaction, in place. Only for bytes that are not shared. */
-export function makePlain(batch: Uint8Array): Uint8Array {
+/** Clears the transactional flag in place. The bytes must not be shared. */
+export function clearTransactional(batch: Uint8Array): Uint8Array {
   if (!isTransactional(batch)) return batch;
   batch[field.attributes + 1] ^= TRANSACTIONAL;
-  viewOf(batch).setUint32(field.crc, crc32c(batch, CHECKED_FROM));
+  viewOf(batch).setUint32(field.crc, crc32c(batch, CRC_START));
   return batch;
 }
 
-/** The producer of a batch that may be no batch at all. */
+/** Returns the producer id of a batch that has not been validated. */
 export function producerOf(batch: Uint8Array): number {
   return batch.length < BATCH_HEADER_BYTES
     ? NO_PRODUCER
     : Number(viewOf(batch).getBigInt64(field.producerId));
 }
 
-function readSafe(view: DataView, at: number): number {
+function readSafeInt64(view: DataView, at: number): number {
   const value = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4);
   if (!Number.isSafeInteger(value)) throw invalidBatch("a number in its header is out of range");
   return value;
 }
 
-/** Throws `invalid_batch` where producers do not send such a batch: it has no records, or leaves offsets out. */
-export function requireDense({ count, offsets }: BatchHeader): void {
+/**
+ * Throws `invalid_batch` if the batch has no records or has gaps in its offsets, which producers
+ * never send.
+ */
+export function requireContiguous({ count, offsets }: BatchHeader): void {
   if (count < 1) throw invalidBatch("it holds no records");
   if (offsets !== count) throw invalidBatch("its offsets and its count disagree");
 }
 
-/** What the writer of a batch says of it; the log adds the rest. */
+/** The header fields that the writer of a batch sets. The log adds the rest. */
 export interface WrittenHeader extends
   Omit<
     BatchHeader,
@@ -191,7 +206,10 @@ export interface WrittenHeader extends
   readonly isTransactional?: boolean;
 }
 
-/** Writes the header of a batch whose records are in place. `offsets`: how many it takes. */
+/**
+ * Writes the header of a batch whose records are already in place. `offsets` is the number of
+ * offsets that it covers.
+ */
 export function writeBatchHeader(
   batch: Uint8Array,
   header: WrittenHeader,
@@ -211,10 +229,10 @@ export function writeBatchHeader(
   view.setInt16(field.producerEpoch, header.producerEpoch);
   view.setInt32(field.baseSequence, header.baseSequence);
   view.setInt32(field.count, header.count);
-  view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
+  view.setUint32(field.crc, crc32c(batch, CRC_START));
 }
 
-/** Gives a finished batch another producer and sequence, in place. */
+/** Changes the producer and sequence number of a finished batch in place. */
 export function renumberBatch(
   batch: Uint8Array,
   producerId: number,
@@ -225,17 +243,17 @@ export function renumberBatch(
   writeInt64(view, field.producerId, producerId);
   view.setInt16(field.producerEpoch, producerEpoch);
   view.setInt32(field.baseSequence, baseSequence);
-  view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
+  view.setUint32(field.crc, crc32c(batch, CRC_START));
 }
 
-/** Corrects, in place, the latest timestamp that a batch names. Only for bytes that are not shared. */
+/** Sets the maximum timestamp of a batch in place. The bytes must not be shared. */
 export function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number): void {
   const view = viewOf(batch);
   writeInt64(view, field.maxTimestamp, maxTimestampMs);
-  view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
+  view.setUint32(field.crc, crc32c(batch, CRC_START));
 }
 
-/** Moves the times of all messages, in place. Only for bytes that are not shared. */
+/** Shifts the timestamps of all records in place. The bytes must not be shared. */
 export function shiftTimestamps(batch: Uint8Array, byMs: number): void {
   const { baseTimestampMs, maxTimestampMs } = readBatchHeader(batch);
   writeInt64(viewOf(batch), field.baseTimestamp, baseTimestampMs + byMs);
@@ -249,9 +267,8 @@ export function writeInt64(view: DataView, at: number, value: number): void {
 }
 
 /**
- * Fixes, in place, the offset of a batch's first record and the epoch of the leader that appended
- * it. The checksum stays right. Only for bytes that are not shared: those of a log are also in use
- * by the replication.
+ * Sets the base offset and leader epoch of a batch in place, which leaves the checksum valid. The
+ * bytes must not be shared, so do not use it on a log's bytes, which replication also uses.
  */
 export function patchBaseOffset(batch: Uint8Array, baseOffset: number, leaderEpoch: number): void {
   const view = viewOf(batch);
@@ -264,16 +281,17 @@ export function patchLeaderEpoch(batch: Uint8Array, leaderEpoch: number): void {
   viewOf(batch).setInt32(field.leaderEpoch, leaderEpoch);
 }
 
-/** The time of no message. */
+/** The timestamp of an empty batch. */
 const NO_TIME = -1;
-const MOST_OFFSETS = 2 ** 31;
+const MAX_OFFSETS = 2 ** 31;
 
 /**
- * A batch without records, as Kafka's brokers hand out where all messages of a batch are gone; it is never
- * stored. Takes the offsets from `from` up to before `to`, or the last 2^31 of them: clients skip the rest.
+ * Returns a batch without records, like those that Kafka brokers return after compaction has
+ * removed all records of a batch. It is never stored. It covers the offsets in [from, to), or the
+ * last 2^31 of them, and clients skip the rest.
  */
 export function emptyBatch(from: number, to: number, leaderEpoch: number): Uint8Array {
-  const first = Math.max(from, to - MOST_OFFSETS);
+  const first = Math.max(from, to - MAX_OFFSETS);
   const batch = new Uint8Array(BATCH_HEADER_BYTES);
   writeBatchHeader(batch, {
     compression: "none",

@@ -1,6 +1,7 @@
 /**
- * Reads record batches (`batch_header.ts` draws the format) that may be hostile: every function ends
- * in a value or in the error `invalid_batch` or `message_too_large`, in bounded memory.
+ * This module reads untrusted record batches (see `batch_header.ts` for the format). Every function
+ * uses bounded memory, and either returns a value or throws `invalid_batch` or `message_too_large`.
+ * Each error reason follows the prefix "Cannot read record batch:", so "it" refers to the batch.
  */
 
 import { displayText, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -8,52 +9,55 @@ import { limits } from "../../base/limits.ts";
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
-  CHECKED_FROM,
+  CRC_START,
   readBatchHeader,
-  requireDense,
+  requireContiguous,
 } from "./batch_header.ts";
 import type { RecordHeader } from "./batch_writer.ts";
 import { type Compression, decompress } from "./compression.ts";
-import { crc32c } from "./crc32c.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import {
-  DamagedBatch,
+  CorruptBatchError,
   invalidBatch,
   TimestampOutOfRange,
   tooLarge,
   VarintReader,
 } from "./varint.ts";
 
-/** Bytes of the smallest record: its length and six parts of one byte each. */
-const SMALLEST_RECORD_BYTES = 7;
+/** The size of the smallest record, which is its length and six one-byte fields. */
+const MIN_RECORD_BYTES = 7;
 
-/** One message of a batch; key and value are views, not copies. */
+/** One message of a batch. Its key and value are views, not copies. */
 export interface BatchRecord {
-  /** Its place in the partition, counted from 0. */
+  /** The message's offset in its partition, counted from 0. */
   readonly offset: number;
-  /** Milliseconds since 1970, the producer's. */
+  /** The producer's timestamp, in milliseconds since 1970. */
   readonly timestampMs: number;
-  /** Messages of one key are in one partition, in order; null where it has none. */
+  /**
+   * The key, or null if there is none. Messages with the same key are stored in order in one
+   * partition.
+   */
   readonly key: Uint8Array | null;
-  /** What was sent. */
+  /** The message's payload. */
   readonly value: Uint8Array | null;
-  /** In the order in which they were sent; most messages have none. */
+  /** The headers in the order in which they were sent. Most messages have none. */
   readonly headers: readonly RecordHeader[];
-  /** How its batch is compressed. */
+  /** The compression of the message's batch. */
   readonly compression: Compression;
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 
 /**
- * Checks everything about one batch of a producer that fills `bytes`: header, checksum, every record's parts,
- * count and offsets, and that nothing is left over. Returns its header, with the latest timestamp that
- * its records have: some clients write another one.
+ * Fully validates one produced batch that must fill `bytes` exactly, including its header,
+ * checksum, record fields, count and offsets. Returns its header with the true maximum timestamp of
+ * the records, because some clients write a different one.
  */
 export function validateBatch(bytes: Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes);
-  requireDense(header);
+  requireContiguous(header);
   if (header.sizeBytes !== bytes.length) throw invalidBatch("bytes follow it");
-  if (crc32c(bytes, CHECKED_FROM) !== header.crc) throw new DamagedBatch();
+  if (crc32c(bytes, CRC_START) !== header.crc) throw new CorruptBatchError();
   if (Math.abs(header.maxTimestampMs) > limits.timestampMs) throw new TimestampOutOfRange();
   const reader = openRecords(bytes, header);
   let maxTimestampMs = -Infinity;
@@ -64,20 +68,20 @@ export function validateBatch(bytes: Uint8Array): BatchHeader {
   return maxTimestampMs === header.maxTimestampMs ? header : { ...header, maxTimestampMs };
 }
 
-/** The same for a batch that was stored, in which a compaction may have left messages out. */
+/** Validates a stored batch, from which compaction may have removed records. */
 export function validateStored(bytes: Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes);
   if (header.sizeBytes !== bytes.length) throw invalidBatch("bytes follow it");
-  if (crc32c(bytes, CHECKED_FROM) !== header.crc) throw new DamagedBatch();
+  if (crc32c(bytes, CRC_START) !== header.crc) throw new CorruptBatchError();
   if (header.isTransactional) throw invalidBatch("it belongs to a transaction");
-  // Each is checked as it is read.
+  // Each record is validated as it is read.
   const records = recordsAsStored(bytes);
   while (records.next().done !== true);
   return header;
 }
 
 /**
- * The records of one batch, front to back. Checks what it walks over, but not the checksum:
+ * Yields the records of one batch in order. It validates each record but not the checksum, which
  * `validateBatch` does.
  */
 export function recordsOf(batch: Uint8Array): Generator<BatchRecord, void, undefined> {
@@ -85,18 +89,21 @@ export function recordsOf(batch: Uint8Array): Generator<BatchRecord, void, undef
   return recordsIn(openRecords(batch, header), header, readHeaders);
 }
 
-/** The same records with their headers as they are stored. */
+/** Yields the records of one batch with their headers still encoded. */
 export function recordsAsStored(batch: Uint8Array): Generator<StoredRecord, void, undefined> {
   const header = readBatchHeader(batch);
   return recordsIn(openRecords(batch, header), header, storedHeaders);
 }
 
-/** A record as it is stored, in views. `headers`: their number and the headers; empty for none. */
+/**
+ * A record as views of its stored bytes. `headers` holds the encoded count and headers, and is
+ * empty if there are none.
+ */
 export type StoredRecord = RecordWith<Uint8Array>;
 
 /**
- * The records of a compressed batch, of which `records` are the bytes that were compressed. Checks
- * them as `validateBatch` does.
+ * Yields the records of a compressed batch from its decompressed bytes `records`. Validates them
+ * like `validateBatch`.
  */
 export function* storedRecordsOf(
   header: BatchHeader,
@@ -108,19 +115,22 @@ export function* storedRecordsOf(
   if (reader.at !== reader.end) throw invalidBatch("bytes follow its last record");
 }
 
-/** The offset after the last one that a batch takes: where reading goes on. */
+/** Returns the offset that follows the batch, at which reading continues. */
 export function endOffsetOf(batch: Uint8Array): number {
   const { baseOffset, offsets } = readBatchHeader(batch);
   return baseOffset + offsets;
 }
 
-/** Bytes that the records of a batch may take when they are read: compressed ones are unpacked. */
-export function mostRecordBytes(batch: Uint8Array): number {
+/** Returns an upper bound on the uncompressed size of a batch's records. */
+export function maxRecordBytes(batch: Uint8Array): number {
   const { compression, sizeBytes } = readBatchHeader(batch);
   return compression === "none" ? sizeBytes : limits.batchBytes;
 }
 
-/** Offset of the first message, from `from` on, at or after `timestampMs`; null where none is. */
+/**
+ * Returns the offset of the first record from `from` on whose timestamp is at least `timestampMs`,
+ * or null.
+ */
 export function firstOffsetAt(
   batch: Uint8Array,
   timestampMs: number,
@@ -132,7 +142,7 @@ export function firstOffsetAt(
   return null;
 }
 
-/** The batches that follow each other in `bytes` (the answer to a fetch), as views. */
+/** Yields views of the consecutive batches in `bytes`, such as a fetch response. */
 export function* batchesIn(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
   for (let at = 0; at < bytes.length;) {
     const { sizeBytes } = readBatchHeader(bytes, at);
@@ -141,30 +151,40 @@ export function* batchesIn(bytes: Uint8Array): Generator<Uint8Array, void, undef
   }
 }
 
-/** A reader of the records' bytes, decompressed where they have to be. */
+/** Returns a reader over the records, decompressing them if necessary. */
 function openRecords(batch: Uint8Array, header: BatchHeader): VarintReader {
   const stored = header.sizeBytes - BATCH_HEADER_BYTES;
   if (header.compression === "none") {
     checkCount(header.count, stored);
     return new VarintReader(batch, BATCH_HEADER_BYTES, header.sizeBytes);
   }
-  const packed = batch.subarray(BATCH_HEADER_BYTES, header.sizeBytes);
-  const records = decompress(header.compression, packed, limits.batchBytes - BATCH_HEADER_BYTES);
+  const compressed = batch.subarray(BATCH_HEADER_BYTES, header.sizeBytes);
+  const records = decompress(
+    header.compression,
+    compressed,
+    limits.batchBytes - BATCH_HEADER_BYTES,
+  );
   checkCount(header.count, records.length);
   return new VarintReader(records, 0, records.length);
 }
 
-/** A count that the bytes cannot hold is refused before it is used for a loop or an allocation. */
+/**
+ * Refuses a record count that cannot fit into the bytes, before it is used for a loop or an
+ * allocation.
+ */
 function checkCount(count: number, bytes: number): void {
-  if (count * SMALLEST_RECORD_BYTES > bytes) throw invalidBatch("it claims more than it holds");
+  if (count * MIN_RECORD_BYTES > bytes) throw invalidBatch("it claims more than it holds");
 }
 
-/** Walks over a record with an offset from `least` to `most`, behind the first one; returns its timestamp. */
+/**
+ * Validates and skips one record, whose offset delta must be from `minDelta` to `maxDelta`. Returns its
+ * timestamp.
+ */
 function checkRecord(
   reader: VarintReader,
   header: BatchHeader,
-  least: number,
-  most: number,
+  minDelta: number,
+  maxDelta: number,
 ): number {
   const length = reader.varint();
   const start = reader.at;
@@ -173,7 +193,7 @@ function checkRecord(
   const timestampMs = header.baseTimestampMs + reader.varlong();
   if (!(Math.abs(timestampMs) <= limits.timestampMs)) throw new TimestampOutOfRange();
   const delta = reader.varint();
-  if (delta < least || delta > most) throw invalidBatch("its offsets are not dense");
+  if (delta < minDelta || delta > maxDelta) throw invalidBatch("its offsets are not dense");
   const keyBytes = skipNullable(reader);
   const valueBytes = skipNullable(reader);
   const headersAt = reader.at;
@@ -188,7 +208,7 @@ function checkRecord(
   return timestampMs;
 }
 
-/** Passes over bytes that may be null (length -1); returns how many they are. */
+/** Skips a byte string that may be null (length -1), and returns its length. */
 function skipNullable(reader: VarintReader): number {
   const length = reader.varint();
   if (length === -1) return 0;
@@ -211,10 +231,10 @@ function* recordsIn<H>(
   header: BatchHeader,
   headersOf: (reader: VarintReader, end: number) => H,
 ): Generator<RecordWith<H>, void, undefined> {
-  let least = 0;
+  let minDelta = 0;
   for (let read = 0; read < header.count; read += 1) {
-    const record = readRecord(reader, header, least, headersOf);
-    least = record.offset - header.baseOffset + 1;
+    const record = readRecord(reader, header, minDelta, headersOf);
+    minDelta = record.offset - header.baseOffset + 1;
     yield record;
   }
 }
@@ -222,11 +242,11 @@ function* recordsIn<H>(
 function readRecord<H>(
   reader: VarintReader,
   header: BatchHeader,
-  least: number,
+  minDelta: number,
   headersOf: (reader: VarintReader, end: number) => H,
 ): RecordWith<H> {
   const start = reader.at;
-  checkRecord(reader, header, least, header.offsets - 1);
+  checkRecord(reader, header, minDelta, header.offsets - 1);
   const end = reader.at;
   reader.at = start;
   reader.varint();

@@ -1,4 +1,7 @@
-/** Encodes messages into record batches (`batch_header.ts` draws the format), built for speed. */
+/**
+ * This module encodes messages into record batches (see `batch_header.ts` for the format). It is
+ * optimized for speed.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -8,35 +11,38 @@ import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from "./batch_heade
 import { compress, type Compression } from "./compression.ts";
 import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
-/** A named value beside a message's key and value. */
+/** A named value that accompanies a message's key and value. */
 export interface RecordHeader {
-  /** Need not be unique in a message. */
+  /** The header's name, which need not be unique within a message. */
   readonly key: string;
-  /** Bytes of the sender's choice. */
+  /** The header's value, which can be any bytes. */
   readonly value: Uint8Array | null;
 }
 
 export interface FinishOptions {
-  /** The producer, for the recognition of retries; without it there is none. */
+  /** The producer id, which is used to detect retries. By default, the batch has no producer. */
   readonly producerId?: number;
   readonly producerEpoch?: number;
-  /** Sequence number of the first record, in [0, 2^31). */
+  /** The sequence number of the first record, in [0, 2^31). */
   readonly baseSequence?: number;
-  /** It belongs to a transaction of the producer. */
+  /** Whether the batch belongs to a transaction. */
   readonly isTransactional?: boolean;
   readonly compression?: Compression;
-  /** Offsets that it takes, where these are more than its records. */
+  /** The number of offsets that the batch covers, if that exceeds its number of records. */
   readonly offsets?: number;
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 const INITIAL_BYTES = 4 * 1024;
-/** Below this a loop copies faster than a call of `set`. */
+/** Below this size, a loop copies faster than `set`. */
 const SHORT_COPY_BYTES = 24;
-/** Attributes (1 byte) and the largest of each varint of a record: length, deltas, key, value. */
+/**
+ * The maximum overhead of a record, which is one byte of attributes plus the largest size of each
+ * varint.
+ */
 export const RECORD_OVERHEAD_BYTES = 1 + 5 + 10 + 5 + 5 + 5 + 5;
 
-/** Collects the records of one batch; used once. */
+/** Collects the records of one batch. A builder can be used only once. */
 export class BatchBuilder {
   private bytes: Uint8Array;
   private end = BATCH_HEADER_BYTES;
@@ -46,37 +52,37 @@ export class BatchBuilder {
   private finished = false;
 
   /**
-   * `initialBytes`: set aside at first, at least the header; grows by doubling. `baseTimestampMs`: what the
-   * records' times are counted from, by default that of the first; what is taken from a batch with the same
-   * one needs no more room than there.
+   * `initialBytes` is the initial buffer size, which doubles as needed. `fixedBaseTimestampMs` is the
+   * base for the records' timestamp deltas, and defaults to the first record's timestamp. Records
+   * that are copied from a batch with the same base need no more space than they did there.
    */
   constructor(
     initialBytes: number = INITIAL_BYTES,
-    private readonly givenTimestampMs: number | null = null,
+    private readonly fixedBaseTimestampMs: number | null = null,
   ) {
     this.bytes = new Uint8Array(Math.max(initialBytes, BATCH_HEADER_BYTES));
   }
 
-  /** Number of records added. */
+  /** The number of records added. */
   get count(): number {
     return this.records;
   }
 
-  /** Bytes of the batch so far, header included, before compression. */
+  /** The current size of the batch before compression, including the header. */
   get sizeBytes(): number {
     return this.end;
   }
 
-  /** Whether the batch stays within the size limit with one more message of that size. */
-  hasRoomFor(messageBytes: number): boolean {
+  /** Whether one more message of this size fits within the batch size limit. */
+  hasCapacityFor(messageBytes: number): boolean {
     return this.end + messageBytes + RECORD_OVERHEAD_BYTES <= limits.batchBytes;
   }
 
   /**
-   * Adds a message and copies its bytes. `timestampMs`: whole milliseconds since 1970; `headers`:
-   * also as the bytes that a record has for them, empty where there are none; `delta`: how far its offset
-   * is behind the batch's, by default the next. Throws `message_too_large` where {@link checkMessage} does or the batch is full (`hasRoomFor` says so
-   * before); then nothing was added.
+   * Adds a copy of a message. `timestampMs` is an integer number of milliseconds since 1970.
+   * `headers` may be given in encoded form, which is empty if there are none. `delta` is the offset
+   * delta, and defaults to the next one. Throws `message_too_large` without adding anything if
+   * {@link checkMessage} fails or the batch is full, which `hasCapacityFor` predicts.
    */
   add(
     key: Uint8Array | null,
@@ -88,7 +94,7 @@ export class BatchBuilder {
     assert(!this.finished, "a finished batch takes no more messages");
     assert(Number.isSafeInteger(timestampMs), "a timestamp is a whole number");
     if (this.records === 0) {
-      this.baseTimestampMs = this.givenTimestampMs ?? timestampMs;
+      this.baseTimestampMs = this.fixedBaseTimestampMs ?? timestampMs;
       this.maxTimestampMs = timestampMs;
     }
     const packed = headers.length === 0
@@ -119,8 +125,8 @@ export class BatchBuilder {
   }
 
   /**
-   * The batch's bytes, with base offset 0 and leader epoch 0. Records that compression would not
-   * make smaller are stored as they are. The builder must not be used afterwards.
+   * Returns the batch, with base offset 0 and leader epoch 0. The records stay uncompressed if
+   * compression would not shrink them. The builder must not be used afterwards.
    */
   finish(options: FinishOptions = {}): Uint8Array {
     assert(this.records > 0, "a batch holds at least one message");
@@ -148,7 +154,7 @@ export class BatchBuilder {
     return batch;
   }
 
-  /** Makes room for a record whose body has `bodyBytes`; throws where the batch is full. */
+  /** Grows the buffer for a record with a body of `bodyBytes`. Throws if the batch is full. */
   private reserve(bodyBytes: number): void {
     const needed = this.end + bodyBytes + varintSize(bodyBytes);
     if (needed > limits.batchBytes) {
@@ -162,33 +168,33 @@ export class BatchBuilder {
 }
 
 /**
- * Throws `message_too_large` for a message that no batch takes. `recordBytes`: its key, value and
- * headers together.
+ * Throws `message_too_large` if a message exceeds the limits. `recordBytes` is the total size of
+ * its key, value and headers.
  */
 export function checkMessage(value: Uint8Array | null, recordBytes: number): void {
   const valueBytes = value?.length ?? 0;
-  const { messageBytes: most, recordBytes: mostTogether } = limits;
-  const refuse = (state: string) =>
-    new TrilogError("message_too_large", `Cannot send message: ${state}`);
-  if (valueBytes > most) {
-    throw refuse(`its value has ${valueBytes} bytes, and the limit is ${most}`);
+  const { messageBytes: maxValueBytes, recordBytes: maxRecordBytes } = limits;
+  const refuse = (reason: string) =>
+    new TrilogError("message_too_large", `Cannot send message: ${reason}`);
+  if (valueBytes > maxValueBytes) {
+    throw refuse(`its value has ${valueBytes} bytes, and the limit is ${maxValueBytes}`);
   }
-  if (recordBytes > mostTogether) {
+  if (recordBytes > maxRecordBytes) {
     throw refuse(
       `its key, value and headers have ${recordBytes} bytes together, and the limit is ` +
-        `${mostTogether}`,
+        `${maxRecordBytes}`,
     );
   }
 }
 
-/** Bytes of headers as a record holds them; 0 for none. */
+/** Returns the encoded size of the headers, or 0 if there are none. */
 export function headersSize(headers: readonly RecordHeader[]): number {
   if (headers.length === 0) return 0;
-  const one = ({ key, value }: RecordHeader) => sizeOf(utf8(key)) + sizeOf(value);
-  return headers.reduce((sum, header) => sum + one(header), varintSize(headers.length));
+  const headerSize = ({ key, value }: RecordHeader) => sizeOf(utf8(key)) + sizeOf(value);
+  return headers.reduce((sum, header) => sum + headerSize(header), varintSize(headers.length));
 }
 
-/** Bytes of a length and the bytes behind it; null has the length -1. */
+/** Returns the size of a length-prefixed byte string. Null is encoded as the length -1. */
 function sizeOf(part: Uint8Array | null): number {
   return part === null ? 1 : varintSize(part.length) + part.length;
 }

@@ -1,7 +1,6 @@
 /**
- * How the records of a batch may be compressed, by the number that the format gives each way.
- * Decompression is bounded: a batch that claims more than it may hold is refused before memory is
- * set aside for it.
+ * This module compresses and decompresses the records of a batch. Decompression is bounded, so a
+ * batch that would exceed the size limit is refused before that memory is allocated.
  */
 
 import * as zlib from "node:zlib";
@@ -11,17 +10,20 @@ import { decodeLz4, encodeLz4 } from "./lz4.ts";
 import { decodeSnappy, encodeSnappy } from "./snappy.ts";
 import { invalidBatch, tooLarge, UNPACKED_TOO_LARGE } from "./varint.ts";
 
-/** The numbers are stored in the attributes of batches: never change one. */
+/** The codec numbers are stored in the attributes of batches, so never change one. */
 export const compressionCodes = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
-/** Ways in which the messages of a batch may be compressed. */
+/** The compression codecs for the messages of a batch. */
 export type Compression = keyof typeof compressionCodes;
 
 const BYTES_FOLLOW = "other bytes follow its compressed data";
 
-/** Names in the order in which help texts show them. */
+/** The codec names, in the order in which help texts list them. */
 export const compressions = Object.keys(compressionCodes) as readonly Compression[];
 
-/** The compression that a batch's attributes name; throws `invalid_batch` for any other bits. */
+/**
+ * Returns the codec that a batch's attributes select. Throws `invalid_batch` if any other bit is
+ * set.
+ */
 export function compressionOf(attributes: number): Compression {
   for (const name of compressions) {
     if (compressionCodes[name] === attributes) return name;
@@ -29,7 +31,7 @@ export function compressionOf(attributes: number): Compression {
   throw invalidBatch(`attributes 0x${(attributes & 0xffff).toString(16)} are not supported`);
 }
 
-/** The compressed form of `bytes`; with `none` the very same array. */
+/** Compresses `bytes`. With `none`, it returns the same array. */
 export function compress(compression: Compression, bytes: Uint8Array): Uint8Array {
   switch (compression) {
     case "none":
@@ -42,13 +44,13 @@ export function compress(compression: Compression, bytes: Uint8Array): Uint8Arra
       return encodeLz4(bytes);
     case "zstd":
       requireZstd();
-      return zlib.zstdCompressSync(bytes, { chunkSize: longestZstd(bytes.length) });
+      return zlib.zstdCompressSync(bytes, { chunkSize: maxZstdBytes(bytes.length) });
   }
 }
 
 /**
- * The bytes that were compressed. Throws `message_too_large` where there are more than `maxBytes`,
- * and `invalid_batch` where they cannot be had.
+ * Decompresses `bytes`. Throws `message_too_large` if the result exceeds `maxBytes`, and
+ * `invalid_batch` if the data is invalid.
  */
 export function decompress(
   compression: Compression,
@@ -61,14 +63,14 @@ export function decompress(
       case "none":
         return bytes;
       case "gzip":
-        return whole(zlib.gunzipSync(bytes, options), bytes);
+        return requireFullyConsumed(zlib.gunzipSync(bytes, options), bytes);
       case "snappy":
         return decodeSnappy(bytes, maxBytes);
       case "lz4":
         return decodeLz4(bytes, maxBytes);
       case "zstd":
         requireZstd();
-        return whole(zlib.zstdDecompressSync(bytes, options), bytes);
+        return requireFullyConsumed(zlib.zstdDecompressSync(bytes, options), bytes);
     }
   } catch (thrown) {
     if (thrown instanceof TrilogError) throw thrown;
@@ -77,20 +79,20 @@ export function decompress(
   }
 }
 
-/** Bytes that are unpacked in one turn of the event loop. */
+/** The number of bytes that are decompressed in one turn of the event loop. */
 const PART_BYTES = 128 * 1024;
 
 /**
- * What {@link decompress} gives, unpacked a part at a time with a `pause` after each. A rejected
- * `pause` ends it. The runtime's functions with a callback would unpack all in one turn.
+ * Like {@link decompress}, but works in chunks and awaits `yieldNow` after each. If `yieldNow` rejects,
+ * the work stops. The runtime's callback-based functions would decompress everything in one turn.
  */
 export async function decompressInParts(
   compression: "gzip" | "zstd",
   bytes: Uint8Array,
   maxBytes: number,
-  pause: () => Promise<void>,
+  yieldNow: () => Promise<void>,
 ): Promise<Uint8Array> {
-  // A stream goes on only when its last part was taken.
+  // The stream continues only after its last chunk has been consumed.
   const options = { chunkSize: PART_BYTES, readableHighWaterMark: 1 };
   const isGzip = compression === "gzip";
   if (!isGzip) requireZstd();
@@ -103,7 +105,7 @@ export async function decompressInParts(
       length += part.length;
       if (length > maxBytes) throw tooLarge(UNPACKED_TOO_LARGE);
       parts.push(part);
-      await pause();
+      await yieldNow();
     }
   } catch (thrown) {
     if (thrown instanceof TrilogError) throw thrown;
@@ -114,10 +116,10 @@ export async function decompressInParts(
 }
 
 /**
- * Room for the compressed form of so many bytes. Where the output fills a chunk of the runtime, Deno
- * adds an empty frame to it, which {@link decompress} refuses as bytes that follow the data.
+ * Returns an upper bound on the zstd output size. If the output exactly fills a chunk, Deno appends
+ * an empty frame, which {@link decompress} would refuse as trailing bytes.
  */
-function longestZstd(bytes: number): number {
+function maxZstdBytes(bytes: number): number {
   return bytes + (bytes >> 8) + 1_024;
 }
 
@@ -126,18 +128,18 @@ function isOverflow(thrown: unknown): boolean {
   return thrown instanceof Error && "code" in thrown && thrown.code === "ERR_BUFFER_TOO_LARGE";
 }
 
-/** Node.js has zstd from 22.15 on only. */
+/** Throws if the runtime lacks zstd, as Node.js does before version 22.15. */
 function requireZstd(): void {
   if ("zstdCompressSync" in zlib) return;
-  const state = "this runtime has no zstd";
-  throw new TrilogError("invalid_argument", `Cannot use compression zstd: ${state}`);
+  const reason = "this runtime has no zstd";
+  throw new TrilogError("invalid_argument", `Cannot use compression zstd: ${reason}`);
 }
 
-/** What was decompressed; throws where bytes of the input are left over. */
-function whole(result: unknown, input: Uint8Array): Uint8Array {
-  // The types of the runtime lack what `info` adds.
+/** Returns the decompressed bytes. Throws if part of the input was not consumed. */
+function requireFullyConsumed(result: unknown, input: Uint8Array): Uint8Array {
+  // The runtime's type declarations lack the fields that `info` adds.
   const { buffer, engine } = result as { buffer: Uint8Array; engine: { bytesWritten: number } };
   if (engine.bytesWritten !== input.length) throw invalidBatch(BYTES_FOLLOW);
-  // The runtime's buffers slice and compare otherwise than the arrays that all else here uses.
+  // Convert to a plain `Uint8Array`, because a Node.js `Buffer` slices and compares differently.
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }

@@ -1,17 +1,18 @@
 /**
- * The last offset of each key, for a compaction: 20 bytes a key, whatever its length. Keys are told apart
- * by 96 bits of a hash that nobody can foresee (HalfSipHash-2-4, twice with different secrets): of
- * three million keys two are taken for one in less than one of 10^15 compactions.
+ * This module maps each key to its latest offset for log compaction, using 20 bytes per key
+ * regardless of key length. Keys are identified by 96 bits of a keyed hash (HalfSipHash-2-4, run
+ * twice with different secrets). With three million keys, a collision occurs in fewer than one in
+ * 10^15 compactions.
  */
 
 import { assert } from "../../base/assert.ts";
 
-/** Three words of the hash and two of the offset. */
+/** A slot has three words for the hash and two for the offset. */
 const WORDS = 5;
-/** A table that is fuller than this finds slowly. */
-const FULLEST = 0.75;
-/** 80 MiB; the system gives memory only for what is used. */
-const MOST_SLOTS = 2 ** 22;
+/** The maximum load factor. Lookups are slow above it. */
+const MAX_LOAD_FACTOR = 0.75;
+/** This many slots take 80 MiB. The operating system allocates only the pages that are used. */
+const MAX_SLOTS = 2 ** 22;
 
 export class KeyMap {
   private readonly slots: number;
@@ -19,21 +20,24 @@ export class KeyMap {
   private used = 0;
   private readonly hash = new Uint32Array(4);
 
-  /** `secret`: four random words. `keys`: how many there may be at most, as far as there is room. */
+  /**
+   * `secret` is four random words. `keys` is the expected maximum number of keys, subject to the
+   * size limit.
+   */
   constructor(private readonly secret: Uint32Array, keys: number) {
     assert(secret.length === 4, "a secret has 128 bits");
     let slots = 64;
-    while (slots < MOST_SLOTS && slots * FULLEST < keys) slots *= 2;
+    while (slots < MAX_SLOTS && slots * MAX_LOAD_FACTOR < keys) slots *= 2;
     this.slots = slots;
     this.table = new Uint32Array(slots * WORDS);
   }
 
-  /** Whether so many more keys fit. */
-  hasRoomFor(keys: number): boolean {
-    return this.used + keys <= this.slots * FULLEST;
+  /** Whether this many more keys fit. */
+  hasCapacityFor(keys: number): boolean {
+    return this.used + keys <= this.slots * MAX_LOAD_FACTOR;
   }
 
-  /** Notes that `key` was written at `offset`; offsets rise. */
+  /** Records that `key` was written at `offset`. Offsets must be added in ascending order. */
   set(key: Uint8Array, offset: number): void {
     const { table, hash } = this;
     const at = this.find(key);
@@ -41,18 +45,18 @@ export class KeyMap {
     table[at] = hash[0];
     table[at + 1] = hash[1];
     table[at + 2] = hash[2];
-    // An offset of 0 would look like an empty place.
+    // The offset is stored plus one, because 0 marks an empty slot.
     table[at + 3] = (offset + 1) / 2 ** 32;
     table[at + 4] = (offset + 1) >>> 0;
   }
 
-  /** The last offset of `key`; -1 where it has none. */
+  /** Returns the latest offset of `key`, or -1 if there is none. */
   get(key: Uint8Array): number {
     const at = this.find(key);
     return this.table[at + 3] * 2 ** 32 + this.table[at + 4] - 1;
   }
 
-  /** Where the key is, or the empty place for it. */
+  /** Returns the table position of the key, or of the empty slot for it. */
   private find(key: Uint8Array): number {
     const { table, hash, secret, slots } = this;
     halfSipHash(key, secret[0], secret[1], hash, 0);
@@ -67,7 +71,7 @@ export class KeyMap {
   }
 }
 
-/** The 64 bits of HalfSipHash-2-4 of `bytes` as two words of `into`. */
+/** Computes the 64-bit HalfSipHash-2-4 of `bytes` and stores it as two words in `into`. */
 export function halfSipHash(
   bytes: Uint8Array,
   key0: number,
@@ -87,8 +91,8 @@ export function halfSipHash(
     if (round < wordRounds && round % 2 === 0) {
       const next = round * 2;
       word = next === whole ? length << 24 : 0;
-      const most = Math.min(4, length - next);
-      for (let byte = 0; byte < most; byte += 1) word |= bytes[next + byte] << (8 * byte);
+      const byteCount = Math.min(4, length - next);
+      for (let byte = 0; byte < byteCount; byte += 1) word |= bytes[next + byte] << (8 * byte);
       v3 ^= word;
     }
     v0 = (v0 + v1) | 0;

@@ -1,17 +1,20 @@
 /**
- * The lz4 frame format (version 1.6.x of its specification), little-endian:
+ * This module implements the LZ4 frame format (version 1.6.x of its specification). A frame is
+ * little-endian:
  *
- *     0  uint32 magic number       7 or later   blocks: uint32 length (highest bit: stored as it
- *     4  uint8  flags                           is), data, uint32 checksum (by flag)
- *     5  uint8  largest block      end          uint32 0, checksum of all content (by flag)
- *     6  uint64 content size, uint32 dictionary, each by flag; uint8 checksum of the header
+ *     0    uint32  magic number
+ *     4    uint8   flags
+ *     5    uint8   maximum block size
+ *     6    uint64  content size and uint32 dictionary id, each optional; uint8 header checksum
+ *     ...  blocks: uint32 length (highest bit set if uncompressed), data, optional uint32 checksum
+ *     end  uint32 0, optional checksum of the whole content
  *
- * A block is a list of sequences: a token with two lengths of four bits, literals, and a repeat
- * with a distance of 16 bits; the last one has literals only.
+ * A block is a list of sequences. Each has a token with two 4-bit lengths, literals, and a match
+ * with a 16-bit distance. The last sequence has only literals.
  */
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";
-import { DecodedBytes, findRepeats } from "./lz77.ts";
+import { DecodedBytes, findMatches } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 import { xxHash32 } from "./xxhash32.ts";
 
@@ -19,58 +22,58 @@ const MAGIC = 0x184d2204;
 const SMALLEST_FRAME_BYTES = 11;
 const flag = { independent: 0x20, blockSums: 0x10, size: 0x08, contentSum: 0x04, dictionary: 0x01 };
 const VERSION = 0x40;
-/** Two bits of the version and a reserved one. */
+/** The two version bits and a reserved bit. */
 const VERSION_BITS = 0xc2;
-/** The highest bit of a block's length. */
+/** The highest bit of a block's length, which marks an uncompressed block. */
 const STORED = 0x80000000;
-/** The blocks that are written have at most 64 KiB: code 4. */
+/** The encoder writes blocks of at most 64 KiB (block size code 4). */
 const WRITTEN_BLOCK_BYTES = 64 * 1024;
-const SHORTEST_REPEAT = 4;
+const MIN_MATCH = 4;
 
-/** The decoded bytes of one frame. Throws as `decompress` does. */
+/** Decodes one frame. Throws like `decompress`. */
 export function decodeLz4(frame: Uint8Array, maxBytes: number): Uint8Array {
   const { flags, blockBytes, headerBytes } = readHeader(frame);
   const view = viewOf(frame);
   const output = new DecodedBytes(maxBytes, 4 * frame.length);
   let at = headerBytes;
-  const number = () => {
+  const readUint32 = () => {
     if (frame.length - at < 4) throw invalidBatch("its lz4 frame is cut off");
     at += 4;
     return view.getUint32(at - 4, true);
   };
-  for (let length = number(); length !== 0; length = number()) {
+  for (let length = readUint32(); length !== 0; length = readUint32()) {
     const storedBytes = length % STORED;
     if (storedBytes > frame.length - at) throw invalidBatch("an lz4 block is cut off");
     const block = frame.subarray(at, at + storedBytes);
     at += storedBytes;
-    if ((flags & flag.blockSums) !== 0) requireSum(block, number());
+    if ((flags & flag.blockSums) !== 0) verifyChecksum(block, readUint32());
     output.beginBlock(blockBytes, (flags & flag.independent) === 0);
     if (length >= STORED) output.literal(block, 0, storedBytes);
     else decodeBlock(block, output);
   }
   const content = output.result();
-  if ((flags & flag.contentSum) !== 0) requireSum(content, number());
+  if ((flags & flag.contentSum) !== 0) verifyChecksum(content, readUint32());
   if (at !== frame.length) throw invalidBatch("bytes follow its lz4 frame");
   return content;
 }
 
 function readHeader(frame: Uint8Array) {
-  const [flags, largest] = [frame[4], frame[5]];
+  const [flags, blockSizeCode] = [frame[4], frame[5]];
   if (frame.length < SMALLEST_FRAME_BYTES || viewOf(frame).getUint32(0, true) !== MAGIC) {
     throw invalidBatch("its data is no lz4 frame");
   }
-  const known = (flags & VERSION_BITS) === VERSION && (flags & flag.dictionary) === 0;
-  if (!known || (largest & 0x8f) !== 0 || largest < 0x40) {
+  const isSupported = (flags & VERSION_BITS) === VERSION && (flags & flag.dictionary) === 0;
+  if (!isSupported || (blockSizeCode & 0x8f) !== 0 || blockSizeCode < 0x40) {
     throw invalidBatch("its lz4 frame is of a kind that is not supported");
   }
   const sumAt = (flags & flag.size) === 0 ? 6 : 14;
-  // Clients that write message format 0 hash the magic number as well.
+  // Clients that write message format 0 include the magic number in the checksum.
   const sums = [4, 0].map((from) => (xxHash32(frame.subarray(from, sumAt)) >>> 8) & 0xff);
   if (!sums.includes(frame[sumAt])) throw invalidBatch("the checksum of its lz4 header is wrong");
-  return { flags, blockBytes: 2 ** (8 + 2 * (largest >> 4)), headerBytes: sumAt + 1 };
+  return { flags, blockBytes: 2 ** (8 + 2 * (blockSizeCode >> 4)), headerBytes: sumAt + 1 };
 }
 
-function requireSum(bytes: Uint8Array, sum: number): void {
+function verifyChecksum(bytes: Uint8Array, sum: number): void {
   if (xxHash32(bytes) !== sum) throw invalidBatch("a checksum in its lz4 frame is wrong");
 }
 
@@ -92,11 +95,11 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
     at += literals;
     if (at === block.length) return;
     const distance = next() | (next() << 8);
-    output.repeat(distance, lengthFrom(token & 15) + SHORTEST_REPEAT);
+    output.copyMatch(distance, lengthFrom(token & 15) + MIN_MATCH);
   }
 }
 
-/** A frame of independent blocks that decodes to `bytes`. */
+/** Encodes `bytes` as a frame of independent blocks. */
 export function encodeLz4(bytes: Uint8Array): Uint8Array {
   const header = Uint8Array.of(0x04, 0x22, 0x4d, 0x18, VERSION | flag.independent, 0x40, 0);
   header[6] = xxHash32(header.subarray(4, 6)) >>> 8;
@@ -119,22 +122,22 @@ function encodeBlock(bytes: Uint8Array): Uint8Array {
   let at = 0;
   let literalFrom = 0;
   const writeLength = (length: number) => {
-    let rest = length - 15;
-    for (; rest >= 255; rest -= 255) output[at++] = 255;
-    if (rest >= 0) output[at++] = rest;
+    let remaining = length - 15;
+    for (; remaining >= 255; remaining -= 255) output[at++] = 255;
+    if (remaining >= 0) output[at++] = remaining;
   };
-  const writeLiterals = (to: number, repeatBits: number) => {
+  const writeLiterals = (to: number, matchBits: number) => {
     const count = to - literalFrom;
-    output[at++] = (Math.min(15, count) << 4) | repeatBits;
+    output[at++] = (Math.min(15, count) << 4) | matchBits;
     writeLength(count);
     output.set(bytes.subarray(literalFrom, to), at);
     at += count;
   };
-  findRepeats(bytes, 0, bytes.length, (start, count, distance) => {
-    writeLiterals(start, Math.min(15, count - SHORTEST_REPEAT));
+  findMatches(bytes, 0, bytes.length, (start, count, distance) => {
+    writeLiterals(start, Math.min(15, count - MIN_MATCH));
     output[at++] = distance;
     output[at++] = distance >> 8;
-    writeLength(count - SHORTEST_REPEAT);
+    writeLength(count - MIN_MATCH);
     literalFrom = start + count;
   });
   writeLiterals(bytes.length, 0);

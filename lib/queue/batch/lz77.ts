@@ -1,34 +1,41 @@
 /**
- * What snappy and lz4 have in common: a text is written as literals and as repeats of what came at
- * most 64 KiB before. Written here because the libraries that a bundle can hold do not check what
- * they read: one loops without end on six bytes.
+ * This module holds the LZ77 logic that snappy and lz4 share. Data is encoded as literals and as
+ * matches, which copy bytes from at most 64 KiB earlier. It is implemented here because the
+ * libraries that can be bundled do not validate their input, and one of them loops forever on a
+ * six-byte input.
  */
 
 import { invalidBatch, tooLarge, UNPACKED_TOO_LARGE } from "./varint.ts";
 
-/** Repeats go back this far at the most. */
-const LONGEST_DISTANCE = 65_535;
-/** Shorter repeats are not worth their cost. */
-const SHORTEST_REPEAT = 4;
-/** Below this a loop copies faster than a call. */
+/** The maximum distance of a match. */
+const MAX_DISTANCE = 65_535;
+/** Shorter matches cost more than they save. */
+const MIN_MATCH = 4;
+/** Below this size, a loop copies faster than a function call. */
 const SHORT_COPY_BYTES = 24;
 
-/** The output of a decoder: bounded, and never larger than twice what was written to it. */
+/**
+ * The output buffer of a decoder. It is bounded, and grows to at most twice the size of its
+ * content.
+ */
 export class DecodedBytes {
-  /** Bytes written so far. */
+  /** The number of bytes written so far. */
   length = 0;
-  /** No repeat may reach back beyond this position. */
+  /** No match may refer to bytes before this position. */
   private windowStart = 0;
   private end: number;
   private bytes: Uint8Array;
 
-  /** `maxBytes`: more than this is refused; `expectedBytes`: set aside at first. */
+  /** Output beyond `maxBytes` is refused. `expectedBytes` is the initial buffer size. */
   constructor(private readonly maxBytes: number, expectedBytes: number) {
     this.end = maxBytes;
     this.bytes = new Uint8Array(Math.min(maxBytes, expectedBytes));
   }
 
-  /** A block begins that has at most `blockBytes`; `linked`: it may repeat earlier blocks. */
+  /**
+   * Starts a block of at most `blockBytes`. If `linked` is true, its matches may refer to earlier
+   * blocks.
+   */
   beginBlock(blockBytes: number, linked: boolean): void {
     this.end = Math.min(this.maxBytes, this.length + blockBytes);
     if (!linked) this.windowStart = this.length;
@@ -44,8 +51,11 @@ export class DecodedBytes {
     else for (let k = 0; k < count; k += 1) this.bytes[at + k] = source[from + k];
   }
 
-  /** Appends `count` bytes that begin `distance` before the end, which they may reach beyond. */
-  repeat(distance: number, count: number): void {
+  /**
+   * Appends a match of `count` bytes that starts `distance` bytes before the end. It may overlap
+   * the new bytes.
+   */
+  copyMatch(distance: number, count: number): void {
     if (distance < 1 || distance > this.length - this.windowStart) {
       throw invalidBatch("its compressed data repeats what was not there");
     }
@@ -56,12 +66,12 @@ export class DecodedBytes {
     else for (let k = 0; k < count; k += 1) bytes[at + k] = bytes[from + k];
   }
 
-  /** All that was written. */
+  /** Returns everything that was written. */
   result(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Makes room for `count` more bytes; returns where they go. */
+  /** Reserves `count` more bytes and returns their position. */
   private extend(count: number): number {
     const at = this.length;
     const length = at + count;
@@ -78,28 +88,28 @@ export class DecodedBytes {
 }
 
 /**
- * A repeat begins so many bytes before the end at the latest, and ends before the last ones: lz4
- * demands both.
+ * LZ4 requires that the last match starts at least 12 bytes before the end, and that the last 5
+ * bytes are literals.
  */
-const LAST_REPEAT_BYTES = 12;
+const LAST_MATCH_BYTES = 12;
 const LAST_LITERAL_BYTES = 5;
 const HASH_BITS = 14;
-/** Position at which each hash was seen last, plus one; used by one call at a time. */
+/** The last position of each hash, plus one. Only one call uses the table at a time. */
 const lastSeen = new Int32Array(1 << HASH_BITS);
 
 /**
- * Calls `found` for repeats in `bytes` from `from` up to `to`, front to back, greedily: `count`
- * bytes at `at` are those at `at - distance`. All that lies between two repeats is literal.
+ * Finds matches greedily in `bytes` from `from` up to `to`, and calls `onMatch` for each in order.
+ * The `count` bytes at `at` equal those at `at - distance`. The bytes between matches are literals.
  */
-export function findRepeats(
+export function findMatches(
   bytes: Uint8Array,
   from: number,
   to: number,
-  found: (at: number, count: number, distance: number) => void,
+  onMatch: (at: number, count: number, distance: number) => void,
 ): void {
   lastSeen.fill(0);
-  const lastStart = to - LAST_REPEAT_BYTES;
-  const repeatEnd = to - LAST_LITERAL_BYTES;
+  const lastStart = to - LAST_MATCH_BYTES;
+  const matchEnd = to - LAST_LITERAL_BYTES;
   let misses = 0;
   for (let at = from; at <= lastStart;) {
     const word = wordAt(bytes, at);
@@ -107,16 +117,16 @@ export function findRepeats(
     const candidate = lastSeen[hash] - 1;
     lastSeen[hash] = at + 1;
     if (
-      candidate < from || at - candidate > LONGEST_DISTANCE || wordAt(bytes, candidate) !== word
+      candidate < from || at - candidate > MAX_DISTANCE || wordAt(bytes, candidate) !== word
     ) {
-      // The longer nothing repeats, the larger the steps: such data is left as it is quickly.
+      // The step grows while no match is found, so that incompressible data is skipped quickly.
       misses += 1;
       at += 1 + (misses >> 5);
       continue;
     }
-    let count = SHORTEST_REPEAT;
-    while (at + count < repeatEnd && bytes[at + count] === bytes[candidate + count]) count += 1;
-    found(at, count, at - candidate);
+    let count = MIN_MATCH;
+    while (at + count < matchEnd && bytes[at + count] === bytes[candidate + count]) count += 1;
+    onMatch(at, count, at - candidate);
     at += count;
     misses = 0;
   }

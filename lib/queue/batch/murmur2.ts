@@ -1,11 +1,14 @@
-/** Kafka's default partitioner: equal keys of all producers go to one partition. */
+/**
+ * This module implements Kafka's default partitioner, so that all producers send equal keys to the
+ * same partition.
+ */
 
 import { assert } from "../../base/assert.ts";
 
 const SEED = 0x9747b28c;
 const MIX = 0x5bd1e995;
 
-/** MurmurHash2 (Appleby) with Kafka's seed, as a signed 32-bit number like Kafka's own. */
+/** Computes MurmurHash2 (Appleby) with Kafka's seed, as a signed 32-bit number like Kafka does. */
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length;
   const wordsEnd = length & ~3;
@@ -25,7 +28,7 @@ export function murmur2(bytes: Uint8Array): number {
   return hash ^ (hash >>> 15);
 }
 
-/** The partition in [0, `partitions`) of a key, as Kafka's clients choose it. */
+/** Returns the partition in [0, `partitions`) that Kafka's clients choose for a key. */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   assert(Number.isInteger(partitions) && partitions > 0, "a topic has at least one partition");
   return (murmur2(key) & 0x7fffffff) % partitions;

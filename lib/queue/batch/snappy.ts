@@ -1,27 +1,29 @@
 /**
- * Snappy as Kafka clients write it: one raw block (librdkafka), or a header and a list of raw
- * blocks with their lengths (the framing of snappy-java, which the Java client uses). Both are
- * read; a raw block is written, which every client reads.
+ * This module implements Snappy as Kafka clients use it. librdkafka writes one raw block. The Java
+ * client uses the framing of snappy-java, which is a header followed by length-prefixed raw blocks.
+ * The decoder reads both. The encoder writes a raw block, which every client can read.
  *
- * A raw block is its decoded length as a variable-length number, then elements. The lowest two bits
- * of an element's first byte are its kind: a literal, or a repeat with a distance of 11, 16 or 32
- * bits.
+ * A raw block starts with its decoded length as a varint, followed by elements. The lowest two bits
+ * of an element's first byte select a literal, or a match with a distance of 11, 16 or 32 bits.
  */
 
 import { viewOf } from "../../base/bytes.ts";
-import { DecodedBytes, findRepeats } from "./lz77.ts";
+import { DecodedBytes, findMatches } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 
-/** The header of the framing; a version and the lowest compatible version (int32 each) follow. */
+/**
+ * The magic bytes of the framing. A version and the lowest compatible version follow, each as an
+ * int32.
+ */
 const FRAMED = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0];
 const FRAMED_HEADER_BYTES = 16;
-/** A repeat of the short kind has 4 to 11 bytes and a distance of 11 bits. */
-const SHORT_REPEAT_BYTES = 11;
+/** A short match has 4 to 11 bytes and an 11-bit distance. */
+const SHORT_MATCH_BYTES = 11;
 const SHORT_DISTANCE = 2_047;
-/** Any other repeat has at most this many bytes. */
-const LONG_REPEAT_BYTES = 64;
+/** Any other match has at most this many bytes. */
+const LONG_MATCH_BYTES = 64;
 
-/** The decoded bytes. Throws as `decompress` does. */
+/** Decodes Snappy data. Throws like `decompress`. */
 export function decodeSnappy(bytes: Uint8Array, maxBytes: number): Uint8Array {
   const output = new DecodedBytes(maxBytes, 4 * bytes.length);
   if (!FRAMED.every((byte, at) => bytes[at] === byte)) {
@@ -52,7 +54,7 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
   }
   output.beginBlock(length, false);
   const end = output.length + length;
-  // What is read beyond the end counts as zero, and the block is refused below.
+  // Bytes beyond the end are read as zero, and the block is then refused below.
   while (at < block.length) {
     const tag = block[at++];
     const size = tag >> 2;
@@ -66,12 +68,12 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
       output.literal(block, at, last + 1);
       at += last + 1;
     } else if ((tag & 3) === 1) {
-      output.repeat(((tag >> 5) << 8) | block[at++], 4 + (size & 7));
+      output.copyMatch(((tag >> 5) << 8) | block[at++], 4 + (size & 7));
     } else if ((tag & 3) === 2) {
-      output.repeat(block[at] | (block[at + 1] << 8), size + 1);
+      output.copyMatch(block[at] | (block[at + 1] << 8), size + 1);
       at += 2;
     } else {
-      output.repeat(littleEndian(block, at, 4), size + 1);
+      output.copyMatch(littleEndian(block, at, 4), size + 1);
       at += 4;
     }
   }
@@ -80,20 +82,23 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
   }
 }
 
-/** As an int32, since the loop above is several times slower with any other number. */
+/**
+ * Reads a little-endian number as an int32, because other number types make the loop above several
+ * times slower.
+ */
 function littleEndian(bytes: Uint8Array, at: number, count: number): number {
   let number = 0;
   for (let k = 0; k < count; k += 1) number |= bytes[at + k] << (8 * k);
   return number;
 }
 
-/** One raw block that decodes to `bytes`. */
+/** Encodes `bytes` as one raw block. */
 export function encodeSnappy(bytes: Uint8Array): Uint8Array {
   const writer = new SnappyWriter(bytes);
   let literalFrom = 0;
-  findRepeats(bytes, 0, bytes.length, (at, count, distance) => {
+  findMatches(bytes, 0, bytes.length, (at, count, distance) => {
     writer.literal(literalFrom, at);
-    writer.repeat(distance, count);
+    writer.match(distance, count);
     literalFrom = at + count;
   });
   writer.literal(literalFrom, bytes.length);
@@ -105,7 +110,8 @@ class SnappyWriter {
   readonly output: Uint8Array;
 
   constructor(private readonly source: Uint8Array) {
-    // A literal costs at most five bytes, and at least four repeated bytes lie between two.
+    // A literal has at most five bytes of overhead, and there are at least four matched bytes
+    // between two literals.
     this.output = new Uint8Array(32 + source.length + Math.ceil(source.length / 6));
     let length = source.length;
     for (; length > 0x7f; length >>>= 7) this.output[this.at++] = (length & 0x7f) | 0x80;
@@ -127,16 +133,16 @@ class SnappyWriter {
     this.at += count;
   }
 
-  repeat(distance: number, count: number): void {
+  match(distance: number, count: number): void {
     const { output } = this;
     for (let left = count; left > 0;) {
-      // What is left over must not be shorter than the shortest repeat.
-      const part = left <= LONG_REPEAT_BYTES
+      // The remainder must not be shorter than the shortest match.
+      const part = left <= LONG_MATCH_BYTES
         ? left
-        : left < LONG_REPEAT_BYTES + 4
-        ? LONG_REPEAT_BYTES - 4
-        : LONG_REPEAT_BYTES;
-      if (part <= SHORT_REPEAT_BYTES && distance <= SHORT_DISTANCE) {
+        : left < LONG_MATCH_BYTES + 4
+        ? LONG_MATCH_BYTES - 4
+        : LONG_MATCH_BYTES;
+      if (part <= SHORT_MATCH_BYTES && distance <= SHORT_DISTANCE) {
         output[this.at++] = 1 | ((part - 4) << 2) | ((distance >> 8) << 5);
         output[this.at++] = distance;
       } else {

@@ -1,7 +1,8 @@
 /**
- * The variable-length whole numbers of Kafka's records: zigzag, then seven bits a byte, lowest
- * first (as in Protocol Buffers). A varint holds 32 bits in at most 5 bytes; a varlong holds 64
- * bits in at most 10, of which trilog speaks those that a number holds exactly.
+ * This module implements the variable-length integers of Kafka's records, and defines the errors
+ * for invalid batches. A number is zigzag-encoded and written seven bits per byte, lowest first, as
+ * in Protocol Buffers. A varint holds 32 bits in at most 5 bytes. A varlong holds 64 bits in at
+ * most 10 bytes, but trilog supports only safe integers.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -11,7 +12,7 @@ const TWO_31 = 2 ** 31;
 const VARINT_BYTES = 5;
 const VARLONG_BYTES = 10;
 
-/** Bytes that `value` (32 bits, signed) takes. */
+/** Returns the encoded size of the signed 32-bit `value`. */
 export function varintSize(value: number): number {
   const zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
   if (zigzag < 1 << 7) return 1;
@@ -20,7 +21,7 @@ export function varintSize(value: number): number {
   return zigzag < TWO_28 ? 4 : 5;
 }
 
-/** Writes `value` (32 bits, signed) at `at`; returns the position behind it. */
+/** Writes the signed 32-bit `value` at `at` and returns the next position. */
 export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
   while (zigzag > 0x7f) {
@@ -31,45 +32,53 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
   return at;
 }
 
-/** Bytes that `value` (a safe integer) takes as a varlong. */
+/** Returns the size of the safe integer `value` as a varlong. */
 export function varlongSize(value: number): number {
   if (value >= -TWO_31 && value < TWO_31) return varintSize(value);
   let size = 1;
-  for (let rest = value < 0 ? -1 - value : value; rest >= 64; rest = Math.floor(rest / 128)) {
+  for (
+    let remaining = value < 0 ? -1 - value : value;
+    remaining >= 64;
+    remaining = Math.floor(remaining / 128)
+  ) {
     size += 1;
   }
   return size;
 }
 
-/** Writes `value` (a safe integer) as a varlong at `at`; returns the position behind it. */
+/** Writes the safe integer `value` as a varlong at `at` and returns the next position. */
 export function writeVarlong(bytes: Uint8Array, at: number, value: number): number {
   if (value >= -TWO_31 && value < TWO_31) return writeVarint(bytes, at, value);
-  // Zigzag of a 54-bit value does not fit a number: the lowest six bits and the sign go first.
+  // The zigzag form of a 54-bit value does not fit into a double, so the sign and the lowest six
+  // bits are written first.
   const negative = value < 0;
-  let rest = negative ? -1 - value : value;
-  let group = (rest % 64) * 2 + (negative ? 1 : 0);
-  rest = Math.floor(rest / 64);
-  while (rest > 0) {
+  let remaining = negative ? -1 - value : value;
+  let group = (remaining % 64) * 2 + (negative ? 1 : 0);
+  remaining = Math.floor(remaining / 64);
+  while (remaining > 0) {
     bytes[at++] = group | 0x80;
-    group = rest % 128;
-    rest = Math.floor(rest / 128);
+    group = remaining % 128;
+    remaining = Math.floor(remaining / 128);
   }
   bytes[at++] = group;
   return at;
 }
 
-/** Reads records front to back; whatever lies beyond `end` or is no number is `invalid_batch`. */
+/**
+ * Reads record fields in order. Throws `invalid_batch` for an invalid number or a read beyond
+ * `end`.
+ */
 export class VarintReader {
-  /** `at`: position of the next byte. */
+  /** `at` is the position of the next byte. */
   constructor(readonly bytes: Uint8Array, public at: number, readonly end: number) {}
 
-  /** The next byte as an unsigned number. */
+  /** Reads an unsigned byte. */
   byte(): number {
     if (this.at >= this.end) throw invalidBatch("a record ends too early");
     return this.bytes[this.at++];
   }
 
-  /** A varint: 32 bits, signed. */
+  /** Reads a signed 32-bit varint. */
   varint(): number {
     const first = this.byte();
     if (first < 0x80) return (first >>> 1) ^ -(first & 1);
@@ -85,7 +94,7 @@ export class VarintReader {
     throw invalidBatch("a number in a record has more than 32 bits");
   }
 
-  /** A varlong within the safe integers. */
+  /** Reads a varlong, which must be a safe integer. */
   varlong(): number {
     const first = this.byte();
     if (first < 0x80) return (first >>> 1) ^ -(first & 1);
@@ -103,7 +112,7 @@ export class VarintReader {
     throw invalidBatch("a number in a record is out of range");
   }
 
-  /** Passes over `length` bytes; returns where they began. */
+  /** Skips `length` bytes and returns their start position. */
   skip(length: number): number {
     const start = this.at;
     if (length < 0 || length > this.end - start) throw invalidBatch("a record's parts overrun it");
@@ -112,37 +121,45 @@ export class VarintReader {
   }
 }
 
-/** What reading a batch may end in, unless something in it is {@link tooLarge}. */
-export function invalidBatch(state: string, cause?: unknown): TrilogError {
-  return new TrilogError("invalid_batch", `Cannot read record batch: ${state}`, { cause });
+/**
+ * Returns the error for an invalid batch. For one that exceeds a size limit, see {@link tooLarge}.
+ */
+export function invalidBatch(reason: string, cause?: unknown): TrilogError {
+  return new TrilogError("invalid_batch", `Cannot read record batch: ${reason}`, { cause });
 }
 
-/** A batch whose bytes were changed on the way: sending it again may help. */
-export class DamagedBatch extends TrilogError {
+/** A batch was corrupted in transit, so sending it again may help. */
+export class CorruptBatchError extends TrilogError {
   constructor() {
     super("invalid_batch", "Cannot read record batch: its checksum is wrong");
   }
 }
 
-/** The batch belongs to no transaction that is open: Kafka has a code of its own for that. */
+/** The batch does not belong to an open transaction. Kafka has a separate error code for this. */
 export class NotInTransaction extends TrilogError {
   constructor(label: string, producerId: number, producerEpoch: number) {
-    const state = `the partition takes part in no open transaction of epoch ${producerEpoch}`;
-    super("producer_fenced", `Cannot append batch of producer ${producerId} to ${label}: ${state}`);
+    const reason = `the partition takes part in no open transaction of epoch ${producerEpoch}`;
+    super(
+      "producer_fenced",
+      `Cannot append batch of producer ${producerId} to ${label}: ${reason}`,
+    );
   }
 }
 
-/** A batch with a timestamp that no date has. */
+/** A batch has a timestamp outside the range of valid dates. */
 export class TimestampOutOfRange extends TrilogError {
   constructor() {
     super("invalid_batch", "Cannot read record batch: a timestamp is out of range");
   }
 }
 
-/** The state where compressed data is longer than it may be, whatever compressed it. */
+/** The reason that is reported for any codec if the decompressed data exceeds the limit. */
 export const UNPACKED_TOO_LARGE = "its records are larger than the limit when unpacked";
 
-/** The batch may be sound, but no partition takes it: sending it again would not help. */
-export function tooLarge(state: string): TrilogError {
-  return new TrilogError("message_too_large", `Cannot read record batch: ${state}`);
+/**
+ * Returns the error for a batch that may be valid but is too large for any partition, so a retry
+ * would not help.
+ */
+export function tooLarge(reason: string): TrilogError {
+  return new TrilogError("message_too_large", `Cannot read record batch: ${reason}`);
 }

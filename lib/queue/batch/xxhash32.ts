@@ -1,4 +1,7 @@
-/** xxHash with 32 bits and seed 0 (Collet's specification): the checksum inside lz4 frames. */
+/**
+ * This module implements 32-bit xxHash with seed 0 (Collet's specification), the checksum of LZ4
+ * frames.
+ */
 
 import { viewOf } from "../../base/bytes.ts";
 
@@ -8,7 +11,7 @@ const PRIME_3 = 0xc2b2ae3d;
 const PRIME_4 = 0x27d4eb2f;
 const PRIME_5 = 0x165667b1;
 
-/** The hash of `bytes` as a number in [0, 2^32). */
+/** Returns the hash of `bytes` as a number in [0, 2^32). */
 export function xxHash32(bytes: Uint8Array): number {
   const { length } = bytes;
   const view = viewOf(bytes);

@@ -1,12 +1,20 @@
-/** The check that keeps compaction and `--until-done` from deleting what a backup still needs. */
+/**
+ * This module checks whether a backup has pinned a partition. A pin is a mark with an expiry time
+ * that a running backup sets on a partition. It prevents compaction and the topic option
+ * `--until-done` from deleting messages that the backup still needs.
+ */
 
 import { encodeCommand } from "../partition/commands.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** Whether a backup has pinned the partition. The leader also proposes to remove expired pins. */
+/**
+ * Returns whether a backup has pinned the partition. If a pin has expired, the leader also proposes
+ * a log entry that removes it.
+ */
 export function isPinned({ machine: { backups }, replica }: ServedPartition): boolean {
-  if (backups.isPinned && replica.isLeader && backups.hasExpiredPins(replica.stampMs())) {
-    // The next check retries if this fails.
+  if (backups.isPinned && replica.isLeader && backups.hasExpiredPins(replica.logTimeMs())) {
+    // The `stamp` command only records the log append time, which removes expired pins. If the
+    // proposal fails, the next check retries it.
     replica.propose(encodeCommand({ kind: "stamp" })).catch(() => {});
   }
   return backups.isPinned;

@@ -1,7 +1,12 @@
 /**
- * Keeps the batches of an aborted transaction out of the producer's next one. After a commit, sequence
- * numbers reject a delayed batch. After an abort they cannot, because the client may have given up on
- * the batch, and may use its sequence numbers again. `../groups/DESIGN.md` has the rules.
+ * This module keeps delayed batches of an aborted transaction out of the producer's next
+ * transaction. After a commit, sequence numbers are enough to reject a delayed batch. After an
+ * abort they are not, because the client may have abandoned the batch and may reuse its sequence
+ * numbers.
+ *
+ * A ticket is a string that identifies the producer's last abort. The broker refuses a batch that
+ * lacks the current ticket and records the ticket on the connection, so that only a batch which the
+ * client sends again is accepted. `../coordinator/DESIGN.md` describes the rules.
  */
 
 import { equalBytes } from "../../base/bytes.ts";
@@ -10,23 +15,26 @@ import type { BatchHeader } from "../batch/batch_header.ts";
 import { recordsAsStored } from "../batch/batch_reader.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** What the connection of a Kafka client contributes to the check of a batch. */
+/** The ticket state that the broker keeps for the connection of a Kafka client. */
 export interface BatchTicket {
   /**
-   * False for a client whose retry may move messages to other partitions. Such a client sends one batch
-   * at a time and reuses its sequence number, so its next batch collides with a delayed one.
+   * Whether the client can safely retry a batch. The value is false for a client whose retry may
+   * move messages to other partitions. Such a client sends one batch at a time and reuses the
+   * sequence number of an abandoned batch. A delayed batch can then be detected, because the
+   * client's next batch has the same sequence number.
    */
   readonly isRetrySafe: boolean;
-  present(header: BatchHeader): string;
-  /** Lets a retry of this batch present `ticket`. */
+  ticketFor(header: BatchHeader): string;
+  /** Records `ticket`, so that a retry of this batch presents it. */
   grant(header: BatchHeader, ticket: string): void;
 }
 
 type Partition = Pick<ServedPartition, "machine" | "replica" | "label">;
 
 /**
- * Throws unless a transactional batch was sent after the last abort of its epoch. The caller proposes
- * the batch in the same turn. `ticket` is null for the client library, which renews its epoch instead.
+ * Throws unless a transactional batch was sent after the last abort in its producer epoch. The
+ * caller must propose the batch in the same event-loop turn. `ticket` is null for trilog's client
+ * library, which starts a new epoch after an abort instead.
  */
 export function requireTicket(
   { machine, label }: Partition,
@@ -38,17 +46,18 @@ export function requireTicket(
   if (!ticket?.isRetrySafe && !machine.reusesSequence(header)) return;
   if (ticket === null) throw sequenceInUse(label, header);
   const current = `${header.producerEpoch} ${abortIndex}`;
-  if (ticket.present(header) === current) return;
+  if (ticket.ticketFor(header) === current) return;
   ticket.grant(header, current);
   const reason = "the batch may belong to an aborted transaction; send it again";
   throw new TrilogError("unavailable", `Cannot produce to ${label}: ${reason}`);
 }
 
 /**
- * Throws `out_of_order_sequence` where a batch has the sequence numbers of the one at `originalOffset`
- * but may hold other messages, which an acknowledgement would lose.
+ * Throws `out_of_order_sequence` if a batch has the same sequence numbers as the batch at
+ * `originalOffset` but may contain different messages. Acknowledging it as a duplicate would lose
+ * those messages.
  */
-export function requireAcknowledgeable(
+export function requireTrueDuplicate(
   partition: Partition,
   batch: Uint8Array,
   header: BatchHeader,
@@ -63,7 +72,10 @@ export function requireAcknowledgeable(
   if (!hasSameMessages(partition, originalOffset, batch)) throw sequenceInUse(label, header);
 }
 
-/** Compares a batch with the stored one at `offset`. Timestamps may differ: kafkajs renews them in a retry. */
+/**
+ * Returns whether a batch has the same messages as the stored batch at `offset`. Timestamps are
+ * ignored, because kafkajs assigns new ones when it retries.
+ */
 function hasSameMessages(
   { machine, replica }: Partition,
   offset: number,

@@ -1,15 +1,17 @@
 /**
- * The broker role: one process with many partitions. It opens what its disk holds, registers with
- * the managers, makes what it hosts as they want it, and serves producers and consumers.
+ * This module implements the broker, a process that hosts replicas of many partitions. The broker
+ * opens the replicas on its disk, registers with the managers, and serves producers and consumers.
+ * The managers send it "assignments", which list the replicas that it should host, and the broker
+ * creates and removes replicas to match them.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
-import { CostlyAnswers } from "../../base/costly_answers.ts";
+import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { deferred } from "../../base/deferred.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { type MetricFamily, single } from "../../base/metrics.ts";
+import { type MetricFamily, singleSampleFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
@@ -20,15 +22,12 @@ import {
   closeTransactionsMethod,
   committedOffsetMethod,
   compactedMethod,
-  consumerPositionMethod,
+  COORDINATOR_LEVEL,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
   cutPartitionMethod,
-  deleteConsumerMethod,
-  dequeueMethod,
+  exportOffsetsMethod,
   fetchMethod,
-  HOMES,
-  HOMES_SINCE,
-  HOMES_TOPIC,
-  keptPositionsMethod,
   type KnownLeader,
   leadersMethod,
   listOffsetsMethod,
@@ -43,72 +42,90 @@ import {
   surveyMethod,
   traceMethod,
 } from "../protocol/mod.ts";
+import {
+  consumerPositionMethod,
+  deleteConsumerMethod,
+  dequeueMethod,
+} from "../registrations/broker_methods.ts";
 import { serve } from "../protocol/calls.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import { type ProcessOptions, ServerProcess } from "../../consensus/multiraft/process.ts";
-import { processFamilies } from "../../consensus/multiraft/process_metrics.ts";
+import { processMetricFamilies } from "../../consensus/multiraft/process_metrics.ts";
 import { Access, type Principal } from "../access/access.ts";
 import { serveBrokerDelegated } from "../access/delegation.ts";
-import type { Right } from "../protocol/users.ts";
+import type { Permission } from "../protocol/users.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics } from "./broker_metrics.ts";
-import { consumerPosition, deleteConsumer, dequeue } from "./consuming.ts";
-import { fetchFor } from "./earlier_clients.ts";
-import { Fetching } from "./fetching.ts";
+import { consumerPosition, deleteConsumer, dequeue } from "../registrations/broker_service.ts";
+import { fetchForClient } from "../compat/broker/contiguous_batches.ts";
+import { FetchService } from "./fetching.ts";
 import { FinishedMessages } from "./finished_messages.ts";
-import { offsetMethods } from "./group_offsets.ts";
-import { Homes } from "./homes.ts";
+import { offsetMethods } from "../coordinator/service/offset_service.ts";
+import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
 import { Hosting } from "./hosting.ts";
 import { LatestAssignments } from "./latest_assignments.ts";
 import { type Heartbeat, ManagerLink } from "./manager_link.ts";
-import { OffsetCleaning } from "./offset_cleaning.ts";
-import { committedOffset, compacted, listOffsets, lostOffsets } from "./offsets.ts";
-import { takesPart } from "./participation.ts";
+import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
+import { committedOffset, lastCompaction, listOffsets, lostOffsets } from "./offsets.ts";
+import { verifyPartition } from "../coordinator/service/transaction_status.ts";
 import { PartitionBackups } from "./partition_backups.ts";
-import { keptPositions, type PositionHandler, Positions } from "./positions.ts";
+import { type CommittedOffsetHandler, CommittedOffsets } from "./committed_offsets.ts";
 import { advance, produce, restore } from "./producing.ts";
 import { releaseFor, releaseMethod } from "./rebuilding.ts";
 import { requireKnownState } from "./replica_start.ts";
 import { Retention } from "./retention.ts";
-import { raiseLevel, type ServedPartition } from "./served_partition.ts";
-import { Reports } from "./reports.ts";
-import { Steering } from "./steering.ts";
-import { survey } from "./succession.ts";
-import { UpkeepRounds } from "./upkeep_rounds.ts";
-import { UserCopy } from "./user_copy.ts";
-import { noteFetch } from "./tracing.ts";
+import { ServedPartition } from "./served_partition.ts";
+import { ReplicaReports } from "./reports.ts";
+import { Reconciler } from "./reconciler.ts";
+import { survey } from "./unclean_recovery.ts";
+import { MaintenanceRounds } from "./maintenance_rounds.ts";
+import { UserCache } from "./user_cache.ts";
+import { recordFetch } from "./tracing.ts";
+import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
+import { ServedReplica } from "../replica/served_replica.ts";
+import { forwardedOffsets } from "../compat/broker/offset_forwarding.ts";
+import { offsetsForMigration, unmigratedOffsets } from "../compat/broker/offset_migration.ts";
+import { raiseLevel, requireLevel } from "./feature_level.ts";
 
-/** Methods about replicas, whatever they hold. */
-const REPLICA_METHODS = new Set([surveyMethod.name, releaseMethod.name]);
+/** The class `ServedReplica` or one of its subclasses. */
+type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
 
 export class Broker {
   readonly process: ServerProcess;
   readonly hosting: Hosting;
-  /** The cluster as its clients see it: other brokers lead what this one needs. */
+  /**
+   * A client of the cluster, which this broker uses to reach partitions that other brokers lead.
+   */
   readonly queue: Client;
-  private readonly homes: Homes;
-  private readonly positions: Positions;
+  private readonly coordinators: CoordinatorService;
+  private readonly committedOffsets: CommittedOffsets;
   private readonly assignments = new LatestAssignments();
-  /** What clients may do; not known before a manager or the disk has named the users. */
+  /**
+   * The users' permissions. They are unknown until the users have been loaded from a manager or
+   * from the disk.
+   */
   readonly access: Access;
-  private readonly users: UserCopy | null;
-  private readonly steering: Steering;
-  private readonly reports: Reports;
-  private readonly link: ManagerLink;
-  private readonly fetching: Fetching;
+  private readonly users: UserCache | null;
+  private readonly reconciler: Reconciler;
+  private readonly reports: ReplicaReports;
+  private readonly managerLink: ManagerLink;
+  private readonly fetching: FetchService;
   private readonly metrics: BrokerMetrics;
   private readonly retention: Retention;
-  private readonly finished: FinishedMessages;
-  private readonly offsetCleaning: OffsetCleaning;
+  private readonly finishedMessages: FinishedMessages;
+  private readonly offsetCleaner: OffsetCleaner;
   private readonly clock: Clock;
-  /** The cluster's, as far as the managers have said. */
+  /** The cluster's feature level, as last reported by the managers. */
   level = FIRST_LEVEL;
-  /** Resolved by the first answer to a heartbeat, which names the level; null from then on. */
+  /**
+   * Resolves when the first heartbeat response arrives, which contains the feature level. The field
+   * is null afterwards.
+   */
   private registration: PromiseWithResolvers<void> | null = deferred();
   private readonly timers: Timer[] = [];
-  private readonly rounds = new UpkeepRounds();
+  private readonly rounds = new MaintenanceRounds();
   private stopping = false;
 
   private constructor(private readonly options: BrokerOptions) {
@@ -122,11 +139,11 @@ export class Broker {
       users: this.access,
       disk,
       addressesOf: (id, node) => [this.dialAddress(id, node), node.address],
-      whyFormer: (name) => this.assignments.whyFormer(name),
-      onCorrupt: (group, error) => this.rotted(group, error),
+      supersededReason: (name) => this.assignments.supersededReason(name),
+      onCorrupt: (group, error) => this.quarantine(group, error),
       onFatal: (error) => this.fatal(error),
       requireKnownState,
-      wantedLevel: (group) => this.wantedLevel(group),
+      targetLevel: (group) => this.targetLevel(group),
     }, "broker");
     const { directory, host, caller, rpc } = this.process;
     disk.begin(directory);
@@ -139,14 +156,14 @@ export class Broker {
       identity: directory,
       clusterLevel: () => this.knownLevel(),
       coordinators: {
-        prepare: () => this.positions.prepare(),
-        takesPart: (question) => takesPart(this.queue, question),
+        prepare: () => this.committedOffsets.prepare(),
+        verifyPartition: (query) => verifyPartition(this.queue, query),
       },
     });
     const { hosting, access } = this;
-    this.steering = this.newSteering();
-    const activity = () => host.hasWoken ? null : this.steering.activity;
-    this.reports = new Reports(hosting, clock, activity);
+    this.reconciler = this.newReconciler();
+    const activity = () => host.hasWoken ? null : this.reconciler.activity;
+    this.reports = new ReplicaReports(hosting, clock, activity);
     const queue = this.queue = Client.unconnected({
       bootstrap: options.managers,
       caller,
@@ -154,32 +171,48 @@ export class Broker {
       random,
     });
     const { managers } = queue;
-    const home = (groupId: string, epoch: number) => this.hosted(groupId, epoch, true);
-    const homes = () =>
-      Array.from({ length: HOMES }, (_, at) => this.served(HOMES_TOPIC, at))
-        .map((partition) => partition?.home ? partition : undefined);
-    this.homes = new Homes({ clock, logger, access, queue, homes, home, rpc });
-    this.positions = new Positions(queue, () => this.level);
+    this.coordinators = new CoordinatorService({
+      clock,
+      logger,
+      access,
+      queue,
+      coordinatorPartitions: () => this.coordinatorPartitions(),
+      coordinatorPartition: (raftGroupId, epoch) =>
+        this.requireReplica(raftGroupId, epoch, CoordinatorPartition),
+      rpc,
+    });
+    this.committedOffsets = new CommittedOffsets(queue, () => this.level);
     this.users = options.access !== undefined
       ? null
-      : new UserCopy({ access, disk: options.disk, managers, clock, logger });
-    this.link = this.newLink();
-    this.fetching = new Fetching(clock);
+      : new UserCache({ access, disk: options.disk, managers, clock, logger });
+    this.managerLink = this.newManagerLink();
+    this.fetching = new FetchService(clock);
     this.metrics = new BrokerMetrics(clock);
     this.retention = new Retention({ clock, logger, random });
-    this.finished = new FinishedMessages(this.positions, logger);
-    this.offsetCleaning = new OffsetCleaning(queue, this.positions, this.homes, logger);
+    this.finishedMessages = new FinishedMessages(this.committedOffsets, logger);
+    this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
   }
 
-  /** The cluster's level, by the managers' word or by what is stored here; null: neither tells it. */
+  /** Returns the coordinator partitions that have a replica on this broker. */
+  private coordinatorPartitions(): CoordinatorPartition[] {
+    return Array.from(
+      { length: COORDINATOR_PARTITIONS },
+      (_, partition) => this.servedReplica(COORDINATOR_TOPIC, partition),
+    ).filter((servedReplica) => servedReplica instanceof CoordinatorPartition);
+  }
+
+  /**
+   * Returns the cluster's feature level according to the managers or the data directory, or null if
+   * it is not known yet.
+   */
   private knownLevel(): number | null {
     const level = Math.max(this.level, this.process.directory.level);
     return level === FIRST_LEVEL && this.registration !== null ? null : level;
   }
 
-  private newSteering(): Steering {
+  private newReconciler(): Reconciler {
     const { options, hosting, assignments, clock } = this;
-    return new Steering({
+    return new Reconciler({
       self: this.process.directory.replicaId,
       node: () => ({ name: options.name, address: this.process.address }),
       hosting,
@@ -188,12 +221,12 @@ export class Broker {
       clock,
       logger: options.logger,
       electionTimeoutMs: options.electionTimeoutMs,
-      onNews: () => this.link.reportNow(),
+      onUrgentChange: () => this.managerLink.reportNow(),
       onFailed: (error) => this.fatal(error),
     });
   }
 
-  private newLink(): ManagerLink {
+  private newManagerLink(): ManagerLink {
     const { options, clock } = this;
     const { directory } = this.process;
     return new ManagerLink({
@@ -211,7 +244,7 @@ export class Broker {
       }),
       heartbeat: () => this.heartbeat(),
       onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
-      onAssignments: (assignments) => this.take(assignments),
+      onAssignments: (assignments) => this.applyAssignments(assignments),
       onLevel: (level) => {
         this.level = Math.max(this.level, level);
         this.registration?.resolve();
@@ -222,8 +255,8 @@ export class Broker {
   }
 
   /**
-   * Opens the data directory and every replica in it, binds the port and starts; registration goes
-   * on in the background for as long as it takes.
+   * Opens the data directory and every replica in it, binds the port and starts serving.
+   * Registration with the managers continues in the background until it succeeds.
    */
   static start(options: BrokerOptions): Broker {
     const broker = new Broker(options);
@@ -238,137 +271,196 @@ export class Broker {
     return broker;
   }
 
-  /** Resolves when this broker is registered and knows level and partitions; null: it does. */
+  /**
+   * A promise that resolves when this broker has registered and has received the feature level and
+   * its assignments. The value is null once that has happened.
+   */
   get registering(): Promise<void> | null {
     return this.registration?.promise ?? null;
   }
 
-  /** Address that others dial. */
+  /** The address at which other processes connect to this broker. */
   get address(): string {
     return this.process.address;
   }
 
-  /** The topic of a group of which a replica is wanted here; undefined where none is. */
-  topicOf(groupId: string): string | undefined {
-    return this.assignments.replica(groupId)?.topic;
+  /**
+   * Returns the topic of a Raft group that is assigned to this broker, or undefined if the group is
+   * not assigned to it.
+   */
+  topicOf(raftGroupId: string): string | undefined {
+    return this.assignments.replica(raftGroupId)?.topic;
   }
 
-  /** The replica here of a topic's partition; undefined where there is none that takes part. */
-  served(topic: string, partition: number): ServedPartition | undefined {
-    const wanted = this.assignments.replicaOf(topic, partition);
-    const found = this.hosting.get(wanted?.groupId ?? "")?.partition ?? undefined;
-    // A replica of an epoch that was given up is closed a moment later.
-    return found?.epoch === wanted?.epoch ? found : undefined;
+  /** Returns this broker's open replica of a topic partition, or undefined if it has none. */
+  servedReplica(topic: string, partition: number): ServedReplica | undefined {
+    const assigned = this.assignments.replicaOf(topic, partition);
+    const served = this.hosting.get(assigned?.raftGroupId ?? "")?.partition ?? undefined;
+    // A replica of an obsolete epoch stays open for a moment after the new assignment has arrived.
+    return served?.epoch === assigned?.epoch ? served : undefined;
   }
 
-  /** Whether a caller may read the entries of a Raft group here. */
+  /** Returns whether a caller may read the log entries of a Raft group on this broker. */
   mayReadLog(principal: Principal, group: string): boolean {
-    const topic = this.hosting.byRaftGroup(group)?.notes.topic;
+    const topic = this.hosting.byRaftGroup(group)?.manifest.topic;
     return topic !== undefined && this.access.mayReadLog(principal, topic);
   }
 
-  /** Hands leaderships over, then stops; nothing acknowledged is lost either way. */
+  /**
+   * Transfers this broker's leaderships to other brokers, and then stops. No acknowledged write is
+   * lost even if a transfer fails.
+   */
   async stop(): Promise<void> {
     if (this.stopping) return;
-    this.end();
-    await this.hosting.admit();
-    await this.process.handOver(2_000);
+    this.stopBackgroundTasks();
+    await this.hosting.startPending();
+    await this.process.transferLeaderships(2_000);
     for (const partition of this.hosting.served()) partition.wakeAll();
     await this.process.stop();
     this.queue.close();
   }
 
-  /** Takes messages in, hands them out, and says who got them. */
+  /** Registers the handlers that produce, fetch and trace messages. */
   private serveMessages(): void {
     this.handle(produceMethod, "produce", (partition, request, call) => {
-      return this.metrics.producing(request, produce(partition, request, call));
+      return this.metrics.recordProduce(request, produce(partition, request, call));
     });
     this.handle(traceMethod, "consume", async ({ trace }, { offset, producerId }) => {
-      return await trace.of(offset, producerId);
+      return await trace.describe(offset, producerId);
     });
     this.handle(fetchMethod, "consume", async (partition, request, call) => {
-      const answer = await this.metrics.fetching(fetchFor(call, this.fetching, partition, request));
-      noteFetch(partition.trace, request, answer, call);
-      return answer;
+      const response = await this.metrics.recordFetch(
+        fetchForClient(call, this.fetching, partition, request),
+      );
+      recordFetch(partition.trace, request, response, call);
+      return response;
     });
-    this.handlePositions(dequeueMethod, async (partition, request, positions) => {
-      const answer = await this.metrics.dequeuing(dequeue(partition, request, positions));
-      const { offset } = answer;
+    this.handleOffsets(dequeueMethod, async (partition, request, committedOffsets) => {
+      const response = await this.metrics.recordDequeue(
+        dequeue(partition, request, committedOffsets),
+      );
+      const { offset } = response;
       const consumer = `consumer ${request.consumer}`;
-      if (offset !== null) partition.trace.fetched(offset, offset + 1, consumer, "the HTTP API");
-      return answer;
+      if (offset !== null) {
+        partition.trace.recordFetched(offset, offset + 1, consumer, "the HTTP API");
+      }
+      return response;
     });
   }
 
   /**
-   * Raises a partition that is led here from level 1, if the cluster has a higher one. Partitions of a
-   * new cluster stay at level 1 until something needs the coordinator partitions.
+   * Raises a partition that this broker leads above feature level 1, if the cluster's feature level
+   * is higher. The partitions of a new cluster stay at feature level 1 until a request needs the
+   * coordinator partitions.
    */
   async leaveFirstLevel(partition: ServedPartition): Promise<void> {
-    if (this.level < HOMES_SINCE || partition.replica.level >= HOMES_SINCE) return;
+    if (this.level < COORDINATOR_LEVEL || partition.replica.level >= COORDINATOR_LEVEL) return;
     partition.requireLeader("raise the feature level of");
-    await this.positions.prepare();
-    await raiseLevel(partition, HOMES_SINCE);
+    await raiseLevel(partition, COORDINATOR_LEVEL, this.committedOffsets);
   }
 
   private serveBackups(): void {
-    const backups = new PartitionBackups(this.positions, this.assignments);
-    this.handle(cutPartitionMethod, "admin", (at, request) => backups.cut(at, request));
-    this.handle(renewPinMethod, "admin", (at, request) => backups.renewPin(at, request));
-    this.handle(backupFetchMethod, "admin", (at, request) => backups.fetch(at, request));
-    this.handle(restoreBatchesMethod, "admin", (at, request) => backups.restore(at, request));
+    const backups = new PartitionBackups(this.committedOffsets, this.assignments);
+    this.handle(
+      cutPartitionMethod,
+      "admin",
+      (partition, request) => backups.cut(partition, request),
+    );
+    this.handle(
+      renewPinMethod,
+      "admin",
+      (partition, request) => backups.renewPin(partition, request),
+    );
+    this.handle(
+      backupFetchMethod,
+      "admin",
+      (partition, request) => backups.fetch(partition, request),
+    );
+    this.handle(
+      restoreBatchesMethod,
+      "admin",
+      (partition, request) => backups.restore(partition, request),
+    );
     this.handle(restoreMethod, "admin", async (partition, request) => {
       partition.requireLeader("restore");
-      await backups.requireLevel(partition, HOMES_SINCE);
+      await requireLevel(partition, COORDINATOR_LEVEL, this.committedOffsets, "use");
       return await restore(partition, request);
     });
   }
 
+  private serveOffsets(): void {
+    this.handle(
+      listOffsetsMethod,
+      "consume",
+      (...parameters) => listOffsets(parameters[0], parameters[1]),
+    );
+    this.handle(lostOffsetsMethod, "consume", lostOffsets);
+    this.handle(compactedMethod, "consume", lastCompaction);
+    for (const { method, handler } of offsetMethods.values()) {
+      this.handle(
+        method,
+        "consume",
+        (partition, request) =>
+          handler(forwardedOffsets(this.committedOffsets, partition), request),
+      );
+    }
+    this.handleOffsets(consumerPositionMethod, consumerPosition);
+    this.handleOffsets(deleteConsumerMethod, deleteConsumer);
+    this.handleOffsets(committedOffsetMethod, committedOffset);
+  }
+
   private serve(): void {
     this.serveMessages();
-    this.handle(listOffsetsMethod, "consume", (...asked) => listOffsets(asked[0], asked[1]));
-    this.handle(lostOffsetsMethod, "consume", lostOffsets);
-    this.handle(compactedMethod, "consume", compacted);
-    for (const { method, handler } of offsetMethods.values()) {
-      this.handle(method, "consume", (at, request) => handler(this.positions.in(at), request));
-    }
-    this.handlePositions(consumerPositionMethod, consumerPosition);
-    this.handlePositions(deleteConsumerMethod, deleteConsumer);
-    this.handlePositions(committedOffsetMethod, committedOffset);
-    this.handle(surveyMethod, "admin", (partition) => Promise.resolve(survey(partition)));
+    this.serveOffsets();
+    this.handleIn(
+      ServedReplica,
+      surveyMethod,
+      "admin",
+      (partition) => Promise.resolve(survey(partition)),
+    );
     this.handle(advanceMethod, "admin", advance);
     this.serveBackups();
-    this.handle(releaseMethod, "admin", (at, _, { caller }) => releaseFor(at, caller, this.clock));
+    this.handleIn(
+      ServedReplica,
+      releaseMethod,
+      "admin",
+      (partition, _, { caller }) => releaseFor(partition, caller, this.clock),
+    );
     const { rpc } = this.process;
-    serve(rpc, keptPositionsMethod, async (request) => {
-      // A home that asks is proof of the level, whatever the managers have said here.
-      this.level = Math.max(this.level, HOMES_SINCE);
-      const partition = this.hosted(request.groupId, request.epoch, false);
-      if (partition.replica.level < HOMES_SINCE) await this.positions.prepare();
-      return await keptPositions(partition, request);
+    serve(rpc, exportOffsetsMethod, async (request) => {
+      // A request from a coordinator proves that the cluster has reached this feature level, even
+      // if the managers have not reported it to this broker yet.
+      this.level = Math.max(this.level, COORDINATOR_LEVEL);
+      const partition = this.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+      return await offsetsForMigration(partition, request, this.committedOffsets);
     }, "peers");
-    serve(rpc, closeTransactionsMethod, async ({ groupId, epoch, ended }) => {
-      const partition = this.hosted(groupId, epoch, null);
-      if (partition.home === null) await partition.participation.close(ended);
-      else await this.homes.closeTransactions(partition, ended);
+    serve(rpc, closeTransactionsMethod, async ({ raftGroupId, epoch, ended }) => {
+      const servedReplica = this.requireReplica(raftGroupId, epoch, ServedReplica);
+      if (servedReplica instanceof ServedPartition) await servedReplica.participant.close(ended);
+      if (servedReplica instanceof CoordinatorPartition) {
+        await this.coordinators.closeTransactions(servedReplica, ended);
+      }
       return {};
     }, "peers");
     serve(rpc, leadersMethod, ({ groups }) => ({ leaders: this.knownLeaders(groups) }));
-    this.homes.serve();
+    this.coordinators.serve();
     serveBrokerDelegated(rpc);
-    const costly = new CostlyAnswers(this.clock);
+    const rateLimiter = new ResponseThrottle(this.clock);
     serve(rpc, metricsMethod, async (_, call) => {
-      await costly.turn(call);
-      return { families: await this.families() };
+      await rateLimiter.acquire(call);
+      return { families: await this.metricFamilies() };
     });
     this.process.listen();
-    this.steering.start();
-    void this.link.run();
+    this.reconciler.start();
+    void this.managerLink.run();
     void this.users?.run();
-    this.startUpkeep();
+    this.startMaintenance();
   }
 
-  /** What this broker leads and hosts, for the managers. */
+  /**
+   * Returns the heartbeat for the managers, which lists the replicas that this broker hosts and
+   * leads.
+   */
   private heartbeat(): Heartbeat {
     return {
       replicaId: this.process.directory.replicaId,
@@ -378,111 +470,144 @@ export class Broker {
     };
   }
 
-  /** The leaders that the replicas here follow; without the groups that have none. */
+  /**
+   * Returns the leader that the local replica of each Raft group follows. Groups without a known
+   * leader are omitted.
+   */
   private knownLeaders(groups: RequestOf<typeof leadersMethod>["groups"]): KnownLeader[] {
-    return groups.flatMap(({ groupId, epoch }) => {
-      const partition = this.hosting.get(groupId)?.partition ?? null;
+    return groups.flatMap(({ raftGroupId, epoch }) => {
+      const partition = this.hosting.get(raftGroupId)?.partition ?? null;
       const address = partition?.replica.leaderAddress();
       if (partition?.epoch !== epoch || address === undefined) return [];
-      return [{ groupId, address, term: partition.replica.raft.term }];
+      return [{ raftGroupId, address, term: partition.replica.raft.term }];
     });
   }
 
-  private led(): ServedPartition[] {
+  private ledPartitions(): ServedPartition[] {
     return [...this.hosting.partitions()].filter(({ replica }) => replica.isLeader);
   }
 
-  private async families(): Promise<MetricFamily[]> {
-    const { fetching: { waiting }, steering: { leaderships }, retention: { compaction } } = this;
-    const led = this.led();
-    const positions = await this.positions.shown(led);
-    const counts = { waiting, leaderships, ...compaction.totals };
-    const own = this.metrics.families(led, positions, counts);
-    const help = "Always 1; where the broker has its data is a label.";
+  private async metricFamilies(): Promise<MetricFamily[]> {
+    const { fetching: { waiting }, reconciler: { electionsWon }, retention: { compaction } } = this;
+    const ledPartitions = this.ledPartitions();
+    const committedOffsets = await this.committedOffsets.forMetrics(ledPartitions);
+    const counts = { waiting, leaderships: electionsWon, ...compaction.totals };
+    const brokerFamilies = this.metrics.families(ledPartitions, committedOffsets, counts);
+    const help = "Always 1. The label contains the broker's data directory.";
     const labels = ["directory", this.options.logDirectory ?? ""];
-    const place = single("gauge", "trilog_data_info", help, 1, labels);
-    return [...own, place, ...this.homes.families(), ...processFamilies(this.process)];
+    const dataInfo = singleSampleFamily("gauge", "trilog_data_info", help, 1, labels);
+    return [
+      ...brokerFamilies,
+      dataInfo,
+      ...this.coordinators.metricFamilies(),
+      ...processMetricFamilies(this.process),
+    ];
   }
 
   /**
-   * Serves a method of one partition, which the request names by group and epoch, for callers that
-   * have the right for its topic.
+   * Registers the handler of a method that addresses one message partition by Raft group id and
+   * epoch. The caller must have the permission `permission` for the partition's topic.
    */
-  private handle<Request extends PartitionRequest, Answer>(
-    method: Method<Request, Answer>,
-    right: Right,
-    run: (partition: ServedPartition, request: Request, call: Call) => Promise<Answer>,
+  private handle<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    permission: Permission,
+    run: (partition: ServedPartition, request: Request, call: Call) => Promise<Reply>,
+  ): void {
+    this.handleIn(ServedPartition, method, permission, run);
+  }
+
+  /** Does the same as {@link handle} for the replicas of the class `kind`. */
+  private handleIn<Served extends ServedReplica, Request extends PartitionRequest, Reply>(
+    kind: ReplicaClass<Served>,
+    method: Method<Request, Reply>,
+    permission: Permission,
+    run: (servedReplica: Served, request: Request, call: Call) => Promise<Reply>,
   ): void {
     serve(this.process.rpc, method, async (request, call: Call) => {
-      const isHome = REPLICA_METHODS.has(method.name) ? null : false;
-      const partition = this.hosted(request.groupId, request.epoch, isHome);
-      this.access.authorize(call.principal, right, partition.topic);
+      const partition = this.requireReplica(request.raftGroupId, request.epoch, kind);
+      this.access.authorize(call.principal, permission, partition.topic);
       try {
-        const answer = await run(partition, request, call);
-        // It may have waited for messages: the right may be gone. A change is answered, as it was made.
-        if (method.isRead) this.access.authorize(call.principal, right, partition.topic);
-        return answer;
+        const response = await run(partition, request, call);
+        // A read may have waited for messages, and the permission may have been revoked meanwhile.
+        // A write is acknowledged regardless, because it has already taken effect.
+        if (method.isRead) this.access.authorize(call.principal, permission, partition.topic);
+        return response;
       } catch (thrown) {
-        throw this.seenRot(partition, thrown);
+        throw this.quarantineIfCorrupt(partition, thrown);
       }
     });
   }
 
-  private handlePositions<Request extends PartitionRequest, Answer>(
-    method: Method<Request, Answer>,
-    run: PositionHandler<Method<Request, Answer>>,
+  private handleOffsets<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: CommittedOffsetHandler<Method<Request, Reply>>,
   ): void {
-    this.handle(method, "consume", (partition, request) => run(partition, request, this.positions));
+    this.handle(
+      method,
+      "consume",
+      (partition, request) => run(partition, request, this.committedOffsets),
+    );
   }
 
   /**
-   * The replica here of a partition, or of a home of groups. Throws `unknown_group`: the caller's
-   * metadata, or this broker's assignments, are old.
+   * Returns this broker's replica of a Raft group, which must be an instance of `kind`. Throws
+   * `unknown_group` if there is none, which means that the caller's metadata or this broker's
+   * assignments are out of date.
    */
-  private hosted(groupId: string, epoch: number, isHome: boolean | null): ServedPartition {
-    const hosted = this.hosting.get(groupId);
-    const partition = hosted?.partition ?? null;
-    const isMeant = isHome === null || (partition?.home ?? null) !== null === isHome;
-    if (partition !== null && partition.epoch === epoch && isMeant) return partition;
-    const state = hosted?.notes.state === "quarantined"
+  private requireReplica<Served extends ServedReplica>(
+    raftGroupId: string,
+    epoch: number,
+    kind: ReplicaClass<Served>,
+  ): Served {
+    const hosted = this.hosting.get(raftGroupId);
+    const partition = hosted?.partition instanceof kind ? hosted.partition : null;
+    if (partition?.epoch === epoch) return partition;
+    const reason = hosted?.manifest.state === "quarantined"
       ? `its replica on ${this.options.name} is quarantined`
-      : partition === null || !isMeant
-      ? "it is not hosted here"
-      : `its epoch is ${partition.epoch}`;
-    throw new TrilogError("unknown_group", `Cannot serve ${groupId} in epoch ${epoch}: ${state}`);
+      : partition === null
+      ? "this broker has no open replica of that Raft group"
+      : `this broker's replica is in epoch ${partition.epoch}`;
+    throw new TrilogError(
+      "unknown_group",
+      `Cannot serve ${raftGroupId} in epoch ${epoch}: ${reason}`,
+    );
   }
 
-  /** Only a partition that still stores committed offsets waits for the group coordinators. */
-  private wantedLevel(raftGroup: string): number {
-    if (this.positions.partitionLevel === this.level) return this.level;
+  /**
+   * Returns the feature level that a Raft group may rise to. A partition that still stores
+   * committed offsets itself must wait until the coordinator partitions are ready.
+   */
+  private targetLevel(raftGroup: string): number {
+    if (this.committedOffsets.partitionLevel === this.level) return this.level;
     const partition = this.hosting.byRaftGroup(raftGroup)?.partition ?? null;
-    const isFree = partition !== null &&
-      (partition.home !== null || partition.replica.level >= HOMES_SINCE);
-    return isFree ? this.level : this.positions.partitionLevel;
+    const mayRaiseLevel = partition !== null &&
+      (partition instanceof CoordinatorPartition || partition.replica.level >= COORDINATOR_LEVEL);
+    return mayRaiseLevel ? this.level : this.committedOffsets.partitionLevel;
   }
 
-  private seenRot(partition: ServedPartition, thrown: unknown): unknown {
+  private quarantineIfCorrupt(partition: ServedReplica, thrown: unknown): unknown {
     if (!(thrown instanceof TrilogError) || thrown.code !== "corrupt") return thrown;
-    this.rotted(partition.replica.group, thrown);
-    const message = `Cannot serve ${partition.label}: its replica here has rotted`;
+    this.quarantine(partition.replica.group, thrown);
+    const message = `Cannot serve ${partition.label}: its replica on this broker is corrupt`;
     return new TrilogError("unknown_group", message, { cause: thrown });
   }
 
-  private rotted(group: string, error: TrilogError): void {
+  private quarantine(group: string, error: TrilogError): void {
     const hosted = this.hosting.byRaftGroup(group);
-    if (hosted?.notes.state === "open") this.hosting.quarantine(hosted, error);
+    if (hosted?.manifest.state === "open") this.hosting.quarantine(hosted, error);
   }
 
-  private take(assignments: Assignments): void {
+  private applyAssignments(assignments: Assignments): void {
     const { directory, peers } = this.process;
     for (const id of assignments.superseded) {
       if (!directory.peerRecord(id).superseded) this.process.supersede(id);
     }
-    this.steering.take(assignments);
-    // A blank replica has no membership to learn addresses from, and must answer its leader.
-    const former = new Set(assignments.superseded);
+    this.reconciler.applyAssignments(assignments);
+    // A new, empty replica has no membership yet, and so no addresses of its peers. It needs the
+    // addresses from the assignments to respond to its leader.
+    const supersededIds = new Set(assignments.superseded);
     for (const { replicaId, address } of assignments.peers) {
-      if (replicaId === directory.replicaId || former.has(replicaId)) continue;
+      if (replicaId === directory.replicaId || supersededIds.has(replicaId)) continue;
       peers.setAddress(replicaId, address);
     }
     for (const { replica } of this.hosting.served()) {
@@ -493,77 +618,100 @@ export class Broker {
     }
   }
 
-  /** The managers have the present address; a membership may have a former one. */
+  /**
+   * Returns the address of a peer. The address that the managers have recorded is preferred,
+   * because the address in a Raft membership may be out of date.
+   */
   private dialAddress(id: ReplicaId, node: NodeInfo): string {
     return this.assignments.addressOf(id) ?? node.address;
   }
 
-  /** New partitions, and those whose entries wait for room, are looked after more often. */
-  private startUpkeep(): void {
+  /**
+   * Starts the periodic maintenance. New partitions, and partitions whose entries wait for disk
+   * space, are checked more often than the others.
+   */
+  private startMaintenance(): void {
     const { retentionEveryMs: everyMs = 5_000, offsetCleaningEveryMs = 10_000 } = this.options;
     const stepMs = Math.min(everyMs, 500);
     this.timers.push(
-      every(this.clock, stepMs, () => this.retain(everyMs - stepMs / 2)),
-      every(this.clock, offsetCleaningEveryMs, () => void this.offsetCleaning.clean(this.led())),
+      every(this.clock, stepMs, () => this.applyRetention(everyMs - stepMs / 2)),
+      every(this.clock, offsetCleaningEveryMs, () => {
+        void this.offsetCleaner.clean(
+          unmigratedOffsets(this.ledPartitions(), this.committedOffsets),
+        );
+      }),
     );
   }
 
-  /** Looks after the retention of partitions where the last round is `everyMs` ago. */
-  private retain(everyMs: number): void {
+  /**
+   * Applies retention. If the last check of all partitions began more than `everyMs` ago, a new one
+   * starts. Otherwise only partitions that are new or out of disk space are checked.
+   */
+  private applyRetention(everyMs: number): void {
     const nowMs = this.clock.monotonicMs();
     const isDue = nowMs - this.rounds.lastMs > everyMs;
     const partitions = isDue
       ? this.rounds.next([...this.hosting.partitions()], this.assignments.version, nowMs)
-      : this.steering.awake;
+      : this.reconciler.active;
     for (const partition of partitions) {
-      const { home, replica } = partition;
-      const isOther = home !== null || !replica.diskFull && this.retention.hasSeen(partition);
-      if (!isDue && isOther) continue;
-      const assigned = this.assignments.replica(partition.groupId);
+      if (!(partition instanceof ServedPartition)) continue;
+      if (!isDue && !partition.replica.diskFull && this.retention.isConfigured(partition)) continue;
+      const assigned = this.assignments.replica(partition.raftGroupId);
       if (assigned === undefined || assigned.isRestoring) continue;
-      this.retention.lookAfter(partition, assigned.settings);
-      if (assigned.untilDone) this.finished.lookAfter(partition);
-      void partition.participation.lookAfter();
+      this.retention.maintain(partition, assigned.settings);
+      if (assigned.untilDone) this.finishedMessages.maintain(partition);
+      void partition.participant.resolveStale();
     }
   }
 
-  private end(): void {
+  private stopBackgroundTasks(): void {
     this.stopping = true;
-    this.link.stop();
+    this.managerLink.stop();
     this.users?.stop();
-    this.steering.stop();
-    this.homes.stop();
+    this.reconciler.stop();
+    this.coordinators.stop();
     for (const timer of this.timers) timer.cancel();
   }
 
   private fatal(thrown: unknown): void {
     if (this.stopping) return;
-    this.end();
+    this.stopBackgroundTasks();
     this.process.host.stop();
     this.options.onFatal(toTrilogError(thrown));
   }
 }
 
-/** What a broker is made with. */
+/** The configuration of a broker. */
 export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
-  /** Addresses of some managers. */
+  /** The addresses of one or more managers. */
   readonly managers: readonly string[];
-  /** Where another part of the process keeps the users; by default the broker asks for them. */
+  /**
+   * The users and permissions, if another part of this process maintains them. By default the
+   * broker fetches them from the managers.
+   */
   readonly access?: Access;
-  /** Where it has its data, for people. */
+  /** The path of the data directory. It is used only as a label in metrics. */
   readonly logDirectory?: string;
-  /** Failure domain; empty for none. */
+  /** The broker's failure domain, or an empty string if it has none. */
   readonly rack: string;
-  /** Name of the server that it is a part of; by default it is one by itself. */
+  /**
+   * The name of the server that this broker is part of. By default the broker counts as a server of
+   * its own.
+   */
   readonly server?: string;
-  /** Where clients outside a port mapping reach it. */
+  /** The address at which clients outside a port mapping reach this broker. */
   readonly publicAddress?: string | undefined;
-  /** A segment of a partition's log is closed at this size. */
+  /** The size at which a segment of a partition's log is closed. */
   readonly segmentBytes: number;
-  /** Largest size of the journal; 0: every log syncs its own file. Default `limits.journalBytes`. */
+  /**
+   * The maximum size of the journal. If it is 0, every log syncs its own file. The default is
+   * `limits.journalBytes`.
+   */
   readonly journalBytes?: number;
-  /** How often retention is looked after; default five seconds. */
+  /** The interval between retention checks. The default is five seconds. */
   readonly retentionEveryMs?: number;
-  /** How often offsets of deleted groups are looked for; default ten seconds. */
+  /**
+   * The interval between searches for the offsets of deleted groups. The default is ten seconds.
+   */
   readonly offsetCleaningEveryMs?: number;
 }

@@ -1,20 +1,27 @@
 /**
- * Compacts partitions by key, one at a time: each key keeps its last message. The leader appends what is
- * live of the oldest batches again, under their old offsets (`../partition/places.ts`). Then the log may
- * begin behind those, and every replica drops them as after a trim. A stored entry never changes.
+ * This module compacts partitions by key, one partition at a time, so that only the last message of
+ * each key remains. In a "round" of compaction, the leader appends the surviving messages of the
+ * oldest batches to the log again, with their original offsets (see `../partition/compacted_batches.ts`). The
+ * log can then start after the old batches, and every replica deletes them as it does after a trim.
+ * A stored entry is never modified.
  *
- * The segment that is being written stays as it is, so that a reader close to the end sees every message.
- * So do messages behind the start of an open transaction. Aborted ones go.
+ * The active segment is not compacted, so that a consumer near the end of the log sees every
+ * message. Messages after the start of an open transaction are not compacted either. Aborted
+ * messages are removed.
  *
- * Partitions that are due (`compaction_schedule.ts`) wait in a first-in, first-out queue, so a busy
- * partition cannot starve the others.
+ * Partitions that are due (see `compaction_schedule.ts`) wait in a first-in, first-out queue, so a
+ * busy partition cannot starve the others.
  *
- * A crash:
- * - while keys are read: nothing was written; the next leader reads them again
- * - between two batches: each stands for itself; the next leader begins at the first one
- * - behind the last one, before segments went: each replica drops them when it has restored its state
- * - the majority is lost while a replica that caught up has the log's new start and not all batches yet:
- *   a recovery prefers another; when it goes on alone, it leaves out what it lacks (`succession.ts`)
+ * A failure at any point is safe:
+ * - If the leader crashes while it reads the keys, nothing has been written, and the next leader
+ *   reads them again.
+ * - If it crashes between two compacted batches, each of them is valid by itself, and the next
+ *   leader starts again at the first batch.
+ * - If it crashes after the last batch but before the old segments are deleted, each replica
+ *   deletes them after it has restored its state.
+ * - The majority may be lost while a replica that is catching up has the new start of the log but
+ *   not all compacted batches. An unclean recovery then prefers another replica. If it has to use
+ *   this one, the missing offsets become gaps (see `unclean_recovery.ts`).
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -25,7 +32,7 @@ import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { KeyMap } from "../batch/key_map.ts";
 import { type CommandOf, encodeCommand } from "../partition/commands.ts";
-import { LiveBatches, type Placed } from "../partition/live_batches.ts";
+import { LiveBatches, type MergedBatch } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import { isPinned } from "./backup_pins.ts";
 import { CompactionReader } from "./compaction_reader.ts";
@@ -35,13 +42,16 @@ import {
   deleteHorizon,
   type RoundPlan,
 } from "./compaction_schedule.ts";
-import { changeBounds, type ServedPartition } from "./served_partition.ts";
+import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 
-/** Level from which on batches can be placed. */
-export const COMPACTED_SINCE = 2;
-/** Where it is too early for a round, the partition is looked at again after this time at the latest. */
-const REST_MS = 10_000;
-/** Of the time after which messages go by age: those in one batch go together. */
+/** The first feature level that supports compaction. */
+export const COMPACTION_LEVEL = 2;
+/** The maximum delay before a partition is checked again after a round could not run yet. */
+const BACKOFF_MS = 10_000;
+/**
+ * The number of time spans into which the retention time is divided. Only messages of the same span
+ * are merged, because the messages of a batch expire together.
+ */
 const SPANS_IN_RETENTION = 8;
 
 export interface CompactionOptions {
@@ -50,29 +60,29 @@ export interface CompactionOptions {
   readonly random: Random;
 }
 
-interface Looked {
+interface RoundContext {
   readonly settings: CompactionSettings;
-  /** After this time messages go by their age; 0: never. */
+  /** The age at which retention deletes messages, or 0 if there is no age limit. */
   readonly retentionMs: number;
   readonly nowMs: number | null;
 }
 
 export class Compaction {
-  /** Since this process started. */
+  /** The rounds completed and the messages removed since this process started. */
   readonly totals = { rounds: 0, messages: 0 };
   private running: Promise<void> | null = null;
-  private readonly restingUntil = new WeakMap<ServedPartition, number>();
+  private readonly backoffUntil = new WeakMap<ServedPartition, number>();
   private readonly schedules = new WeakMap<ServedPartition, CompactionSchedule>();
-  /** The partitions that are due, in the order in which they became so. */
-  private readonly queue = new Map<ServedPartition, Omit<Looked, "settings">>();
+  /** The partitions that are due, in the order in which they became due. */
+  private readonly queue = new Map<ServedPartition, Omit<RoundContext, "settings">>();
 
   constructor(private readonly options: CompactionOptions) {}
 
   /**
-   * Queues the partition if it is due; call it every few seconds. `nowMs`: the stamp that an entry would
-   * get now; null while that is not trusted.
+   * Queues the partition if a round is due. Call it every few seconds. `nowMs` is the log append
+   * time that a new entry would get, or null while the clock is not trusted.
    */
-  lookAfter(partition: ServedPartition, retentionMs: number, nowMs: number | null): void {
+  enqueueIfDue(partition: ServedPartition, retentionMs: number, nowMs: number | null): void {
     if (!this.isDue(partition, nowMs)) return void this.queue.delete(partition);
     this.queue.set(partition, { retentionMs, nowMs });
     this.running ??= this.drainQueue();
@@ -90,17 +100,20 @@ export class Compaction {
     try {
       return schedule.plan(settings, nowMs) !== null || schedule.needsSearch(settings, nowMs);
     } catch (thrown) {
-      // An entry that cannot be read must not end the caller's pass over the other partitions.
+      // An unreadable entry must not stop the caller from checking the other partitions.
       this.logFailure(partition, thrown);
       return false;
     }
   }
 
-  /** Null where the partition is not compacted, or cannot be compacted here now. */
+  /**
+   * Returns the compaction settings, or null if the topic is not compacted or this broker cannot
+   * compact the partition now.
+   */
   private settingsOf(partition: ServedPartition): CompactionSettings | null {
-    const isAtRest = (this.restingUntil.get(partition) ?? 0) > this.options.clock.monotonicMs();
+    const isBackingOff = (this.backoffUntil.get(partition) ?? 0) > this.options.clock.monotonicMs();
     const { isLeader, diskFull } = partition.replica;
-    return isAtRest || !isLeader || diskFull ? null : partition.compaction();
+    return isBackingOff || !isLeader || diskFull ? null : partition.compaction();
   }
 
   private scheduleOf(partition: ServedPartition): CompactionSchedule {
@@ -110,7 +123,7 @@ export class Compaction {
   }
 
   private async drainQueue(): Promise<void> {
-    // The iterator of a Map also visits what is added during the loop.
+    // A Map's iterator also visits entries that are added during the loop.
     for (const [partition, queued] of this.queue) {
       this.queue.delete(partition);
       await this.compact(partition, queued).catch((thrown) => this.logFailure(partition, thrown));
@@ -120,13 +133,15 @@ export class Compaction {
 
   private logFailure({ label }: ServedPartition, thrown: unknown): void {
     const reason = toTrilogError(thrown).message;
-    this.options.logger.debug("could not compact", { partition: label, reason });
+    this.options.logger.debug("cannot compact a partition", { partition: label, reason });
   }
 
-  /** Plans again, because the partition may have changed while it waited in the queue. */
+  /**
+   * Runs a round if one is still due. The partition may have changed while it waited in the queue.
+   */
   private async compact(
     partition: ServedPartition,
-    queued: Omit<Looked, "settings">,
+    queued: Omit<RoundContext, "settings">,
   ): Promise<void> {
     const settings = this.settingsOf(partition);
     if (settings === null) return;
@@ -138,84 +153,103 @@ export class Compaction {
     if (plan !== null) await this.run(partition, { ...queued, settings }, plan);
   }
 
-  private async run(partition: ServedPartition, looked: Looked, plan: RoundPlan): Promise<void> {
+  private async run(
+    partition: ServedPartition,
+    context: RoundContext,
+    plan: RoundPlan,
+  ): Promise<void> {
     const { clock, logger, random } = this.options;
     const { replica } = partition;
-    const restFor = (ms: number) => this.restingUntil.set(partition, clock.monotonicMs() + ms);
-    // The level rises before a command, and a segment that is old enough ends before one.
-    if (replica.level < COMPACTED_SINCE || plan.rollsSegment) {
+    const backOff = (ms: number) => this.backoffUntil.set(partition, clock.monotonicMs() + ms);
+    // The `stamp` command changes no message. Appending any command raises the partition's feature
+    // level if possible, and rolls the active segment if that segment is old enough.
+    if (replica.level < COMPACTION_LEVEL || plan.rollsSegment) {
       await replica.propose(encodeCommand({ kind: "stamp" }));
     }
-    if (replica.level < COMPACTED_SINCE) return void restFor(REST_MS);
+    if (replica.level < COMPACTION_LEVEL) return void backOff(BACKOFF_MS);
     await replica.readBarrier();
-    if (isPinned(partition)) return void restFor(REST_MS);
+    if (isPinned(partition)) return void backOff(BACKOFF_MS);
     logger.debug("compacting", { partition: partition.label });
-    const dropped = await new Round(partition, looked, clock, random).run(plan);
-    if (dropped === null) return void restFor(Math.min(looked.settings.lagMs, REST_MS));
+    const dropped = await new CompactionPass(partition, context, clock, random).run(plan);
+    if (dropped === null) return void backOff(Math.min(context.settings.lagMs, BACKOFF_MS));
     this.totals.rounds += 1;
     this.totals.messages += dropped;
-    const { machine: { places } } = partition;
+    const { machine: { compactedBatches } } = partition;
     logger.info("compacted", {
       partition: partition.label,
-      before: places.judgedTo,
+      before: compactedBatches.firstDirtyOffset,
       dropped,
-      bytes: places.sizeBytes,
+      bytes: compactedBatches.sizeBytes,
     });
   }
 }
 
-/** One pass over a partition. */
-class Round {
+/** One round of compaction over one partition. */
+class CompactionPass {
   private readonly reader: CompactionReader;
   private readonly keys: KeyMap;
-  /** Messages from here on are not looked at: they are in the segment that is being written. */
+  /**
+   * The offset at which this round stops. Later messages are in the active segment or follow the
+   * start of an open transaction.
+   */
   private readonly end: number;
 
   constructor(
     private readonly partition: ServedPartition,
-    private readonly looked: Looked,
+    private readonly context: RoundContext,
     clock: Clock,
     random: Random,
   ) {
     const { machine } = partition;
-    const { places } = machine;
+    const { compactedBatches } = machine;
     this.reader = new CompactionReader(partition, clock);
-    const newest = activeSegment(partition);
-    // Messages behind the first open transaction may be aborted yet.
-    this.end = Math.min(Math.max(places.end, machine.offsetFrom(newest)), machine.stableOffset);
+    const activeSegmentIndex = activeSegment(partition);
+    // Messages after the start of the first open transaction may still be aborted.
+    this.end = Math.min(
+      Math.max(compactedBatches.end, machine.offsetFrom(activeSegmentIndex)),
+      machine.stableOffset,
+    );
     const secret = Uint32Array.from({ length: 4 }, () => random.below(2 ** 32));
-    this.keys = new KeyMap(secret, this.end - places.judgedTo);
+    this.keys = new KeyMap(secret, this.end - compactedBatches.firstDirtyOffset);
   }
 
-  /** How many messages were superseded; null: there was nothing to look at yet. */
+  /**
+   * Runs the round. Returns the number of removed messages, or null if there was nothing to compact
+   * yet.
+   */
   async run({ removesTombstones }: RoundPlan): Promise<number | null> {
     const { machine } = this.partition;
     const to = await this.readKeys();
     const first = machine.locate(machine.startOffset);
     if (first === null || to <= first.baseOffset) return null;
-    if (to <= machine.places.judgedTo && !removesTombstones) return null;
-    const { nowMs, retentionMs, settings } = this.looked;
+    if (to <= machine.compactedBatches.firstDirtyOffset && !removesTombstones) return null;
+    const { nowMs, retentionMs, settings } = this.context;
     const deletedTo = deleteHorizon(machine, settings, nowMs);
     const spanMs = retentionMs === 0 ? Infinity : retentionMs / SPANS_IN_RETENTION;
     const live = new LiveBatches((record) => this.isLive(record, deletedTo), spanMs);
     for await (const source of this.reader.sources(first.baseOffset, to)) {
-      const full = live.add(source);
-      if (full !== null) await this.place(full, null);
+      const completed = live.add(source);
+      if (completed !== null) await this.appendCompacted(completed, null);
     }
     const last = live.finish();
-    if (last !== null) await this.place(last, { deletedTo, dropped: live.dropped });
+    if (last !== null) await this.appendCompacted(last, { deletedTo, dropped: live.dropped });
     return live.dropped;
   }
 
-  /** Notes the last offset of each key that is new since the last round; returns up to where. */
+  /**
+   * Records the last offset of each key that was written since the previous round. Returns the
+   * offset up to which it has read.
+   */
   private async readKeys(): Promise<number> {
-    const { keys, looked: { nowMs, settings: { lagMs } } } = this;
-    const { judgedTo } = this.partition.machine.places;
-    const youngestMs = lagMs === 0 ? Infinity : (nowMs ?? -Infinity) - lagMs;
-    let to = judgedTo;
-    for await (const { batch, newestMs, isVoid } of this.reader.sources(judgedTo, this.end)) {
-      if (newestMs > youngestMs || !keys.hasRoomFor(readBatchHeader(batch).count)) break;
-      const records = isVoid ? [] : recordsAsStored(batch);
+    const { keys, context: { nowMs, settings: { lagMs } } } = this;
+    const { firstDirtyOffset } = this.partition.machine.compactedBatches;
+    const cutoffMs = lagMs === 0 ? Infinity : (nowMs ?? -Infinity) - lagMs;
+    let to = firstDirtyOffset;
+    for await (
+      const { batch, newestMs, wasAborted } of this.reader.sources(firstDirtyOffset, this.end)
+    ) {
+      if (newestMs > cutoffMs || !keys.hasCapacityFor(readBatchHeader(batch).count)) break;
+      const records = wasAborted ? [] : recordsAsStored(batch);
       for (const { key, offset } of records) if (key !== null) keys.set(key, offset);
       to = endOffsetOf(batch);
     }
@@ -227,8 +261,12 @@ class Round {
     return (value !== null || offset >= deletedTo) && this.keys.get(key) <= offset;
   }
 
-  private async place(placed: Placed, ended: CommandOf<"place">["ended"]): Promise<void> {
+  private async appendCompacted(
+    compacted: MergedBatch,
+    ended: CommandOf<"place">["ended"],
+  ): Promise<void> {
     this.reader.requireTerm();
-    await changeBounds(this.partition, { kind: "place", ...placed, ended });
+    // The `place` command replaces the source batches with the compacted batch.
+    await proposeBoundsCommand(this.partition, { kind: "place", ...compacted, ended });
   }
 }

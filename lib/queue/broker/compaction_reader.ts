@@ -1,17 +1,20 @@
-/** Reads a partition's batches in the order of their offsets, for compaction, without blocking. */
+/**
+ * This module reads a partition's batches in offset order for compaction. It yields to the event
+ * loop between reads.
+ */
 
-import { type Clock, giveWay } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
 import { decodeCommand, isBatch } from "../partition/commands.ts";
-import type { Source } from "../partition/live_batches.ts";
-import { holding, isAborted, stored, unwritten } from "./fetching.ts";
+import type { SourceBatch } from "../partition/live_batches.ts";
+import { batchWithOffset, entriesFromOffset, isAborted, notOnDiskError } from "./fetching.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** What is read of the log in one turn of the event loop. */
+/** The number of log bytes to read in one event-loop turn. */
 const READ_BYTES = 1024 * 1024;
 
-/** A reader is valid for the term in which it was created. */
+/** A reader is valid only during the Raft term in which it was created. */
 export class CompactionReader {
   private readonly term: number;
 
@@ -19,37 +22,46 @@ export class CompactionReader {
     this.term = partition.replica.raft.term;
   }
 
-  /** The batches that hold the offsets from `from` to before `to`. */
-  async *sources(from: number, to: number): AsyncGenerator<Source, void, undefined> {
+  /** Yields the batches that contain the offsets from `from` (inclusive) to `to` (exclusive). */
+  async *sources(from: number, to: number): AsyncGenerator<SourceBatch, void, undefined> {
     const { partition } = this;
     for (let next = from; next < to;) {
-      await giveWay(this.clock);
+      await yieldToEventLoop(this.clock);
       this.requireTerm();
-      const place = partition.machine.locate(next);
-      if (place === null || place.baseOffset >= to) return;
-      const entries = partition.replica.readCommitted(place.index, READ_BYTES);
-      if (entries[0]?.index !== place.index) throw unwritten(partition, "compact", next);
-      for (const [entry, { baseOffset, count }] of holding(partition, entries, next)) {
+      const location = partition.machine.locate(next);
+      if (location === null || location.baseOffset >= to) return;
+      const entries = partition.replica.readCommitted(location.index, READ_BYTES);
+      if (entries[0]?.index !== location.index) throw notOnDiskError(partition, "compact", next);
+      for (const [entry, { baseOffset, count }] of entriesFromOffset(partition, entries, next)) {
         if (baseOffset >= to) return;
         next = baseOffset + count;
-        // A view would keep all that was read with it.
-        const batch = stored(entry, baseOffset).slice();
-        const isVoid = isAborted(partition.machine, batch);
-        yield { batch, newestMs: newestIn(entry), isVoid };
+        // The batch is copied, because a view would keep the whole read buffer in memory.
+        const batch = batchWithOffset(entry, baseOffset).slice();
+        const wasAborted = isAborted(partition.machine, batch);
+        yield { batch, newestMs: newestAppendTimeMs(entry), wasAborted };
       }
     }
   }
 
-  /** Throws `not_leader` after an election, because another leader may have compacted meanwhile. */
+  /**
+   * Throws `not_leader` if the term has changed, because another leader may have compacted the
+   * partition meanwhile.
+   */
   requireTerm(): void {
     const { label } = this.partition;
     if (this.partition.leadsIn(this.term)) return;
-    throw new TrilogError("not_leader", `Cannot compact ${label}: its leader has changed`);
+    throw new TrilogError(
+      "not_leader",
+      `Cannot compact ${label}: the partition's leader has changed`,
+    );
   }
 }
 
-/** The stamp of an entry's newest message when that was first in the log. */
-function newestIn({ data, timeMs }: Entry): number {
+/**
+ * Returns the original log append time of the newest message in an entry. A `place` command holds a
+ * compacted batch, whose messages are older than the entry.
+ */
+function newestAppendTimeMs({ data, timeMs }: Entry): number {
   const command = isBatch(data) ? null : decodeCommand(data);
   return command?.kind === "place" ? command.newestMs : timeMs;
 }

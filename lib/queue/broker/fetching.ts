@@ -1,7 +1,8 @@
 /**
- * Hands out committed batches as they lie in the log, with offset and epoch patched in.
- * A fetch that finds too little waits for more without costing anything until it arrives. That of a
- * Kafka client names several partitions.
+ * This module serves fetch requests. It returns committed batches as they are stored in the log,
+ * and fills in only their base offset and leader epoch. A fetch that finds fewer bytes than it
+ * requires waits for more messages, and uses no CPU time while it waits. A fetch from a Kafka
+ * client can cover several partitions.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
@@ -9,40 +10,46 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
 import {
+  clearTransactional,
   emptyBatch,
   isTransactional,
-  makePlain,
   patchBaseOffset,
   readBatchHeader,
 } from "../batch/batch_header.ts";
-import { endOffsetOf, mostRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
+import { endOffsetOf, maxRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
 import { batchIn } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import type { Location } from "../partition/offset_index.ts";
-import type { FetchAnswer, FetchRequest } from "../protocol/mod.ts";
+import type { FetchRequest, FetchResponse } from "../protocol/mod.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** Fetches that wait at the same time in one broker; more are refused. */
-const MOST_WAITING = 16_384;
-/** Longest wait for one request. */
-const LONGEST_WAIT_MS = 60_000;
-/** Most bytes of batches in one answer: with one more batch it still fits a frame. */
-const MOST_BYTES = limits.peerFrameBytes / 2;
+/** The maximum number of fetches that may wait in one broker. Further ones are refused. */
+const MAX_WAITING = 16_384;
+/** The maximum time for which one fetch waits. */
+const MAX_WAIT_MS = 60_000;
+/**
+ * The maximum size of the batches in one response. The response still fits into a frame if it
+ * exceeds this by one batch.
+ */
+const MAX_RESPONSE_BYTES = limits.peerFrameBytes / 2;
 
-interface Wish extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
-  /** Asked for only if the fetch has to wait; it ends the wait. */
+interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
+  /** Returns the signal that cancels the wait. It is called only if the fetch has to wait. */
   readonly signal: () => AbortSignal;
-  /** Without it a partition is passed over while its leader may not show what it has. */
+  /**
+   * Runs after each wait, and may wait for a read barrier. If it is omitted, the fetch skips any
+   * partition whose leader is not yet allowed to serve reads.
+   */
   readonly afterWait?: () => Promise<unknown> | null;
 }
 
-export class Fetching {
-  /** Fetches that wait for messages. */
+export class FetchService {
+  /** The number of fetches that are waiting for messages. */
   waiting = 0;
   private readonly budget: TurnBudget;
 
-  constructor(private readonly clock: Clock, private readonly mostWaiting: number = MOST_WAITING) {
+  constructor(private readonly clock: Clock, private readonly maxWaiting: number = MAX_WAITING) {
     this.budget = new TurnBudget(clock);
   }
 
@@ -50,202 +57,250 @@ export class Fetching {
     partition: ServedPartition,
     request: FetchRequest,
     signal: () => AbortSignal,
-  ): Promise<FetchAnswer> {
+  ): Promise<FetchResponse> {
     const { replica, machine } = partition;
-    const isNew = mayLag(partition, request.offset);
-    if (isNew || request.isolation === "linearizable") {
+    const needsBarrier = needsReadBarrier(partition, request.offset);
+    if (needsBarrier || request.isolation === "linearizable") {
       await replica.readBarrier();
     }
-    const gathering = new Gathering(partition, request.offset, request.maxBytes);
-    // It may have been elected again during a wait.
-    const afterWait = () => mayLag(partition, request.offset) ? replica.readBarrier() : null;
-    await this.gather([gathering], { ...request, maxBytes: gathering.maxBytes, signal, afterWait });
-    if (gathering.failure !== null) throw gathering.failure;
-    // More may have come since the last look. Nothing in the answer means that there is nothing.
-    if (gathering.bytes === 0) {
-      gathering.readOn();
-      this.budget.take(gathering.bytes);
+    const reader = new BatchReader(partition, request.offset, request.maxBytes);
+    // The replica may have lost and regained the leadership during a wait.
+    const afterWait = () =>
+      needsReadBarrier(partition, request.offset) ? replica.readBarrier() : null;
+    await this.readUntilEnough([reader], {
+      ...request,
+      maxBytes: reader.maxBytes,
+      signal,
+      afterWait,
+    });
+    if (reader.failure !== null) throw reader.failure;
+    // More messages may have arrived since the last read. They must be included, because a client
+    // takes an empty response to mean that the partition has no further messages.
+    if (reader.bytes === 0) {
+      reader.readAvailable();
+      this.budget.charge(reader.bytes);
     }
-    if (gathering.bytes === 0 && gathering.hasMore && machine.locate(request.offset) !== null) {
-      throw unwritten(partition, "fetch from", request.offset);
+    if (reader.bytes === 0 && reader.hasMore && machine.locate(request.offset) !== null) {
+      throw notOnDiskError(partition, "fetch from", request.offset);
     }
     const { startOffset } = partition;
-    // A reader may be beyond: one of all messages, or one who found the end before a transaction began.
-    const endOffset = Math.max(gathering.end, request.offset);
-    // Clients of the first releases know no transactions, and no other one needs to hear of them.
-    return { batches: gathering.batches.map(makePlain), startOffset, endOffset };
+    // The end offset in the response is never below the requested offset. The requested offset can
+    // be beyond the last stable offset if the client reads uncommitted messages, or looked up the
+    // end offset before a transaction began.
+    const endOffset = Math.max(reader.end, request.offset);
+    // The transactional flag is cleared, because clients of the first releases do not support it
+    // and newer clients do not need it.
+    return { batches: reader.batches.map(clearTransactional), startOffset, endOffset };
   }
 
-  /** Reads until there are `minBytes` in all, a partition has failed, or the time is over. */
-  async gather(all: readonly Gathering[], wish: Wish): Promise<void> {
+  /**
+   * Reads until the partitions have `minBytes` in total, one of them fails, or the wait times out.
+   */
+  async readUntilEnough(readers: readonly BatchReader[], fetchLimits: FetchLimits): Promise<void> {
     const { clock, budget } = this;
-    const endMs = clock.monotonicMs() + Math.min(wish.maxWaitMs, LONGEST_WAIT_MS);
-    let waits = false;
+    const endMs = clock.monotonicMs() + Math.min(fetchLimits.maxWaitMs, MAX_WAIT_MS);
+    let isWaiting = false;
     try {
       for (;;) {
-        // A message may wake thousands.
-        if (budget.isSpent) await this.waitForRoom(wish);
-        if (!waits) all.forEach((one) => one.attempt(() => one.requireInRange()));
-        const isEnough = this.readOn(all, wish) >= Math.min(wish.minBytes, wish.maxBytes);
-        const hasFailed = all.some(({ failure }) => failure !== null);
+        // One new message may wake thousands of fetches, so the work per event-loop turn is
+        // limited.
+        if (budget.isExhausted) await this.waitForBudget(fetchLimits);
+        if (!isWaiting) readers.forEach((reader) => reader.attempt(() => reader.requireInRange()));
+        const isEnough = this.readAvailable(readers, fetchLimits) >=
+          Math.min(fetchLimits.minBytes, fetchLimits.maxBytes);
+        const hasFailed = readers.some(({ failure }) => failure !== null);
         const leftMs = endMs - clock.monotonicMs();
-        if (isEnough || hasFailed || leftMs <= 0 || wish.signal().aborted) break;
-        if (!waits) this.takePlace(all);
-        waits = true;
-        await waitForMore(clock, all, leftMs, wish.signal());
-        await wish.afterWait?.();
+        if (isEnough || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) break;
+        if (!isWaiting) this.registerWaiter(readers);
+        isWaiting = true;
+        await waitForMore(clock, readers, leftMs, fetchLimits.signal());
+        await fetchLimits.afterWait?.();
       }
     } finally {
-      if (waits) this.waiting -= 1;
+      if (isWaiting) this.waiting -= 1;
     }
-    const released = all.filter(({ isReleased }) => isReleased);
-    for (const one of released) one.attempt(() => one.restart());
-    if (released.length > 0) this.readOn(all, wish);
+    const discarded = readers.filter(({ hasDiscardedBatches }) => hasDiscardedBatches);
+    for (const reader of discarded) reader.attempt(() => reader.restart());
+    if (discarded.length > 0) this.readAvailable(readers, fetchLimits);
   }
 
-  /** Takes in what there is now; returns the bytes of all partitions. */
-  private readOn(all: readonly Gathering[], { maxBytes }: Wish): number {
+  /** Reads the batches that are available now. Returns the total bytes found in all partitions. */
+  private readAvailable(readers: readonly BatchReader[], { maxBytes }: FetchLimits): number {
     let bytes = 0;
-    for (const one of all) {
-      one.attempt(() => {
-        one.partition.requireLeader("fetch from");
-        if (bytes < maxBytes && one.partition.replica.divergence.mayShow) one.readOn();
-        bytes += one.bytes;
+    for (const reader of readers) {
+      reader.attempt(() => {
+        reader.partition.requireLeader("fetch from");
+        if (bytes < maxBytes && reader.partition.replica.divergence.mayExposeState) {
+          reader.readAvailable();
+        }
+        bytes += reader.bytes;
       });
     }
-    this.budget.take(bytes);
+    this.budget.charge(bytes);
     return bytes;
   }
 
-  private async waitForRoom({ signal, afterWait }: Wish): Promise<void> {
-    await this.budget.room();
-    if (signal().aborted) throw new TrilogError("cancelled", "Cannot fetch: the caller has gone");
+  private async waitForBudget({ signal, afterWait }: FetchLimits): Promise<void> {
+    await this.budget.waitForCapacity();
+    if (signal().aborted) {
+      throw new TrilogError("cancelled", "Cannot fetch: the caller has cancelled the request");
+    }
     await afterWait?.();
   }
 
-  private takePlace([first]: readonly Gathering[]): void {
-    if (this.waiting >= this.mostWaiting) {
-      const state = "too many others wait for messages";
-      throw new TrilogError("overloaded", `Cannot fetch from ${first.partition.label}: ${state}`);
+  private registerWaiter([first]: readonly BatchReader[]): void {
+    if (this.waiting >= this.maxWaiting) {
+      const reason = "too many other fetches are waiting for messages";
+      throw new TrilogError("overloaded", `Cannot fetch from ${first.partition.label}: ${reason}`);
     }
     this.waiting += 1;
   }
 }
 
 /**
- * Whether a fetch needs a read barrier first; throws `not_leader`. The commit index of a new leader may
- * still be below that of its predecessor: a client would get too low an end, or start again because its
- * offset is beyond it.
+ * Returns whether a fetch needs a read barrier first. Throws `not_leader` on a follower. The commit
+ * index of a new leader may still be lower than that of the previous leader. Without the barrier, a
+ * client could get an end offset that is too low, or reset its position because its offset appears
+ * to be out of range.
  */
-export function mayLag(partition: ServedPartition, offset: number): boolean {
+export function needsReadBarrier(partition: ServedPartition, offset: number): boolean {
   partition.requireLeader("fetch from");
   partition.requireOpen("fetch from");
-  return offset > partition.machine.endOffset || !partition.replica.divergence.mayShow;
+  return offset > partition.machine.endOffset || !partition.replica.divergence.mayExposeState;
 }
 
-/** Resolves when one of the partitions has grown or changed its leader, or the time is over. */
+/**
+ * Resolves when one of the partitions has new messages or a new leader, or when the wait times out.
+ */
 async function waitForMore(
   clock: Clock,
-  all: readonly Gathering[],
-  longestMs: number,
+  readers: readonly BatchReader[],
+  timeoutMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  if (all.length === 0) return await sleep(clock, longestMs);
-  const woken = all.length === 1 ? null : new AbortController();
+  if (readers.length === 0) return await sleep(clock, timeoutMs);
+  const woken = readers.length === 1 ? null : new AbortController();
   const end = woken === null ? signal : AbortSignal.any([signal, woken.signal]);
-  for (const one of all) one.release();
-  await Promise.race(all.map((one) => one.partition.waitUntil(() => one.hasMore, longestMs, end)));
+  for (const reader of readers) reader.discardBatches();
+  await Promise.race(
+    readers.map((reader) => reader.partition.waitUntil(() => reader.hasMore, timeoutMs, end)),
+  );
   woken?.abort();
 }
 
-/** `committed`: up to the first open transaction, without aborted messages. */
-export type Reads = "committed" | "all";
+/**
+ * The isolation level of a read. `committed` stops at the first open transaction and omits aborted
+ * messages.
+ */
+export type Isolation = "committed" | "all";
 
-/** Where a partition ends for readers of a kind. */
-export function endFor({ machine }: Pick<ServedPartition, "machine">, reads: Reads): number {
-  return reads === "all" ? machine.endOffset : machine.stableOffset;
+/** Returns the end offset of a partition for the given isolation level. */
+export function endOffsetFor(
+  { machine }: Pick<ServedPartition, "machine">,
+  isolation: Isolation,
+): number {
+  return isolation === "all" ? machine.endOffset : machine.stableOffset;
 }
 
-/** Batches from an offset on. */
-export class Gathering {
+/** Reads and collects the batches of one partition, starting at an offset. */
+export class BatchReader {
   readonly batches: Uint8Array[] = [];
-  /** Of all batches that were found, those that are released included. */
+  /**
+   * The total size of the batches found so far, including those that {@link discardBatches} has discarded.
+   */
   bytes = 0;
-  /** Where reading goes on. */
+  /** The offset at which the next read starts. */
   nextOffset: number;
   readonly maxBytes: number;
-  isReleased = false;
-  /** Why a fetch cannot go on here; null: it can. */
+  hasDiscardedBatches = false;
+  /** The error that ended the fetch from this partition, or null if there was none. */
   failure: unknown = null;
 
   constructor(
     readonly partition: ServedPartition,
     private readonly offset: number,
     maxBytes: number,
-    private readonly reads: Reads = "committed",
+    private readonly isolation: Isolation = "committed",
   ) {
     this.nextOffset = offset;
-    this.maxBytes = Math.min(maxBytes, MOST_BYTES);
+    this.maxBytes = Math.min(maxBytes, MAX_RESPONSE_BYTES);
   }
 
   get end(): number {
-    return endFor(this.partition, this.reads);
+    return endOffsetFor(this.partition, this.isolation);
   }
 
   get hasMore(): boolean {
     return this.nextOffset < this.end;
   }
 
-  /** Forgets the batches: thousands of fetches may wait for more, each with some megabytes. */
-  release(): void {
+  /**
+   * Discards the collected batches before a wait. Thousands of fetches may be waiting, and each
+   * could otherwise hold several megabytes.
+   */
+  discardBatches(): void {
     if (this.bytes === 0) return;
     this.batches.length = 0;
-    this.isReleased = true;
+    this.hasDiscardedBatches = true;
   }
 
-  /** Released batches are to be read again; throws where they are not kept any more. */
+  /**
+   * Resets the reader so that it reads the discarded batches again. Throws if retention has deleted
+   * them.
+   */
   restart(): void {
     this.requireInRange();
-    this.isReleased = false;
+    this.hasDiscardedBatches = false;
     this.batches.length = this.bytes = 0;
     this.nextOffset = this.offset;
   }
 
-  /** Throws `offset_out_of_range` for what lies before the first message or beyond the end. */
+  /**
+   * Throws `offset_out_of_range` if the requested offset is before the start offset or after the
+   * end offset.
+   */
   requireInRange(): void {
     const { offset, partition: { label, startOffset, machine: { endOffset } } } = this;
     if (offset >= startOffset && offset <= endOffset) return;
     throw new TrilogError(
       "offset_out_of_range",
-      `Cannot fetch from ${label} at offset ${offset}: it goes from ${startOffset} to ${endOffset}`,
+      `Cannot fetch from ${label} at offset ${offset}: the valid offsets are ` +
+        `${startOffset} to ${endOffset}`,
     );
   }
 
-  /** A failure of one partition leaves the others of a fetch alone. */
-  attempt(act: () => void): void {
+  /**
+   * Runs `action` and records its error, so that a failure in one partition does not affect the other
+   * partitions of the fetch.
+   */
+  attempt(action: () => void): void {
     try {
-      if (this.failure === null) act();
+      if (this.failure === null) action();
     } catch (thrown) {
       this.failure = thrown;
     }
   }
 
   /**
-   * Takes in what there is, at least one batch, however large, then up to `maxBytes`. Entries that
-   * were committed by others while this disk had no room for them are not there to be read yet.
+   * Reads the available batches up to `maxBytes`, but always at least one batch of any size. Other
+   * replicas may have committed entries while this broker's disk was full. Such entries cannot be
+   * read until this broker has stored them.
    */
-  readOn(): void {
+  readAvailable(): void {
     const { machine } = this.partition;
     while (this.hasMore && (this.bytes < this.maxBytes || this.bytes === 0)) {
-      const place = machine.locate(this.nextOffset);
-      if (place === null) return;
-      const room = Math.max(0, this.maxBytes - this.bytes);
-      const entries = this.read(place.index, room);
-      if (entries.length === 0 || !this.take(entries)) return;
+      const location = machine.locate(this.nextOffset);
+      if (location === null) return;
+      const remainingBytes = Math.max(0, this.maxBytes - this.bytes);
+      const entries = this.read(location.index, remainingBytes);
+      if (entries.length === 0 || !this.addBatches(entries)) return;
     }
   }
 
-  /** Entries that have rotted keep no reader from those before them. */
+  /**
+   * Reads log entries. A corrupt entry does not fail the fetch if batches before it have already
+   * been read.
+   */
   private read(index: number, maxBytes: number): readonly Entry[] {
     try {
       return this.partition.replica.readCommitted(index, maxBytes);
@@ -255,17 +310,21 @@ export class Gathering {
     }
   }
 
-  /** False when there is no room for more. */
-  private take(entries: readonly Entry[]): boolean {
-    const held = [...holding(this.partition, entries, this.nextOffset)];
-    const heldBytes = held.reduce((sum, [{ data }]) => sum + data.length, 0);
-    for (const [entry, { baseOffset, count }] of held) {
+  /**
+   * Adds the batches in `entries`. Returns false if the size limit or the end offset has been
+   * reached.
+   */
+  private addBatches(entries: readonly Entry[]): boolean {
+    const located = [...entriesFromOffset(this.partition, entries, this.nextOffset)];
+    const locatedBytes = located.reduce((sum, [{ data }]) => sum + data.length, 0);
+    for (const [entry, { baseOffset, count }] of located) {
       const full = this.bytes > 0 && this.bytes + entry.data.length > this.maxBytes;
       if (full || !this.hasMore) return false;
-      const view = stored(entry, baseOffset);
-      // A view keeps all that was read with it, of which a compacted log may need little.
-      const batch = view.buffer.byteLength > 2 * heldBytes ? view.slice() : view;
-      const read = this.reads === "all" ? batch : withoutAborted(this.partition, batch);
+      const view = batchWithOffset(entry, baseOffset);
+      // A view keeps the whole read buffer in memory. In a compacted log most of that buffer may be
+      // obsolete, so the batch is copied then.
+      const batch = view.buffer.byteLength > 2 * locatedBytes ? view.slice() : view;
+      const read = this.isolation === "all" ? batch : withoutAborted(this.partition, batch);
       this.batches.push(read);
       this.bytes += read.length;
       this.nextOffset = baseOffset + count;
@@ -274,71 +333,85 @@ export class Gathering {
   }
 }
 
-/** The batch that holds `offset`, or the first behind it; undefined where this disk has none. */
+/**
+ * Returns the batch that contains `offset`, or else the next batch. Returns undefined if neither is
+ * on this broker's disk.
+ */
 export function batchAt(
   partition: ServedPartition,
   offset: number,
-  reads?: Reads,
+  isolation?: Isolation,
 ): Uint8Array | undefined {
-  const gathering = new Gathering(partition, offset, 1, reads);
-  gathering.readOn();
-  return gathering.batches[0];
+  const reader = new BatchReader(partition, offset, 1, isolation);
+  reader.readAvailable();
+  return reader.batches[0];
 }
 
 /**
- * Those of `entries` that hold the offsets from `offset` on, in order, with their places. A compaction has
- * appended batches again between newer ones.
+ * Yields the entries that contain the offsets from `offset` on, in offset order, with their
+ * locations. Other entries are skipped, because compaction appends old batches again between newer
+ * ones.
  */
-export function* holding(
+export function* entriesFromOffset(
   { machine }: Pick<ServedPartition, "machine">,
   entries: readonly Entry[],
   offset: number,
 ): Generator<readonly [Entry, Location], void, undefined> {
-  let place = machine.locate(offset);
+  let location = machine.locate(offset);
   for (const entry of entries) {
-    if (place?.index !== entry.index) continue;
-    yield [entry, place];
-    place = machine.locate(place.baseOffset + place.count);
+    if (location?.index !== entry.index) continue;
+    yield [entry, location];
+    location = machine.locate(location.baseOffset + location.count);
   }
 }
 
-/** A batch as consumers see it. Changes the entry, which was read for this caller alone. */
-export function stored(entry: Entry, baseOffset: number): Uint8Array {
+/**
+ * Returns an entry's batch with its base offset and leader epoch filled in. This modifies the
+ * entry, so the caller must own its buffer.
+ */
+export function batchWithOffset(entry: Entry, baseOffset: number): Uint8Array {
   const batch = batchIn(entry.data);
   patchBaseOffset(batch, baseOffset, entry.term);
   return batch;
 }
 
-/** A batch with its offset, or an empty one in its place where its transaction was aborted. */
+/** Returns the batch, or an empty batch with the same offsets if its transaction was aborted. */
 function withoutAborted({ machine }: ServedPartition, batch: Uint8Array): Uint8Array {
   if (!isAborted(machine, batch)) return batch;
   const { baseOffset, offsets, leaderEpoch } = readBatchHeader(batch);
   return emptyBatch(baseOffset, baseOffset + offsets, leaderEpoch);
 }
 
-/** Whether a batch, with its offset, belongs to an aborted transaction. */
+/** Returns whether a batch belongs to an aborted transaction. Its base offset must be filled in. */
 export function isAborted({ transactions }: PartitionMachine, batch: Uint8Array): boolean {
   return isTransactional(batch) && transactions.isAborted(readBatchHeader(batch));
 }
 
 /**
- * The offset of the first committed message from `offset` on, or the end of these: compactions and aborted
- * transactions leave offsets out.
+ * Returns the offset of the first committed message at or after `offset`, or the last stable offset
+ * if there is none. Compaction and aborted transactions leave offsets without a message.
  */
 export function firstMessageFrom(partition: ServedPartition, offset: number): number {
   const { machine } = partition;
   for (let next = offset; next < machine.stableOffset;) {
     const batch = batchAt(partition, next);
-    if (batch === undefined) throw unwritten(partition, "read", next);
-    partition.budget.take(mostRecordBytes(batch));
+    if (batch === undefined) throw notOnDiskError(partition, "read", next);
+    partition.budget.charge(maxRecordBytes(batch));
     for (const record of recordsAsStored(batch)) if (record.offset >= next) return record.offset;
     next = endOffsetOf(batch);
   }
   return Math.max(offset, machine.stableOffset);
 }
 
-/** Others have committed messages for which this disk has no room yet. */
-export function unwritten({ label }: ServedPartition, act: string, offset: number): TrilogError {
-  const state = `the messages from offset ${offset} on are not on this disk yet`;
-  return new TrilogError("unavailable", `Cannot ${act} ${label}: ${state}`);
+/**
+ * Returns the error for messages that other replicas have committed, but that this broker could not
+ * store yet because its disk was full.
+ */
+export function notOnDiskError(
+  { label }: ServedPartition,
+  action: string,
+  offset: number,
+): TrilogError {
+  const reason = `the messages from offset ${offset} on are not on this disk yet`;
+  return new TrilogError("unavailable", `Cannot ${action} ${label}: ${reason}`);
 }

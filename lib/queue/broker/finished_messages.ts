@@ -1,53 +1,67 @@
 /**
- * Topics that keep messages until they are done: a segment goes once every group has finished it, and
- * at least one has. A home of groups that does not answer keeps it.
+ * This module deletes finished messages from topics that were created with `--until-done`. A
+ * consumer group has finished a message when it has committed a later offset, and a work group has
+ * finished a message when its job is no longer open. A segment is deleted when at least one group
+ * consumes the partition and every such group has finished all messages in the segment. Nothing is
+ * deleted while any coordinator is unreachable.
  */
 
-import { Chores } from "../../base/chores.ts";
+import { BackgroundTasks } from "../../base/background_tasks.ts";
 import type { Logger } from "../../base/logger.ts";
 import { encodeCommand } from "../partition/commands.ts";
 import { isPinned } from "./backup_pins.ts";
-import type { Positions } from "./positions.ts";
-import { drops, segmentsOf } from "./retention.ts";
+import type { CommittedOffsets } from "./committed_offsets.ts";
+import { isTrimWorthwhile, segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** Segments are as small as if the log were limited to this. */
+/**
+ * The size limit that is assumed for a topic without one when the size of its segments is chosen.
+ * Small segments allow finished messages to be deleted in small steps.
+ */
 const RETAINED_BYTES = 32 * 1024 * 1024;
 
 export class FinishedMessages {
-  private readonly asking: Chores;
+  private readonly tasks: BackgroundTasks;
 
   constructor(
-    private readonly positions: Pick<Positions, "finishedIn">,
+    private readonly committedOffsets: Pick<CommittedOffsets, "finishedIn">,
     private readonly logger: Logger,
   ) {
-    this.asking = new Chores(logger, "could not drop finished messages");
+    this.tasks = new BackgroundTasks(logger, "cannot delete finished messages");
   }
 
-  /** Looks after one partition of such a topic, after its retention. */
-  lookAfter(partition: ServedPartition): void {
+  /**
+   * Starts deleting the finished messages of a partition. Call it after retention has been applied.
+   */
+  maintain(partition: ServedPartition): void {
     const { replica, machine } = partition;
     replica.store.segmentSize.retainedBytes ||= RETAINED_BYTES;
-    // What a compaction has appended again is the state of a table: nobody is done with it.
-    const mayDrop = replica.isLeader && machine.places.isEmpty && endsOf(partition).length > 0;
-    if (mayDrop) this.asking.begin(() => this.drop(partition), partition);
+    // Compacted messages represent the current state of a table, so they never count as finished.
+    const mayDrop = replica.isLeader && machine.compactedBatches.isEmpty &&
+      trimCandidates(partition).length > 0;
+    if (mayDrop) this.tasks.start(() => this.drop(partition), partition);
   }
 
   private async drop(partition: ServedPartition): Promise<void> {
-    const finished = await this.positions.finishedIn(partition) ?? 0;
-    const index = endsOf(partition).findLast((first) =>
+    const finished = await this.committedOffsets.finishedIn(partition) ?? 0;
+    const index = trimCandidates(partition).findLast((first) =>
       partition.machine.offsetFrom(first) <= finished
     );
     if (index === undefined || isPinned(partition)) return;
     const before = partition.machine.offsetFrom(index);
-    this.logger.info("dropping finished messages", { partition: partition.label, before });
+    this.logger.info("deleting finished messages", { partition: partition.label, before });
     await partition.replica.propose(encodeCommand({ kind: "trim", index }));
   }
 }
 
-/** Entries that the log could begin at, with fewer messages than now. */
-function endsOf(partition: ServedPartition): number[] {
+/**
+ * Returns the log indexes at which the log could start after a `trim` command. Indexes at which too
+ * little would be deleted are omitted.
+ */
+function trimCandidates(partition: ServedPartition): number[] {
   return segmentsOf(partition).slice(1)
-    .filter(({ first, stampBeforeMs }) => stampBeforeMs !== null && drops(partition, first))
+    .filter(({ first, previousAppendMs }) =>
+      previousAppendMs !== null && isTrimWorthwhile(partition, first)
+    )
     .map(({ first }) => first);
 }

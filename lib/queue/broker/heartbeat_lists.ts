@@ -1,61 +1,70 @@
 /**
- * PURE. What a broker leads and hosts, as its heartbeats say it: only what has changed, where the
- * leading manager has the heartbeat before. In a large cluster most partitions rest, and the lists of
- * all would be most of the managers' work.
+ * PURE. This module makes a broker's heartbeats incremental. A heartbeat lists the replicas that
+ * the broker hosts and the partitions that it leads. If the leading manager has received the
+ * previous heartbeat, the next one lists only the changes. In a large cluster most partitions are
+ * idle, and processing complete lists would be most of the managers' work.
  */
 
 import type { HeartbeatBrokerRequest } from "../protocol/mod.ts";
 
-export type Lists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
-type Listed = Lists["led"][number] | Lists["hosted"][number];
+export type ReplicaLists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
+type Listed = ReplicaLists["led"][number] | ReplicaLists["hosted"][number];
 
-/** One of the lists as it was last said. */
-interface Said<Item> {
+/** One of the lists as it was last reported. */
+interface Reported<Item> {
   readonly items: readonly Item[];
   readonly byGroup: ReadonlyMap<string, Item>;
 }
 
-const NOTHING = { items: [], byGroup: new Map() } as const;
+const EMPTY_LIST = { items: [], byGroup: new Map() } as const;
 
 export class HeartbeatLists {
-  private led: Said<Lists["led"][number]> = NOTHING;
-  private hosted: Said<Lists["hosted"][number]> = NOTHING;
-  private whole = true;
+  private led: Reported<ReplicaLists["led"][number]> = EMPTY_LIST;
+  private hosted: Reported<ReplicaLists["hosted"][number]> = EMPTY_LIST;
+  private sendsAll = true;
 
-  /** `number`: higher than all numbers of this broker's earlier processes. */
-  constructor(private number: number) {}
+  /**
+   * `sequence` is the initial heartbeat sequence number. It must be higher than all numbers that
+   * earlier processes of this broker have used.
+   */
+  constructor(private sequence: number) {}
 
-  /** The leading manager lacks what was said before: it is told everything. */
-  startAnew(): void {
-    this.whole = true;
+  /**
+   * Makes the next heartbeat contain the complete lists, because the leading manager has not
+   * received the previous heartbeat.
+   */
+  resendAll(): void {
+    this.sendsAll = true;
   }
 
-  next(now: Lists): Lists & Pick<HeartbeatBrokerRequest, "news"> {
-    const led = compare(this.whole ? NOTHING : this.led, now.led);
-    const hosted = compare(this.whole ? NOTHING : this.hosted, now.hosted);
-    const after = this.whole ? 0 : this.number;
-    this.number += 1;
+  next(current: ReplicaLists): ReplicaLists & Pick<HeartbeatBrokerRequest, "updates"> {
+    const led = compare(this.sendsAll ? EMPTY_LIST : this.led, current.led);
+    const hosted = compare(this.sendsAll ? EMPTY_LIST : this.hosted, current.hosted);
+    const after = this.sendsAll ? 0 : this.sequence;
+    this.sequence += 1;
     this.led = led.now;
     this.hosted = hosted.now;
-    this.whole = false;
-    const news = { number: this.number, after, gone: hosted.gone, ledNoMore: led.gone };
-    return { led: led.changed, hosted: hosted.changed, news };
+    this.sendsAll = false;
+    const updates = { number: this.sequence, after, gone: hosted.gone, noLongerLed: led.gone };
+    return { led: led.changed, hosted: hosted.changed, updates };
   }
 }
 
-function compare<Item extends Listed>(before: Said<Item>, items: readonly Item[]) {
+function compare<Item extends Listed>(before: Reported<Item>, items: readonly Item[]) {
   if (before.items === items) return { now: before, changed: [], gone: [] };
-  const byGroup = new Map(items.map((item) => [item.groupId, item]));
-  const changed = items.filter((item) => !isSame(before.byGroup.get(item.groupId), item));
-  const gone = [...before.byGroup.keys()].filter((groupId) => !byGroup.has(groupId));
+  const byGroup = new Map(items.map((item) => [item.raftGroupId, item]));
+  const changed = items.filter((item) => !isSame(before.byGroup.get(item.raftGroupId), item));
+  const gone = [...before.byGroup.keys()].filter((raftGroupId) => !byGroup.has(raftGroupId));
   return { now: { items, byGroup }, changed, gone };
 }
 
-function isSame<Item extends Listed>(before: Item | undefined, now: Item): boolean {
-  if (before === undefined || before === now) return before === now;
-  return (Object.keys(now) as (keyof Item)[]).every((field) => {
-    const [old, present] = [before[field], now[field]];
-    return old === present || Array.isArray(old) && Array.isArray(present) &&
-        old.length === present.length && old.every((value, at) => value === present[at]);
+function isSame<Item extends Listed>(before: Item | undefined, current: Item): boolean {
+  if (before === undefined || before === current) return before === current;
+  return (Object.keys(current) as (keyof Item)[]).every((field) => {
+    const [oldValue, newValue] = [before[field], current[field]];
+    return oldValue === newValue || Array.isArray(oldValue) && Array.isArray(newValue) &&
+        oldValue.length === newValue.length && oldValue.every((value, at) =>
+          value === newValue[at]
+        );
   });
 }

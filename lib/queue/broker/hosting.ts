@@ -1,13 +1,19 @@
 /**
- * The replicas on a broker's disk: found at the start and opened at once (their groups may need
- * their votes before any manager answers), made, quarantined and removed. What is to be done is
- * decided elsewhere (`reconcile.ts`); here it is done so that a crash at any moment leaves nothing
- * that could do harm. `hosting_notes.ts` has the states and the crash windows.
+ * This module creates, opens, quarantines and removes the replicas on a broker's disk.
+ * `reconcile.ts` decides what to do, and this module does it in an order that is safe if the
+ * process crashes at any point. At startup all replicas are opened immediately, because their Raft
+ * groups may need their votes before any manager is reachable.
  *
- * The identity file names every group whose replica may have taken part. A replica is named after
- * its files are durable and before it starts; it is no longer named before its files go. So a
- * directory that is named and missing is damage, and one that is not named never took part, or does
- * so no more.
+ * Each replica has a manifest, a small file that records its Raft group and its state. A replica
+ * with a corrupt log is "quarantined", which means that it stays closed until it is rebuilt. Files
+ * that are "set aside" are moved to a directory where an operator can inspect them.
+ * `replica_manifest.ts` describes the states and the outcome of each crash.
+ *
+ * The identity file of the data directory lists every Raft group in which a replica of this broker
+ * may have participated. A replica is added to the list after its files are durable and before it
+ * starts. It is removed from the list before its files are deleted. A listed directory that is
+ * missing therefore indicates damage, and an unlisted directory belongs to a replica that has never
+ * participated or no longer does.
  */
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -15,15 +21,18 @@ import type { LogFields } from "../../base/logger.ts";
 import type { LogId, Membership } from "../../consensus/raft/types.ts";
 import type { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { isDiskFull } from "../../consensus/storage/disk.ts";
-import { LATER_TERMS } from "../../consensus/storage/first_terms.ts";
-import { type GroupDirectory, type LostGroup, takeCensus } from "../../consensus/storage/groups.ts";
+import {
+  compareGroups,
+  type GroupDirectory,
+  type LostGroup,
+} from "../../consensus/storage/groups.ts";
 import {
   groupDirectory,
   groupNumbers,
   GROUPS_DIRECTORY,
   joinPath,
   makeDurableDirectory,
-  syncNames,
+  syncDirectoryChain,
   TEMPORARY_SUFFIX,
 } from "../../consensus/storage/layout.ts";
 import { firstMembership } from "../../consensus/storage/log_copy.ts";
@@ -31,270 +40,299 @@ import type { LogStore } from "../../consensus/storage/store.ts";
 import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import type { HeartbeatBrokerRequest } from "../protocol/mod.ts";
 import {
-  type HostingNotes,
-  labelOf,
-  notesOfLost,
-  raftGroup,
-  readNotes,
-  writeNotes,
-} from "./hosting_notes.ts";
-import { ReplicaFiles, type ReplicaFilesOptions, unless } from "./replica_files.ts";
-import { type ReplicaStartOptions, startReplica, storesGroups } from "./replica_start.ts";
-import type { Hosted, PartitionIdentity, ServedPartition } from "./served_partition.ts";
+  manifestForLostReplica,
+  raftGroupName,
+  readReplicaManifest,
+  type ReplicaManifest,
+  writeReplicaManifest,
+} from "./replica_manifest.ts";
+import { ignoringError, ReplicaFiles, type ReplicaFilesOptions } from "./replica_files.ts";
+import { isCoordinatorPartition, type ReplicaStartOptions, startReplica } from "./replica_start.ts";
+import { type HostedReplica, ServedPartition } from "./served_partition.ts";
+import { partitionLabel } from "../protocol/partition_label.ts";
+import type { PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
+import { reopenStranded } from "../compat/broker/stranded_replicas.ts";
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {
-  /** A layer of `disk`. */
+  /** The layer of `disk` that defers syncs, so that many replicas can be synced together. */
   readonly syncs: DeferredSyncs;
 }
 
-/** How a replica begins. */
-export interface Beginning extends PartitionIdentity {
-  /** The group's first membership, or null for one that waits for its leader. */
+/** The initial state of a new replica. */
+export interface InitialState extends PartitionIdentity {
+  /**
+   * The Raft group's initial membership, or null if the replica starts empty and waits for a
+   * leader.
+   */
   readonly bootstrap: Membership | null;
   readonly assignedVersion: number;
   readonly rejoinFence: LogId;
 }
 
-/** A replica that has its files and does not take part yet. A crash leaves them without a name. */
-interface Made {
-  readonly hosted: Hosted;
+/**
+ * A replica whose files exist but that has not started yet. The identity file does not list it, so
+ * its files are removed after a crash.
+ */
+interface PendingReplica {
+  readonly hosted: HostedReplica;
   readonly store: LogStore;
-  /** The replica whose place it takes. */
-  readonly outlived: Hosted | null;
+  /** The old replica that this one replaces, if any. */
+  readonly superseded: HostedReplica | null;
 }
 
 export class Hosting {
-  private readonly groups = new Map<string, Hosted>();
-  private readonly made: Made[] = [];
-  private admission: Promise<void> = Promise.resolve();
-  /** Highest number of a group directory. */
+  private readonly groups = new Map<string, HostedReplica>();
+  private readonly pending: PendingReplica[] = [];
+  private pendingStart: Promise<void> = Promise.resolve();
+  /** The highest number that a group directory has had. */
   private lastNumber = 0;
-  /** How many replicas were closed since the start. */
-  closings = 0;
+  /** The number of replicas that have been closed since the process started. */
+  closedCount = 0;
   private readonly files: ReplicaFiles;
 
   constructor(private readonly options: HostingOptions) {
     this.files = new ReplicaFiles(options);
   }
 
-  /** What lies on the disk for a group; undefined where nothing does. */
-  get(groupId: string): Hosted | undefined {
-    return this.groups.get(groupId);
+  /** Returns the replica of a Raft group on this disk, or undefined if there is none. */
+  get(raftGroupId: string): HostedReplica | undefined {
+    return this.groups.get(raftGroupId);
   }
 
-  /** Replicas that were made and do not take part yet. */
-  get waiting(): number {
-    return this.made.length;
+  /** The number of replicas that have been created but not started yet. */
+  get pendingCount(): number {
+    return this.pending.length;
   }
 
   get size(): number {
     return this.groups.size;
   }
 
-  all(): IterableIterator<Hosted> {
+  all(): IterableIterator<HostedReplica> {
     return this.groups.values();
   }
 
-  /** Those whose replicas were opened or woke since the last call. */
-  *woken(): Generator<ServedPartition, void, void> {
+  /**
+   * Yields the replicas that were opened, or whose idle (quiescent) Raft group became active, since
+   * the last call.
+   */
+  *woken(): Generator<ServedReplica, void, void> {
     for (const { group } of this.options.host.takeWoken()) {
       const partition = this.byRaftGroup(group)?.partition ?? null;
       if (partition !== null) yield partition;
     }
   }
 
-  /** All of them, as heartbeats list them. */
+  /** Returns all replicas in the form in which heartbeats report them. */
   listed(): HeartbeatBrokerRequest["hosted"] {
-    return [...this.groups.values()].map(({ notes, partition }) => ({
-      groupId: notes.groupId,
-      epoch: notes.epoch,
-      quarantined: notes.state === "quarantined",
-      repairing: partition?.replica.repair.underWay ?? false,
+    return [...this.groups.values()].map(({ manifest, partition }) => ({
+      raftGroupId: manifest.raftGroupId,
+      epoch: manifest.epoch,
+      quarantined: manifest.state === "quarantined",
+      repairing: partition?.replica.repair.isInProgress ?? false,
     }));
   }
 
-  /** Partitions of topics, and homes of groups. */
-  *served(): Generator<ServedPartition, void, void> {
+  /** Yields the open replicas of both message partitions and coordinator partitions. */
+  *served(): Generator<ServedReplica, void, void> {
     for (const { partition } of this.groups.values()) if (partition !== null) yield partition;
   }
 
-  /** Partitions of topics alone. */
+  /** Yields the open replicas of message partitions. */
   *partitions(): Generator<ServedPartition, void, void> {
-    for (const partition of this.served()) if (partition.home === null) yield partition;
+    for (const partition of this.served()) {
+      if (partition instanceof ServedPartition) yield partition;
+    }
   }
 
   /**
-   * Finds what is on the disk, finishes what a crash interrupted, and opens all replicas. Throws
-   * `corrupt` where not even the group of a directory can be read: a new replica of that group
-   * could vote twice.
+   * Scans the disk, completes the operations that a crash interrupted, and opens all replicas.
+   * Throws `corrupt` if it cannot determine which Raft group a directory belongs to, because a new
+   * replica of that group could then vote twice in one term.
    */
   openAll(): void {
     const { disk, identity } = this.options;
-    // Copies that were not finished: no group counts on them yet.
+    // Remove unfinished log copies. No Raft group depends on them yet.
     for (const name of disk.list(GROUPS_DIRECTORY)) {
       if (name.endsWith(TEMPORARY_SUFFIX)) this.files.remove(joinPath(GROUPS_DIRECTORY, name));
     }
-    // Names that a killed process left may be in the system's cache only; from here on they count.
-    // The directory of each log is synced when the log is opened.
-    if (groupNumbers(disk).length > 0) syncNames(disk, GROUPS_DIRECTORY);
-    const census = takeCensus(disk, identity.stored);
-    const numbers = [...groupNumbers(disk), ...census.lost.map(({ number }) => number)];
+    // Directory entries that a killed process created may exist only in the operating system's
+    // cache, so they are synced before they are relied on. The directory of each log is synced when
+    // the log is opened.
+    if (groupNumbers(disk).length > 0) syncDirectoryChain(disk, GROUPS_DIRECTORY);
+    const comparison = compareGroups(disk, identity.stored);
+    const numbers = [...groupNumbers(disk), ...comparison.lost.map(({ number }) => number)];
     this.lastNumber = Math.max(0, ...numbers);
-    for (const found of census.unnamed) this.clearUnnamed(found);
-    for (const lost of census.lost) this.foundLost(lost);
-    for (const found of census.sound) {
-      const { number, directory } = found;
-      const notes = this.notesOf(found);
-      if (notes === null || notes.state === "deleting") {
+    for (const groupDir of comparison.unlisted) this.clearUnlisted(groupDir);
+    for (const lost of comparison.lost) this.quarantineLost(lost);
+    for (const groupDir of comparison.intact) {
+      const { number, directory } = groupDir;
+      const manifest = this.manifestOf(groupDir);
+      if (manifest === null || manifest.state === "deleting") {
         this.files.remove(directory);
         continue;
       }
-      const hosted: Hosted = { number, directory, notes, partition: null };
-      const isQuarantined = notes.state === "quarantined";
+      const hosted: HostedReplica = { number, directory, manifest, partition: null };
+      const isQuarantined = manifest.state === "quarantined";
       if (isQuarantined) disk.syncDirectory(directory);
-      // What is found damaged stays quarantined, whatever the next start finds.
-      if (isQuarantined && this.files.tryReadNotes(directory)?.state !== "quarantined") {
-        this.files.note(hosted, "quarantined");
+      // Store the quarantine, so that it holds even if the next start does not detect the damage.
+      if (isQuarantined && this.files.tryReadManifest(directory)?.state !== "quarantined") {
+        this.files.setState(hosted, "quarantined");
       }
-      this.found(hosted);
+      this.register(hosted);
     }
-    // Until the directory names its groups, only the first release has used it.
+    // If the identity file has no list of groups, only the first release has used this directory,
+    // and its logs must be upgraded (see `first_terms.ts`).
     if (identity.groups === null) this.files.endFirstTerms(this.groups.values());
-    this.tryNameHosted();
+    this.tryWriteGroupList();
     for (const hosted of this.groups.values()) this.tryOpen(hosted);
-    this.reopenStranded();
+    reopenStranded(this.groups.values(), {
+      close: (hosted) => this.close(hosted, true),
+      endFirstTerms: (all) => this.files.endFirstTerms(all),
+      open: (hosted) => this.tryOpen(hosted),
+    });
   }
 
   /**
-   * The second release named the groups of the first, and then failed at their states. Such a state
-   * in an early term shows that it never took part. Those logs come last: a crash leaves the proof.
+   * Registers a replica that was found on the disk. If its Raft group has two replicas here, the
+   * newer one is kept and the older one is set aside.
    */
-  private reopenStranded(): void {
-    const isProof = ({ partition }: Hosted) =>
-      partition?.machine.isOfFirstRelease === true && partition.replica.raft.term < LATER_TERMS;
-    const all = [...this.groups.values()];
-    if (!all.some(isProof)) return;
-    all.sort((left, right) => Number(isProof(left)) - Number(isProof(right)));
-    for (const hosted of all) this.close(hosted, true);
-    this.files.endFirstTerms(all);
-    for (const hosted of all) this.tryOpen(hosted);
-  }
-
-  /** Of two replicas of one group the newer life counts; the older one is set aside. */
-  private found(hosted: Hosted): void {
-    const { groupId, epoch, state } = hosted.notes;
-    const other = this.groups.get(groupId);
+  private register(hosted: HostedReplica): void {
+    const { raftGroupId, epoch, state: reason } = hosted.manifest;
+    const other = this.groups.get(raftGroupId);
     if (other === undefined) {
-      this.groups.set(groupId, hosted);
+      this.groups.set(raftGroupId, hosted);
       return;
     }
-    const later = epoch > other.notes.epoch ||
-      (epoch === other.notes.epoch && state === "open" && other.notes.state === "quarantined");
-    const [kept, outlived] = later ? [hosted, other] : [other, hosted];
-    this.groups.set(groupId, kept);
-    this.files.setAside(outlived);
+    const isNewer = epoch > other.manifest.epoch ||
+      (epoch === other.manifest.epoch && reason === "open" &&
+        other.manifest.state === "quarantined");
+    const [current, superseded] = isNewer ? [hosted, other] : [other, hosted];
+    this.groups.set(raftGroupId, current);
+    this.files.setAside(superseded);
   }
 
   /**
-   * A directory that the identity file does not name: a creation or a removal that a crash cut
-   * short, or files that were put there by hand. It never takes part.
+   * Removes or sets aside a directory that the identity file does not list. It is left over from a
+   * creation or removal that a crash interrupted, or somebody copied it there. It is never opened
+   * as a replica.
    */
-  private clearUnnamed(found: GroupDirectory): void {
-    const { directory, identity } = found;
-    const notes = this.files.tryReadNotes(directory);
-    const group = identity?.group ?? (notes === null ? directory : raftGroup(notes));
-    const standing = notes ?? notesOfLost(group, this.options.identity.replicaId);
-    const own = identity?.replica === undefined ||
+  private clearUnlisted(groupDir: GroupDirectory): void {
+    const { directory, identity } = groupDir;
+    const manifest = this.files.tryReadManifest(directory);
+    const group = identity?.group ?? (manifest === null ? directory : raftGroupName(manifest));
+    const effectiveManifest = manifest ??
+      manifestForLostReplica(group, this.options.identity.replicaId);
+    const belongsToThisBroker = identity?.replica === undefined ||
       identity.replica === this.options.identity.replicaId;
-    const empty = identity === null && found.fault === null;
-    const removable = notes?.state === "deleting" || empty ||
-      (own && identity !== null && this.files.isUntouched(directory, identity.group));
+    const hasNoLog = identity === null && groupDir.fault === null;
+    const removable = manifest?.state === "deleting" || hasNoLog ||
+      (belongsToThisBroker && identity !== null &&
+        this.files.isUntouched(directory, identity.group));
     if (removable) this.files.remove(directory);
-    else this.files.setAside({ directory, notes: standing });
+    else this.files.setAside({ directory, manifest: effectiveManifest });
   }
 
-  /** Quarantines a group that the identity file names and whose directory has changed. */
-  private foundLost({ number, directory, group, foreign, fault }: LostGroup): void {
+  /**
+   * Quarantines a replica that the identity file lists but whose directory is missing, damaged or
+   * replaced.
+   */
+  private quarantineLost({ number, directory, group, foreign, fault }: LostGroup): void {
     const { disk, identity } = this.options;
-    const known = foreign ? null : this.files.tryReadNotes(directory);
-    if (known?.state === "deleting") {
+    const stored = foreign ? null : this.files.tryReadManifest(directory);
+    if (stored?.state === "deleting") {
       this.files.remove(directory);
       return;
     }
-    const own = known !== null && this.belong(known, group);
-    const notes = own ? known : notesOfLost(group, identity.replicaId);
-    const hosted: Hosted = { number, directory, notes, partition: null };
+    const belongsToThisBroker = stored !== null && this.manifestMatches(stored, group);
+    const manifest = belongsToThisBroker
+      ? stored
+      : manifestForLostReplica(group, identity.replicaId);
+    const hosted: HostedReplica = { number, directory, manifest, partition: null };
     if (foreign) this.files.setAside(hosted);
     if (!disk.exists(directory)) makeDurableDirectory(disk, directory);
-    if (known?.state !== "quarantined") this.quarantine(hosted, fault);
-    this.found(hosted);
+    if (stored?.state !== "quarantined") this.quarantine(hosted, fault);
+    this.register(hosted);
   }
 
   /**
-   * The notes on a directory. A replica whose notes or whose whole log are lost is quarantined.
-   * Null where nothing was promised yet, which only a directory of format version 1 leaves open.
+   * Returns the manifest of a directory. If the manifest or the whole log is lost, the returned
+   * state is `quarantined`. Returns null if the replica has never voted or stored an entry, which
+   * can be the case only in a data directory of format version 1.
    */
-  private notesOf(found: GroupDirectory): HostingNotes | null {
+  private manifestOf(groupDir: GroupDirectory): ReplicaManifest | null {
     const { identity } = this.options;
-    const empty = found.identity === null && found.fault === null;
+    const hasNoLog = groupDir.identity === null && groupDir.fault === null;
     let readable = true;
     try {
-      const notes = readNotes(this.options.disk, found.directory);
-      if (notes?.state === "open" && empty) return { ...notes, state: "quarantined" };
-      const own = notes === null || empty || this.belong(notes, found.identity?.group ?? null);
-      if (own && (notes !== null || empty)) return notes;
-      readable = notes === null;
+      const manifest = readReplicaManifest(this.options.disk, groupDir.directory);
+      if (manifest?.state === "open" && hasNoLog) return { ...manifest, state: "quarantined" };
+      const belongsToThisBroker = manifest === null || hasNoLog ||
+        this.manifestMatches(manifest, groupDir.identity?.group ?? null);
+      if (belongsToThisBroker && (manifest !== null || hasNoLog)) return manifest;
+      readable = manifest === null;
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "corrupt") throw thrown;
       readable = false;
     }
-    if (found.identity === null) {
+    if (groupDir.identity === null) {
       throw new TrilogError(
         "corrupt",
-        `Cannot identify the partition in ${found.directory}: neither notes nor log name it`,
+        `Cannot identify the partition in ${groupDir.directory}: neither its hosting file nor ` +
+          "its log names the partition",
       );
     }
-    const { group } = found.identity;
-    const unsure = identity.groups === null && readable;
-    return unsure && this.files.isUntouched(found.directory, group)
+    const { group } = groupDir.identity;
+    const mayBeUnused = identity.groups === null && readable;
+    return mayBeUnused && this.files.isUntouched(groupDir.directory, group)
       ? null
-      : notesOfLost(group, identity.replicaId);
+      : manifestForLostReplica(group, identity.replicaId);
   }
 
-  /** Whether notes are this replica's own; `group`: the one that the directory holds, if known. */
-  private belong(notes: HostingNotes, group: string | null): boolean {
+  /**
+   * Returns whether the manifest belongs to this broker and matches `group`. `group` is the Raft
+   * group whose log is in the directory, or null if that is unknown.
+   */
+  private manifestMatches(manifest: ReplicaManifest, group: string | null): boolean {
     const { replicaId } = this.options.identity;
-    return (notes.replica ?? replicaId) === replicaId &&
-      (group ?? raftGroup(notes)) === raftGroup(notes);
+    return (manifest.replica ?? replicaId) === replicaId &&
+      (group ?? raftGroupName(manifest)) === raftGroupName(manifest);
   }
 
-  /** Names the hosted groups in the identity file, where that says something else. */
-  private nameHosted(admitted: readonly Made[] = []): void {
+  /**
+   * Writes the list of hosted Raft groups to the identity file, unless it is already up to date.
+   */
+  private writeGroupList(starting: readonly PendingReplica[] = []): void {
     const { identity } = this.options;
-    const hosted = [...this.groups.values(), ...admitted.map((made) => made.hosted)];
-    const groups = hosted.map(({ number, notes }) => ({ number, group: raftGroup(notes) }))
+    const hosted = [...this.groups.values(), ...starting.map((pending) => pending.hosted)];
+    const groups = hosted.map(({ number, manifest }) => ({
+      number,
+      group: raftGroupName(manifest),
+    }))
       .sort((left, right) => left.number - right.number);
-    const known = identity.groups;
-    const same = known?.length === groups.length &&
+    const stored = identity.groups;
+    const isUpToDate = stored?.length === groups.length &&
       groups.every(({ number, group }, at) =>
-        known[at].number === number && known[at].group === group
+        stored[at].number === number && stored[at].group === group
       );
-    if (!same) identity.setGroups(groups);
+    if (!isUpToDate) identity.setGroups(groups);
   }
 
-  /** Makes a replica, which takes part after the next {@link admit}. Throws `disk_full`. */
-  make(beginning: Beginning, outlived: Hosted | null = null): void {
+  /**
+   * Creates the files of a replica. The next call of {@link startPending} starts it. Throws `disk_full`.
+   */
+  create(initial: InitialState, superseded: HostedReplica | null = null): void {
     const { disk, syncs } = this.options;
-    const hosted = this.newPlace(beginning);
-    const { directory, notes } = hosted;
-    const members = beginning.bootstrap ?? NO_MEMBERS;
+    const hosted = this.allocateDirectory(initial);
+    const { directory, manifest } = hosted;
+    const members = initial.bootstrap ?? NO_MEMBERS;
     syncs.defer(() => {
       let store: LogStore | null = null;
       try {
         disk.makeDirectory(directory);
-        store = this.files.openStore(directory, raftGroup(notes), members);
-        writeNotes(disk, directory, notes);
-        this.made.push({ hosted, store, outlived });
+        store = this.files.openStore(directory, raftGroupName(manifest), members);
+        writeReplicaManifest(disk, directory, manifest);
+        this.pending.push({ hosted, store, superseded });
       } catch (thrown) {
         store?.close();
         this.files.remove(directory);
@@ -304,119 +342,140 @@ export class Hosting {
   }
 
   /**
-   * Makes the new replicas durable together, names them in the identity file and starts them; one call
-   * after the other. Those that are not `wanted` any more by then are removed. Throws `disk_full`.
+   * Syncs all newly created replicas together, lists them in the identity file and starts them.
+   * Concurrent calls run one after another. A replica for which `isAssigned` returns false by then is
+   * removed instead. Throws `disk_full`.
    */
-  admit(wanted: (notes: HostingNotes) => boolean = () => true): Promise<void> {
-    const isDue = ({ hosted: { notes }, outlived }: Made) =>
-      this.groups.get(notes.groupId) === (outlived ?? undefined) && wanted(notes);
-    const admission = this.admission.then(async () => {
-      const made = this.made.splice(0);
-      if (made.length === 0) return;
+  startPending(isAssigned: (manifest: ReplicaManifest) => boolean = () => true): Promise<void> {
+    const mayStart = ({ hosted: { manifest }, superseded }: PendingReplica) =>
+      this.groups.get(manifest.raftGroupId) === (superseded ?? undefined) && isAssigned(manifest);
+    const pendingStart = this.pendingStart.then(async () => {
+      const pending = this.pending.splice(0);
+      if (pending.length === 0) return;
       try {
-        await this.options.syncs.settle();
+        await this.options.syncs.flush();
       } catch (thrown) {
-        this.drop(made);
+        this.discard(pending);
         throw thrown;
       }
-      this.drop(made.filter((one) => !isDue(one)));
-      this.start(made.filter(isDue));
+      this.discard(pending.filter((replica) => !mayStart(replica)));
+      this.start(pending.filter(mayStart));
     });
-    this.admission = admission.catch(() => {});
-    return admission;
+    this.pendingStart = pendingStart.catch(() => {});
+    return pendingStart;
   }
 
-  /** Removes what was made and is not named; what it should replace stays. */
-  private drop(made: readonly Made[]): void {
-    for (const { hosted, store } of made) {
+  /**
+   * Removes new replicas that are not listed in the identity file. The replicas that they were
+   * meant to replace remain.
+   */
+  private discard(pending: readonly PendingReplica[]): void {
+    for (const { hosted, store } of pending) {
       store.close();
       this.files.remove(hosted.directory);
     }
   }
 
-  private start(admitted: readonly Made[]): void {
+  private start(starting: readonly PendingReplica[]): void {
     const { disk } = this.options;
     try {
       disk.syncDirectory(GROUPS_DIRECTORY);
       if (this.groups.size === 0) disk.syncDirectory("");
-      // A replica whose place is taken is not named any more, in the same write.
-      for (const { outlived } of admitted) {
-        if (outlived !== null) this.groups.delete(outlived.notes.groupId);
+      // The same write that lists a new replica removes the replaced one from the list.
+      for (const { superseded } of starting) {
+        if (superseded !== null) this.groups.delete(superseded.manifest.raftGroupId);
       }
-      this.nameHosted(admitted);
+      this.writeGroupList(starting);
     } catch (thrown) {
-      for (const { outlived } of admitted) {
-        if (outlived !== null) this.groups.set(outlived.notes.groupId, outlived);
+      for (const { superseded } of starting) {
+        if (superseded !== null) this.groups.set(superseded.manifest.raftGroupId, superseded);
       }
-      this.drop(admitted);
+      this.discard(starting);
       throw thrown;
     }
-    for (const { hosted } of admitted) this.groups.set(hosted.notes.groupId, hosted);
-    for (const { hosted, store, outlived } of admitted) {
-      hosted.partition = startReplica(hosted.notes, store, this.options);
-      if (outlived !== null) this.files.setAside(outlived);
-      this.options.logger.info("hosting a new replica", logFields(hosted.notes));
+    for (const { hosted } of starting) this.groups.set(hosted.manifest.raftGroupId, hosted);
+    for (const { hosted, store, superseded } of starting) {
+      hosted.partition = startReplica(hosted.manifest, store, this.options);
+      if (superseded !== null) this.files.setAside(superseded);
+      this.options.logger.info("hosting a new replica", logFields(hosted.manifest));
     }
   }
 
   /**
-   * A replica that this identity once had, as the managers have recorded, and of which nothing is
-   * left here. It is held as quarantined, so that its group lets it begin again (`rebuilding.ts`).
+   * Records a replica that this broker once had according to the managers, but whose files are
+   * gone. The replica is marked as quarantined, so that it is rebuilt with the consent of its Raft
+   * group (see `rebuilding.ts`).
    */
   recordLost(lost: PartitionIdentity): void {
     const { disk, identity, logger } = this.options;
     const { topic, partition } = lost;
-    const notes = { ...notesOfLost(raftGroup(lost), identity.replicaId), topic, partition };
-    const hosted = { ...this.newPlace(notes), notes };
+    const manifest = {
+      ...manifestForLostReplica(raftGroupName(lost), identity.replicaId),
+      topic,
+      partition,
+    };
+    const hosted = { ...this.allocateDirectory(manifest), manifest };
     makeDurableDirectory(disk, hosted.directory);
-    writeNotes(disk, hosted.directory, notes);
-    this.groups.set(lost.groupId, hosted);
-    this.nameHosted();
-    logger.error("a replica that was hosted here is gone: it has to be rebuilt", logFields(lost));
+    writeReplicaManifest(disk, hosted.directory, manifest);
+    this.groups.set(lost.raftGroupId, hosted);
+    this.writeGroupList();
+    logger.error(
+      "a replica of this broker is missing from its disk and must be rebuilt",
+      logFields(lost),
+    );
   }
 
-  private newPlace(beginning: Omit<Beginning, "bootstrap">): Hosted {
-    const { groupId, epoch, topic, partition, assignedVersion, rejoinFence } = beginning;
-    const begun = { groupId, epoch, topic, partition, assignedVersion, rejoinFence };
-    const notes = { ...begun, state: "open", replica: this.options.identity.replicaId } as const;
+  private allocateDirectory(initial: Omit<InitialState, "bootstrap">): HostedReplica {
+    const { raftGroupId, epoch, topic, partition, assignedVersion, rejoinFence } = initial;
+    const fields = { raftGroupId, epoch, topic, partition, assignedVersion, rejoinFence };
+    const manifest = {
+      ...fields,
+      state: "open",
+      replica: this.options.identity.replicaId,
+    } as const;
     const number = this.lastNumber += 1;
-    return { number, directory: groupDirectory(number), notes, partition: null };
+    return { number, directory: groupDirectory(number), manifest, partition: null };
   }
 
   /**
-   * The log of a replica goes on as that of another epoch: `copy` fills the new log from the old
-   * one, and the old files are set aside. `succession.ts` says what a crash leaves.
+   * Continues a replica's log in a new epoch after an unclean recovery. `copy` fills the new log
+   * from the old one, and the old files are set aside. `unclean_recovery.ts` describes the outcome of a
+   * crash.
    */
-  async succeed(
-    outlived: Hosted,
-    beginning: Beginning,
+  async continueInNewEpoch(
+    superseded: HostedReplica,
+    initial: InitialState,
     copy: (from: LogStore, to: LogStore) => Promise<void>,
   ): Promise<void> {
     const { disk } = this.options;
-    const cannotCopy = (code: ErrorCode, state: string) =>
-      new TrilogError(code, `Cannot copy the log of ${beginning.groupId}: ${state}`);
-    this.close(outlived, true);
-    const hosted = this.newPlace(beginning);
+    const cannotCopy = (code: ErrorCode, reason: string) =>
+      new TrilogError(code, `Cannot copy the log of ${initial.raftGroupId}: ${reason}`);
+    this.close(superseded, true);
+    const hosted = this.allocateDirectory(initial);
     const unfinished = hosted.directory + TEMPORARY_SUFFIX;
-    const from = this.files.openStore(outlived.directory, raftGroup(outlived.notes));
+    const from = this.files.openStore(superseded.directory, raftGroupName(superseded.manifest));
     let to: LogStore | null = null;
     try {
-      // Without room the copy would fill the disk, again and again.
+      // Without this check, every retry of the copy would fill the disk.
       const [bytes, freeBytes] = [from.bytes(), disk.freeBytes() ?? Infinity];
       if (freeBytes < bytes) {
-        throw cannotCopy("disk_full", `it has ${bytes} bytes, and ${freeBytes} are free`);
+        throw cannotCopy(
+          "disk_full",
+          `the copy needs ${bytes} bytes, but the disk has only ${freeBytes} bytes free`,
+        );
       }
       disk.makeDirectory(unfinished);
-      const members = firstMembership(from, beginning.bootstrap!);
-      to = this.files.openStore(unfinished, raftGroup(beginning), members);
+      const members = firstMembership(from, initial.bootstrap!);
+      to = this.files.openStore(unfinished, raftGroupName(initial), members);
       await copy(from, to);
-      // The topic may have been deleted meanwhile, and its tombstone is not repeated.
-      if (this.groups.get(beginning.groupId) !== outlived) {
-        throw cannotCopy("unknown_group", "its replica was removed meanwhile");
+      // The topic may have been deleted during the copy, and the managers do not repeat their
+      // instruction to delete the replica.
+      if (this.groups.get(initial.raftGroupId) !== superseded) {
+        throw cannotCopy("unknown_group", "the replica was removed during the copy");
       }
       to.close();
       to = null;
-      writeNotes(disk, unfinished, hosted.notes);
+      writeReplicaManifest(disk, unfinished, hosted.manifest);
       disk.rename(unfinished, hosted.directory);
       disk.syncDirectory(GROUPS_DIRECTORY);
     } catch (thrown) {
@@ -426,36 +485,39 @@ export class Hosting {
     } finally {
       from.close();
     }
-    this.groups.set(beginning.groupId, hosted);
+    this.groups.set(initial.raftGroupId, hosted);
     try {
-      this.nameHosted();
+      this.writeGroupList();
     } catch (thrown) {
-      // Unnamed it must not take part: the next start would go on from the old epoch once more.
-      this.groups.set(beginning.groupId, outlived);
+      // The new replica must not start while it is unlisted, because the next process would then
+      // repeat the recovery from the old epoch.
+      this.groups.set(initial.raftGroupId, superseded);
       this.files.remove(hosted.directory);
       throw thrown;
     }
-    this.files.setAside(outlived);
+    this.files.setAside(superseded);
     this.open(hosted);
   }
 
-  /** A replica of an epoch that was given up: its files stay, for people to look at. */
-  giveUp(outlived: Hosted): void {
-    this.close(outlived, true);
-    this.groups.delete(outlived.notes.groupId);
-    this.nameHosted();
-    this.files.setAside(outlived);
+  /** Closes a replica of an obsolete epoch and sets its files aside for inspection. */
+  abandon(superseded: HostedReplica): void {
+    this.close(superseded, true);
+    this.groups.delete(superseded.manifest.raftGroupId);
+    this.writeGroupList();
+    this.files.setAside(superseded);
   }
 
-  /** Opens a replica that lies on the disk; one whose log has rotted is quarantined. */
-  open(hosted: Hosted): void {
-    if (hosted.partition !== null || hosted.notes.state !== "open") return;
-    // It is opened with the first assignments, which come with the level.
-    if (storesGroups(hosted.notes, this.options) === null) return;
+  /** Opens a replica that is on the disk. It is quarantined if its log is corrupt. */
+  open(hosted: HostedReplica): void {
+    if (hosted.partition !== null || hosted.manifest.state !== "open") return;
+    // Whether this replica holds messages or coordinator state depends on the cluster's feature
+    // level. If that level is still unknown, the replica is opened when the first assignments
+    // arrive.
+    if (isCoordinatorPartition(hosted.manifest, this.options) === null) return;
     let store: LogStore | null = null;
     try {
-      store = this.files.openStore(hosted.directory, raftGroup(hosted.notes));
-      hosted.partition = startReplica(hosted.notes, store, this.options);
+      store = this.files.openStore(hosted.directory, raftGroupName(hosted.manifest));
+      hosted.partition = startReplica(hosted.manifest, store, this.options);
     } catch (thrown) {
       store?.close();
       const error = toTrilogError(thrown);
@@ -464,70 +526,92 @@ export class Hosting {
     }
   }
 
-  /** One replica that needs room to open keeps no other from serving; it is opened again later. */
-  private tryOpen(hosted: Hosted): void {
+  /**
+   * Opens a replica unless the disk is full, so that one replica cannot prevent the others from
+   * serving. Opening is retried later.
+   */
+  private tryOpen(hosted: HostedReplica): void {
     try {
       this.open(hosted);
     } catch (thrown) {
       if (!isDiskFull(thrown)) throw thrown;
-      this.options.logger.warn("the disk is full: a replica waits to be opened", {
-        partition: labelOf(hosted.notes),
+      this.options.logger.warn("cannot open a replica yet: the disk is full", {
+        partition: partitionLabel(hosted.manifest),
         directory: hosted.directory,
       });
     }
   }
 
-  /** Ends a replica's part in its group for good; its files stay for people to look at. */
-  quarantine(hosted: Hosted, reason: TrilogError): void {
+  /**
+   * Permanently stops a replica from participating in its Raft group. Its files are kept for
+   * inspection.
+   */
+  quarantine(hosted: HostedReplica, reason: TrilogError): void {
     this.close(hosted);
-    this.files.note(hosted, "quarantined");
-    this.options.logger.error("a replica is quarantined until its group lets it begin again", {
-      partition: labelOf(hosted.notes),
-      directory: hosted.directory,
-      reason: reason.message,
-    });
+    this.files.setState(hosted, "quarantined");
+    this.options.logger.error(
+      "a replica is quarantined until its Raft group allows it to be rebuilt",
+      {
+        partition: partitionLabel(hosted.manifest),
+        directory: hosted.directory,
+        reason: reason.message,
+      },
+    );
   }
 
-  /** A quarantined replica begins again, blank; the old files are set aside when the new ones count. */
-  async beginAgain(quarantined: Hosted, beginning: Beginning): Promise<void> {
-    this.make(beginning, quarantined);
-    await this.admit();
+  /**
+   * Replaces a quarantined replica with an empty one. The old files are set aside after the
+   * identity file lists the new replica.
+   */
+  async replaceQuarantined(quarantined: HostedReplica, initial: InitialState): Promise<void> {
+    this.create(initial, quarantined);
+    await this.startPending();
   }
 
-  /** Stops a replica; its files stay as they are. `groupEnds`: see `Host.close`. */
-  close(hosted: Hosted, groupEnds: boolean = false): void {
+  /**
+   * Stops a replica without changing its files. `groupEnds` is passed to `Host.close`, which
+   * describes it.
+   */
+  close(hosted: HostedReplica, groupEnds: boolean = false): void {
     const { partition } = hosted;
     if (partition === null) return;
     hosted.partition = null;
-    this.closings += 1;
-    this.options.host.close(raftGroup(hosted.notes), groupEnds);
+    this.closedCount += 1;
+    this.options.host.close(raftGroupName(hosted.manifest), groupEnds);
     partition.close();
   }
 
-  /** Removes a replica: only a tombstone or the group itself allows it. */
-  delete(hosted: Hosted): void {
+  /**
+   * Deletes a replica. This is allowed only if the managers have sent a tombstone (an instruction
+   * to delete the replica), or if the replica's Raft group has removed it.
+   */
+  delete(hosted: HostedReplica): void {
     this.close(hosted, true);
-    this.files.note(hosted, "deleting");
-    this.groups.delete(hosted.notes.groupId);
-    this.tryNameHosted();
+    this.files.setState(hosted, "deleting");
+    this.groups.delete(hosted.manifest.raftGroupId);
+    this.tryWriteGroupList();
     this.files.remove(hosted.directory);
-    // The removal has made room. A group that is still named would be taken for one that was lost.
-    this.tryNameHosted();
-    this.options.logger.info("removed a replica", logFields(hosted.notes));
+    // Try again, because the removal has freed disk space. A group that stays listed would be
+    // considered lost at the next start.
+    this.tryWriteGroupList();
+    this.options.logger.info("removed a replica", logFields(hosted.manifest));
   }
 
-  /** The replica of a Raft group, as the host calls it. */
-  byRaftGroup(group: string): Hosted | undefined {
+  /** Returns the replica for a Raft group name of the form `GROUP@EPOCH`. */
+  byRaftGroup(group: string): HostedReplica | undefined {
     const hosted = this.groups.get(group.slice(0, group.lastIndexOf("@")));
-    return hosted !== undefined && raftGroup(hosted.notes) === group ? hosted : undefined;
+    return hosted !== undefined && raftGroupName(hosted.manifest) === group ? hosted : undefined;
   }
 
-  /** Where nothing new takes part a full disk is no hindrance: the next change names the rest. */
-  private tryNameHosted(): void {
-    unless("disk_full", () => this.nameHosted());
+  /**
+   * Updates the list in the identity file unless the disk is full. Skipping the update is safe if
+   * no new replica is starting, and the next update writes the complete list.
+   */
+  private tryWriteGroupList(): void {
+    ignoringError("disk_full", () => this.writeGroupList());
   }
 }
 
 function logFields(replica: PartitionIdentity): LogFields {
-  return { partition: labelOf(replica), group: raftGroup(replica) };
+  return { partition: partitionLabel(replica), group: raftGroupName(replica) };
 }

@@ -1,68 +1,93 @@
-/** The newest assignments that this broker has heard of, by group and by replica id. */
+/**
+ * This module holds the newest assignments that this broker has received from the managers. The
+ * assignments list the replicas that the broker should host, and the addresses of its peers. They
+ * are indexed by Raft group, by partition and by replica id.
+ */
 
 import { formerName } from "../../consensus/node/member_plan.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import type { AssignedReplica, Assignments, Peer } from "../protocol/mod.ts";
-import { labelOf } from "./hosting_notes.ts";
+import { partitionLabel } from "../protocol/partition_label.ts";
 
-const NONE: Assignments = { version: 0, replicas: [], tombstones: [], peers: [], superseded: [] };
+const NO_ASSIGNMENTS: Assignments = {
+  version: 0,
+  replicas: [],
+  tombstones: [],
+  peers: [],
+  superseded: [],
+};
 
 export class LatestAssignments {
-  /** Version 0 before the first ones came. */
-  current: Assignments = NONE;
+  /** The current assignments. Their version is 0 until the first ones arrive. */
+  current: Assignments = NO_ASSIGNMENTS;
   private peers = new Map<ReplicaId, Peer>();
-  private wanted = new Map<string, AssignedReplica>();
-  /** The same by `TOPIC/PARTITION`. */
+  private byRaftGroupId = new Map<string, AssignedReplica>();
+  /** The assigned replicas by `TOPIC/PARTITION`. */
   private byLabel = new Map<string, AssignedReplica>();
 
   get version(): number {
     return this.current.version;
   }
 
-  /** Keeps newer assignments. Older ones change nothing: placements never go back. */
-  take(assignments: Assignments): boolean {
+  /**
+   * Stores the assignments if they are newer than the current ones, and returns whether it did.
+   * Older ones are ignored, so that replica placement never reverts.
+   */
+  update(assignments: Assignments): boolean {
     if (assignments.version <= this.version) return false;
     this.current = assignments;
     this.peers = new Map(assignments.peers.map((peer) => [peer.replicaId, peer]));
-    this.wanted = new Map(assignments.replicas.map((replica) => [replica.groupId, replica]));
-    this.byLabel = new Map(assignments.replicas.map((replica) => [labelOf(replica), replica]));
+    this.byRaftGroupId = new Map(
+      assignments.replicas.map((replica) => [replica.raftGroupId, replica]),
+    );
+    this.byLabel = new Map(
+      assignments.replicas.map((replica) => [partitionLabel(replica), replica]),
+    );
     return true;
   }
 
-  /** What is wanted of a group here; undefined where nothing is, or where it is not known yet. */
-  replica(groupId: string): AssignedReplica | undefined {
-    return this.wanted.get(groupId);
+  /** Returns this broker's assignment for a Raft group, or undefined if it has not received one. */
+  replica(raftGroupId: string): AssignedReplica | undefined {
+    return this.byRaftGroupId.get(raftGroupId);
   }
 
-  /** The same for a topic's partition. */
+  /**
+   * Returns this broker's assignment for a topic partition, or undefined if it has not received
+   * one.
+   */
   replicaOf(topic: string, partition: number): AssignedReplica | undefined {
-    return this.byLabel.get(labelOf({ topic, partition }));
+    return this.byLabel.get(partitionLabel({ topic, partition }));
   }
 
-  /** Address of a broker, as the managers have it. */
+  /** Returns the address that the managers have recorded for a broker. */
   addressOf(id: ReplicaId): string | undefined {
     return this.peers.get(id)?.address;
   }
 
-  /** Why an identity of a broker of this name takes no part any more, as the managers would say. */
-  whyFormer(name: string): string | undefined {
+  /**
+   * Returns why an earlier identity of the broker `name` is no longer a member, in the same words
+   * that the managers use.
+   */
+  supersededReason(name: string): string | undefined {
     if (this.version === 0) return undefined;
     const { peers, superseded } = this.current;
-    const holder = peers.find(({ id, replicaId }) =>
+    const successor = peers.find(({ id, replicaId }) =>
       id === name && !superseded.includes(replicaId)
     );
-    return holder === undefined
+    return successor === undefined
       ? "it was removed from the cluster"
-      : `it was replaced by ${holder.replicaId}`;
+      : `it was replaced by ${successor.replicaId}`;
   }
 
   /**
-   * A broker as a member of a group; `known` where the managers do not name it. Names are unique
-   * within a membership: a replaced identity carries the beginning of its replica id.
+   * Returns the name and address of a broker for a Raft membership, or `fallback` if the managers
+   * do not list the broker. Names must be unique within a membership. If a broker with a new data
+   * directory has taken over the name, the old broker's name therefore includes a prefix of its
+   * replica id.
    */
-  nodeOf(id: ReplicaId, known?: NodeInfo): NodeInfo {
+  nodeOf(id: ReplicaId, fallback?: NodeInfo): NodeInfo {
     const peer = this.peers.get(id);
-    if (peer === undefined) return known ?? { name: id, address: "unknown:0" };
+    if (peer === undefined) return fallback ?? { name: id, address: "unknown:0" };
     const replaced = this.current.superseded.includes(id);
     return { name: replaced ? formerName(peer.id, id) : peer.id, address: peer.address };
   }

@@ -1,28 +1,29 @@
 /**
- * Registers a broker with the managers, then sends heartbeats until the process ends. A heartbeat
- * that brings no news is held back by the managers until there are new assignments, so that these
- * arrive at once; news goes out beside it.
+ * This module registers a broker with the managers and then sends heartbeats until the process
+ * ends. A regular heartbeat is a long poll. The manager delays its response until the broker's
+ * assignments (the replicas that the broker should host) change, so that a change arrives
+ * immediately. The broker reports urgent changes in an additional heartbeat that does not wait.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, isNewer, THIRD_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, isUnsupportedVersion, THIRD_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Managers } from "../client/managers.ts";
-import { leadingFirst } from "../client/routing.ts";
+import { leaderFirst } from "../client/routing.ts";
 import { HeartbeatLists } from "./heartbeat_lists.ts";
 import {
   type Assignments,
   heartbeatBrokerMethod,
   type HeartbeatBrokerRequest,
   metadataMethod,
-  type RegisterBrokerAnswer,
   registerBrokerMethod,
   type RegisterBrokerRequest,
+  type RegisterBrokerResponse,
 } from "../protocol/mod.ts";
 
-/** All that a heartbeat says of its broker. */
-export type Heartbeat = Omit<HeartbeatBrokerRequest, "maxWaitMs" | "news">;
+/** The information about the broker that a heartbeat carries. */
+export type Heartbeat = Omit<HeartbeatBrokerRequest, "maxWaitMs" | "updates">;
 
 export interface ManagerLinkOptions {
   readonly managers: Managers;
@@ -30,35 +31,46 @@ export interface ManagerLinkOptions {
   readonly logger: Logger;
   readonly registration: () => RegisterBrokerRequest;
   readonly heartbeat: () => Heartbeat;
-  readonly onRegistered: (answer: RegisterBrokerAnswer) => void;
+  readonly onRegistered: (response: RegisterBrokerResponse) => void;
   readonly onAssignments: (assignments: Assignments) => void;
-  /** The cluster's level, with every answer. */
+  /** Receives the cluster's feature level after every heartbeat response. */
   readonly onLevel: (level: number) => void;
-  /** This broker is not wanted under its identity: it must end. */
+  /** Is called if the managers reject this broker's identity. The broker must then stop. */
   readonly onRefused: (error: TrilogError) => void;
 }
 
-/** Time for one round of attempts; then the request is built again. */
-const ROUND_MS = 5_000;
-/** Time that a manager may take beyond what it was allowed to hold an answer back. */
+/**
+ * The deadline for all attempts of one request. After this deadline, the request is built again.
+ */
+const REQUEST_MS = 5_000;
+/** The time that a manager may take in addition to the requested wait. */
 const GRACE_MS = 3_000;
-const PAUSE_MS = 300;
-/** A heartbeat answered sooner than this is followed by a pause. */
-const SHORTEST_BEAT_MS = 50;
-/** How often the list of managers is asked for: they may all be replaced one after the other. */
-const MANAGERS_EVERY_MS = 1_000;
+const RETRY_DELAY_MS = 300;
+/**
+ * If a heartbeat is answered faster than this, the broker waits this long before it sends the next
+ * one.
+ */
+const MIN_HEARTBEAT_INTERVAL_MS = 50;
+/**
+ * The interval at which the list of managers is refreshed. All managers may be replaced one after
+ * another.
+ */
+const MANAGER_REFRESH_INTERVAL_MS = 1_000;
 
 export class ManagerLink {
   private registered = false;
-  /** The registration lacks the public address, because the cluster's level was too low for it. */
-  private owesPublicAddress = false;
+  /**
+   * Whether the broker registered without its public address, because the cluster's feature level
+   * was too low.
+   */
+  private lacksPublicAddress = false;
   private intervalMs = 1_000;
   private stopped = false;
-  private newsUnderWay = false;
-  private moreNews = false;
-  private managersAskedMs = -Infinity;
+  private isReportInFlight = false;
+  private hasPendingReport = false;
+  private managersRefreshedMs = -Infinity;
   private lastFailure = "";
-  /** Of the cluster, as the managers last said. */
+  /** The cluster's feature level, as last reported by the managers. */
   private level = FIRST_LEVEL;
   private readonly lists: HeartbeatLists;
 
@@ -66,21 +78,23 @@ export class ManagerLink {
     this.lists = new HeartbeatLists(options.clock.wallMs());
   }
 
-  /** Runs until {@link stop}; never rejects. */
+  /** Runs until {@link stop} is called. It never rejects. */
   async run(): Promise<void> {
     const { clock } = this.options;
     while (!this.stopped) {
       try {
-        const canPublish = this.owesPublicAddress && this.level >= THIRD_LEVEL;
+        const canPublish = this.lacksPublicAddress && this.level >= THIRD_LEVEL;
         if (!this.registered || canPublish) await this.register();
         const startMs = clock.monotonicMs();
         await this.heartbeat(this.intervalMs);
         this.lastFailure = "";
-        if (clock.monotonicMs() - startMs < SHORTEST_BEAT_MS) await sleep(clock, SHORTEST_BEAT_MS);
+        if (clock.monotonicMs() - startMs < MIN_HEARTBEAT_INTERVAL_MS) {
+          await sleep(clock, MIN_HEARTBEAT_INTERVAL_MS);
+        }
         void this.refreshManagers();
       } catch (thrown) {
-        this.failed(toTrilogError(thrown));
-        await sleep(clock, PAUSE_MS);
+        this.handleFailure(toTrilogError(thrown));
+        await sleep(clock, RETRY_DELAY_MS);
       }
     }
   }
@@ -89,86 +103,100 @@ export class ManagerLink {
     this.stopped = true;
   }
 
-  /** Reports to the managers now rather than with the next heartbeat. */
+  /** Reports to the managers immediately instead of in the next regular heartbeat. */
   reportNow(): void {
     if (!this.registered || this.stopped) return;
-    if (this.newsUnderWay) {
-      this.moreNews = true;
+    if (this.isReportInFlight) {
+      this.hasPendingReport = true;
       return;
     }
-    this.newsUnderWay = true;
-    this.moreNews = false;
+    this.isReportInFlight = true;
+    this.hasPendingReport = false;
     this.heartbeat(0).catch((thrown) => {
-      this.options.logger.debug("news not delivered", { reason: toTrilogError(thrown).message });
+      this.options.logger.debug("cannot report a change to the managers", {
+        reason: toTrilogError(thrown).message,
+      });
     }).finally(() => {
-      this.newsUnderWay = false;
-      if (this.moreNews) this.reportNow();
+      this.isReportInFlight = false;
+      if (this.hasPendingReport) this.reportNow();
     });
   }
 
   private async register(): Promise<void> {
     const { onRegistered, logger } = this.options;
-    const answer = await this.requestRegistration();
+    const response = await this.requestRegistration();
     if (this.stopped) return;
-    this.intervalMs = answer.heartbeatIntervalMs;
-    onRegistered(answer);
+    this.intervalMs = response.heartbeatIntervalMs;
+    onRegistered(response);
     this.registered = true;
-    logger.info("registered", { cluster: answer.clusterId });
+    logger.info("registered", { cluster: response.clusterId });
   }
 
-  /** A cluster below level 3 stores no public address. The broker registers without it until then. */
-  private async requestRegistration(): Promise<RegisterBrokerAnswer> {
+  /**
+   * Sends the registration. A cluster below feature level 3 cannot store a public address, so the
+   * broker then registers without it.
+   */
+  private async requestRegistration(): Promise<RegisterBrokerResponse> {
     const { managers, registration, logger } = this.options;
     const request = registration();
     try {
-      const answer = await managers.request(registerBrokerMethod, request, ROUND_MS);
-      this.owesPublicAddress = false;
-      return answer;
+      const response = await managers.request(registerBrokerMethod, request, REQUEST_MS);
+      this.lacksPublicAddress = false;
+      return response;
     } catch (thrown) {
-      if (request.publicAddress === "" || !isNewer(thrown)) throw thrown;
+      if (request.publicAddress === "" || !isUnsupportedVersion(thrown)) throw thrown;
     }
-    if (!this.owesPublicAddress) {
-      logger.warn(`other brokers announce this one's --public only from level ${THIRD_LEVEL} on`);
+    if (!this.lacksPublicAddress) {
+      logger.warn(
+        "other brokers cannot advertise this broker's --public address below feature level " +
+          `${THIRD_LEVEL}`,
+      );
     }
-    this.owesPublicAddress = true;
+    this.lacksPublicAddress = true;
     return await managers.request(
       registerBrokerMethod,
       { ...request, publicAddress: "" },
-      ROUND_MS,
+      REQUEST_MS,
     );
   }
 
   private async heartbeat(maxWaitMs: number): Promise<void> {
     const { managers, heartbeat: report, onAssignments } = this.options;
-    const said = report();
-    const lists = this.level < 2 ? { news: null } : this.lists.next(said);
-    const request = { ...said, ...lists, maxWaitMs };
-    // Managers keep half of the time for themselves.
+    const content = report();
+    const lists = this.level < 2 ? { updates: null } : this.lists.next(content);
+    const request = { ...content, ...lists, maxWaitMs };
+    // A manager holds a long poll for at most half of the request's timeout, so the timeout is
+    // twice the wait.
     const attemptMs = maxWaitMs * 2 + GRACE_MS;
-    const answer = await managers.request(heartbeatBrokerMethod, request, attemptMs, attemptMs);
+    const response = await managers.request(heartbeatBrokerMethod, request, attemptMs, attemptMs);
     if (this.stopped) return;
-    this.intervalMs = answer.intervalMs;
-    this.level = answer.level;
-    this.options.onLevel(answer.level);
-    if (answer.resend) this.lists.startAnew();
-    if (answer.assignments !== null) onAssignments(answer.assignments);
+    this.intervalMs = response.intervalMs;
+    this.level = response.level;
+    this.options.onLevel(response.level);
+    if (response.resend) this.lists.resendAll();
+    if (response.assignments !== null) onAssignments(response.assignments);
   }
 
-  /** Managers may be replaced while this process runs; heartbeats do not wait for that list. */
+  /**
+   * Refreshes the list of managers, which may be replaced while this process runs. Heartbeats do
+   * not wait for it.
+   */
   private async refreshManagers(): Promise<void> {
     const { clock, managers, logger } = this.options;
-    if (clock.monotonicMs() - this.managersAskedMs < MANAGERS_EVERY_MS) return;
-    this.managersAskedMs = clock.monotonicMs();
+    if (clock.monotonicMs() - this.managersRefreshedMs < MANAGER_REFRESH_INTERVAL_MS) return;
+    this.managersRefreshedMs = clock.monotonicMs();
     try {
       const request = { topics: [], consistency: "stale" } as const;
-      const metadata = await managers.request(metadataMethod, request, ROUND_MS);
-      managers.update(leadingFirst(metadata.managers));
+      const metadata = await managers.request(metadataMethod, request, REQUEST_MS);
+      managers.update(leaderFirst(metadata.managers));
     } catch (thrown) {
-      logger.debug("the managers are not known", { reason: toTrilogError(thrown).message });
+      logger.debug("cannot refresh the list of managers", {
+        reason: toTrilogError(thrown).message,
+      });
     }
   }
 
-  private failed(error: TrilogError): void {
+  private handleFailure(error: TrilogError): void {
     if (this.stopped) return;
     switch (error.code) {
       case "superseded":
@@ -181,7 +209,7 @@ export class ManagerLink {
         this.registered = false;
     }
     if (error.code !== this.lastFailure) {
-      this.options.logger.warn("no manager takes a heartbeat", { reason: error.message });
+      this.options.logger.warn("cannot send a heartbeat to any manager", { reason: error.message });
     }
     this.lastFailure = error.code;
   }

@@ -1,4 +1,9 @@
-/** What the leader of a partition does for backups and restores; see `../protocol/backups.ts`. */
+/**
+ * This module serves the backup and restore requests that are sent to a partition's leader. A
+ * backup first takes a "cut", which records the partition's offset range and open transactions. It
+ * also "pins" the partition if compaction or `--until-done` could otherwise delete messages that
+ * the backup needs. `../protocol/backups.ts` describes the protocol.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
@@ -6,24 +11,25 @@ import { emptyBatch, readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, validateStored } from "../batch/batch_reader.ts";
 import type { CommandOf } from "../partition/commands.ts";
 import {
-  type AnswerOf,
   type backupFetchMethod,
   type cutPartitionMethod,
-  HOMES_SINCE,
   MAX_PIN_MS,
   type PartitionCut,
   type renewPinMethod,
   type RequestOf,
+  type ResponseOf,
   type restoreBatchesMethod,
 } from "../protocol/mod.ts";
-import { Gathering, isAborted, unwritten } from "./fetching.ts";
+import { BatchReader, isAborted, notOnDiskError } from "./fetching.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
-import type { Positions } from "./positions.ts";
-import { changeBounds, raiseLevel, type ServedPartition } from "./served_partition.ts";
+import type { CommittedOffsets } from "./committed_offsets.ts";
+import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+import { requireLevel } from "./feature_level.ts";
+import { migrateForBackup } from "../compat/broker/offset_migration.ts";
 
 export class PartitionBackups {
   constructor(
-    private readonly positions: Positions,
+    private readonly committedOffsets: CommittedOffsets,
     private readonly assignments: LatestAssignments,
   ) {}
 
@@ -38,11 +44,9 @@ export class PartitionBackups {
       await this.pin(partition, { backupId, pinMs, isRenewal: false });
     }
     await replica.readBarrier();
-    // A backup reads committed offsets from the coordinators only.
-    if (machine.positionsLeft !== null) {
-      await this.requireLevel(partition, HOMES_SINCE);
-      await this.positions.handOver(partition);
-    }
+    // A backup reads committed offsets only from the coordinators, so any offsets that the
+    // partition still stores are migrated first.
+    await migrateForBackup(partition, this.committedOffsets);
     const open = [...machine.transactions.open];
     return { startOffset: partition.startOffset, endOffset: machine.endOffset, open, isPinned };
   }
@@ -50,7 +54,7 @@ export class PartitionBackups {
   async renewPin(
     partition: ServedPartition,
     { backupId, pinMs }: RequestOf<typeof renewPinMethod>,
-  ): Promise<AnswerOf<typeof renewPinMethod>> {
+  ): Promise<ResponseOf<typeof renewPinMethod>> {
     partition.requireLeader("pin");
     await this.pin(partition, { backupId, pinMs, isRenewal: true });
     return {};
@@ -59,23 +63,25 @@ export class PartitionBackups {
   async fetch(
     partition: ServedPartition,
     { backupId, offset, maxBytes }: RequestOf<typeof backupFetchMethod>,
-  ): Promise<AnswerOf<typeof backupFetchMethod>> {
+  ): Promise<ResponseOf<typeof backupFetchMethod>> {
     const { machine, replica, label } = partition;
     partition.requireLeader("back up");
     await replica.readBarrier();
     if (this.needsPin(partition) && !machine.backups.hasPin(backupId)) {
-      const reason = "its pin has expired or its cleanup policy has changed, so messages of the " +
-        "backup may have been deleted. Run the backup again";
+      const reason =
+        "the backup's pin, which protects messages from deletion, has expired, or the " +
+        "topic's cleanup policy has changed. Messages that the backup needs may have been " +
+        "deleted. Run the backup again";
       throw new TrilogError("offset_out_of_range", `Cannot back up ${label}: ${reason}`);
     }
     const { startOffset } = partition;
     const from = Math.max(offset, startOffset);
-    const gathering = new Gathering(partition, from, maxBytes, "all");
-    gathering.readOn();
-    if (gathering.bytes === 0 && machine.locate(from) !== null) {
-      throw unwritten(partition, "back up", from);
+    const reader = new BatchReader(partition, from, maxBytes, "all");
+    reader.readAvailable();
+    if (reader.bytes === 0 && machine.locate(from) !== null) {
+      throw notOnDiskError(partition, "back up", from);
     }
-    const batches = gathering.batches.map((batch) =>
+    const batches = reader.batches.map((batch) =>
       isAborted(machine, batch)
         ? emptyBatch(readBatchHeader(batch).baseOffset, endOffsetOf(batch), 0)
         : batch
@@ -86,10 +92,12 @@ export class PartitionBackups {
   async restore(
     partition: ServedPartition,
     { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
-  ): Promise<AnswerOf<typeof restoreBatchesMethod>> {
+  ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
     partition.requireLeader("restore");
     if (!partition.isRestoring()) {
-      const reason = "its topic is open, and a restore writes only to closed topics";
+      const reason =
+        "its topic is open to clients, and a restore writes only to topics that it has " +
+        "created and not yet opened";
       throw new TrilogError("invalid_argument", `Cannot restore ${partition.label}: ${reason}`);
     }
     const commands: CommandOf<"restore_at">[] = [];
@@ -104,34 +112,28 @@ export class PartitionBackups {
       commands.push({ kind: "restore_at", after: end, offset: endOffset, batch: null });
     }
     if (commands.length === 0) await partition.replica.readBarrier();
-    else await this.requireLevel(partition, THIRD_LEVEL);
-    await Promise.all(commands.map((command) => changeBounds(partition, command)));
+    else await requireLevel(partition, THIRD_LEVEL, this.committedOffsets, "use");
+    await Promise.all(commands.map((command) => proposeBoundsCommand(partition, command)));
     return { endOffset: partition.machine.restoredEnd() };
-  }
-
-  /** Raises a partition's feature level, which first needs the coordinator partitions. */
-  async requireLevel(partition: ServedPartition, level: number): Promise<void> {
-    const { replica, label } = partition;
-    if (replica.level >= level) return;
-    await this.positions.prepare();
-    await raiseLevel(partition, level);
-    if (replica.level >= level) return;
-    const reason = "it has not reached the cluster's feature level yet";
-    throw new TrilogError("unavailable", `Cannot use ${label}: ${reason}`);
   }
 
   private async pin(
     partition: ServedPartition,
     { pinMs, ...pin }: Omit<CommandOf<"pin">, "kind">,
   ): Promise<void> {
-    await this.requireLevel(partition, THIRD_LEVEL);
-    await changeBounds(partition, { kind: "pin", ...pin, pinMs: Math.min(pinMs, MAX_PIN_MS) });
+    await requireLevel(partition, THIRD_LEVEL, this.committedOffsets, "use");
+    await proposeBoundsCommand(partition, {
+      kind: "pin",
+      ...pin,
+      pinMs: Math.min(pinMs, MAX_PIN_MS),
+    });
   }
 
-  private needsPin({ groupId, label }: ServedPartition): boolean {
-    const assigned = this.assignments.replica(groupId);
+  private needsPin({ raftGroupId, label }: ServedPartition): boolean {
+    const assigned = this.assignments.replica(raftGroupId);
     if (assigned !== undefined) return assigned.compaction !== null || assigned.untilDone;
-    const reason = "its broker has not received the topic's settings yet";
+    const reason =
+      "the partition's leader has not received the topic's settings from the managers yet";
     throw new TrilogError("unavailable", `Cannot back up ${label}: ${reason}`);
   }
 }

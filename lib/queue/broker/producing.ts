@@ -1,4 +1,7 @@
-/** Takes record batches into a partition's log. Per batch, never per message. */
+/**
+ * This module validates record batches and appends them to a partition's log. It replicates whole
+ * batches, never single messages.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -10,24 +13,33 @@ import {
 } from "../batch/batch_header.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_reader.ts";
-import type { AnswerOf, RequestOf } from "../protocol/method.ts";
+import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
-import { produceAnswer } from "../partition/commands.ts";
-import { type BatchTicket, requireAcknowledgeable, requireTicket } from "./batch_tickets.ts";
-import { changeBounds, type PartitionHandler, type ServedPartition } from "./served_partition.ts";
+import { produceResponse } from "../partition/commands.ts";
+import { type BatchTicket, requireTicket, requireTrueDuplicate } from "./batch_tickets.ts";
+import {
+  type PartitionHandler,
+  proposeBoundsCommand,
+  type ServedPartition,
+} from "./served_partition.ts";
 
-/** Appends one batch; resolves when it is committed, or with `acks: "leader"` when it is logged. */
+/**
+ * Appends one batch. It resolves when the batch is committed or, with `acks: "leader"`, when it is
+ * in the leader's log.
+ */
 export async function produce(
   partition: ServedPartition,
   request: RequestOf<typeof produceMethod>,
   call?: Pick<Call, "caller" | "from">,
-): Promise<AnswerOf<typeof produceMethod>> {
+): Promise<ResponseOf<typeof produceMethod>> {
   const header = checkBatch(partition, request.batch);
-  if (call !== undefined) partition.trace.sent(header.producerId, call.caller.name, call.from);
+  if (call !== undefined) {
+    partition.trace.recordSender(header.producerId, call.caller.name, call.from);
+  }
   return await appendChecked(partition, request, header);
 }
 
-/** The header of a batch that the partition may take; throws where it may not. */
+/** Validates a batch and returns its header. Throws if the partition must not accept the batch. */
 export function checkBatch(partition: ServedPartition, batch: Uint8Array): BatchHeader {
   partition.requireLeader("produce to");
   partition.requireOpen("produce to");
@@ -39,7 +51,7 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
     );
   }
   const header = validateBatch(batch);
-  // A search by time relies on it.
+  // Searches by timestamp rely on a correct maximum timestamp in the header.
   if (readBatchHeader(batch).maxTimestampMs !== header.maxTimestampMs) {
     correctMaxTimestamp(batch, header.maxTimestampMs);
   }
@@ -47,82 +59,91 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
   return header;
 }
 
-/** A partition that keeps the last message of each key takes none without one. */
+/** Throws if the topic is compacted and a message in the batch has no key. */
 export function requireKeys({ compaction, label }: ServedPartition, batch: Uint8Array): void {
   if (compaction() === null) return;
-  const places: number[] = [];
+  const indexes: number[] = [];
   let at = 0;
   for (const { key } of recordsAsStored(batch)) {
-    if (key === null) places.push(at);
+    if (key === null) indexes.push(at);
     at += 1;
   }
-  if (places.length > 0) throw new WithoutKeys(label, places);
+  if (indexes.length > 0) throw new MissingKeysError(label, indexes);
 }
 
-export class WithoutKeys extends TrilogError {
-  /** `places`: of those messages in their batch. */
-  constructor(label: string, readonly places: readonly number[]) {
-    const state = "a message has no key, and its topic is compacted by key (cleanup.policy)";
-    super("invalid_batch", `Cannot produce to ${label}: ${state}`);
+export class MissingKeysError extends TrilogError {
+  /** `indexes` holds the indexes of the messages without a key within their batch. */
+  constructor(label: string, readonly indexes: readonly number[]) {
+    const reason = "a message has no key, and its topic is compacted by key (cleanup.policy)";
+    super("invalid_batch", `Cannot produce to ${label}: ${reason}`);
   }
 }
 
-/** Appends a batch whose records are known to be right, as {@link produce} does. */
+/**
+ * Appends a batch that {@link checkBatch} has already validated. It resolves at the same point as
+ * {@link produce}.
+ */
 export async function appendChecked(
   partition: ServedPartition,
   request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks">,
   header: BatchHeader,
   ticket: BatchTicket | null = null,
-): Promise<AnswerOf<typeof produceMethod>> {
-  const own = ownBytes(request.batch);
+): Promise<ResponseOf<typeof produceMethod>> {
+  const bytes = detachFromBuffer(request.batch);
   if (request.acks === "leader") {
-    // One that is lost would make all that follow it out of order, without an error.
-    if (header.producerId !== NO_PRODUCER) throw numbered(partition);
-    await partition.replica.proposeLogged(own);
+    // A batch that only the leader acknowledges must not have sequence numbers. If such a batch
+    // were lost, all later batches would be rejected as out of order, and the producer would get no
+    // error.
+    if (header.producerId !== NO_PRODUCER) throw sequenceNotAllowed(partition);
+    await partition.replica.proposeWithoutCommit(bytes);
     return { baseOffset: null, timeMs: 0, duplicate: false };
   }
-  const admission = partition.participation.admit(header);
-  // Without a wait batches are proposed in the turn in which they came.
-  if (admission !== null) {
-    await admission;
+  const verification = partition.participant.verify(header);
+  // A batch that needs no verification is proposed in the event-loop turn in which it arrived.
+  if (verification !== null) {
+    await verification;
     requireTicket(partition, header, ticket);
   }
-  const timeMs = partition.replica.stampMs();
-  partition.machine.requireRoom(header, timeMs);
-  const { answer } = await partition.replica.propose(own, timeMs);
-  const result = produceAnswer.decode(answer);
+  const timeMs = partition.replica.logTimeMs();
+  partition.machine.requireCapacity(header, timeMs);
+  const { response } = await partition.replica.propose(bytes, timeMs);
+  const result = produceResponse.decode(response);
   if (result.duplicate && header.isTransactional) {
-    requireAcknowledgeable(partition, own, header, result.baseOffset, ticket);
+    requireTrueDuplicate(partition, bytes, header, result.baseOffset, ticket);
   }
   return result;
 }
 
-/** Leaves offsets out: the next message gets the one that is asked for. */
+/** Skips offsets, so that the next message gets the requested offset. */
 export const advance: PartitionHandler<typeof advanceMethod> = async (partition, { offset }) => {
   partition.requireLeader("advance");
   partition.requireOpen("advance");
-  return await changeBounds(partition, { kind: "advance", offset });
+  return await proposeBoundsCommand(partition, { kind: "advance", offset });
 };
 
-/** Takes a batch of a backup, whose offsets stay. */
+/** Appends a batch from a backup with its original offsets. */
 export const restore: PartitionHandler<typeof restoreMethod> = async (partition, { batch }) => {
   partition.requireLeader("restore");
   partition.requireOpen("restore");
   validateStored(batch);
-  return await changeBounds(partition, { kind: "restore", batch });
+  return await proposeBoundsCommand(partition, { kind: "restore", batch });
 };
 
-/** A small view of a connection's chunk would keep all of that alive as long as the log's cache. */
-function ownBytes(batch: Uint8Array): Uint8Array {
-  return batch.buffer.byteLength > batch.length * LARGEST_BUFFER ? batch.slice() : batch;
+/**
+ * Copies a batch if it is a small view of a large network buffer. The log's cache would otherwise
+ * keep the whole buffer in memory.
+ */
+function detachFromBuffer(batch: Uint8Array): Uint8Array {
+  return batch.buffer.byteLength > batch.length * MAX_BUFFER_RATIO ? batch.slice() : batch;
 }
 
-/** A buffer may be so many times as large as the batch that keeps it alive. */
-const LARGEST_BUFFER = 4;
+/** The maximum ratio of a buffer's size to the size of a batch that is kept as a view of it. */
+const MAX_BUFFER_RATIO = 4;
 
-function numbered({ label }: ServedPartition): TrilogError {
+function sequenceNotAllowed({ label }: ServedPartition): TrilogError {
   return new TrilogError(
     "invalid_argument",
-    `Cannot produce to ${label}: a batch that only the leader acknowledges has no sequence number`,
+    `Cannot produce to ${label}: a batch that only the leader acknowledges must not have a ` +
+      "sequence number",
   );
 }

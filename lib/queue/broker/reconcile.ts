@@ -1,176 +1,204 @@
 /**
- * PURE. What a broker must do so that what it hosts becomes what the managers want: a pure function
- * of the two. Its plan may be carried out in any order, interrupted at any point and made again:
- * joining, losing a broker, moving a partition and restarting are all this one path.
+ * PURE. This module computes the actions that make a broker's replicas match its assignments, which
+ * are the replicas that the managers want it to host. The actions may be executed in any order,
+ * interrupted at any point and computed again. Joining a cluster, losing a broker, moving a
+ * partition and restarting are therefore all handled by the same code.
  *
- * What it never does: delete a replica without a tombstone that names its group and epoch; close
- * or ignore a replica because it is missing from the wanted ones (its group may still need its
- * vote).
+ * A replica is deleted only if the managers have sent a "tombstone", which is an instruction to
+ * delete the replica with a given Raft group id and epoch. A replica is never closed or ignored
+ * merely because it is missing from the assignments, because its group may still need its vote.
  */
 
 import type { AssignedReplica, Assignments } from "../protocol/membership.ts";
 import { votersOf } from "../protocol/voters.ts";
 
-/** The part of an assignment that decides what is to be done. */
-export type WantedReplica =
-  & Pick<AssignedReplica, "groupId" | "epoch" | "replicas">
+/** The fields of an assignment that determine the actions. */
+export type DesiredReplica =
+  & Pick<AssignedReplica, "raftGroupId" | "epoch" | "replicas">
   & Partial<Pick<AssignedReplica, "bootstrap" | "recovery">>;
 
 type GroupEpoch = Assignments["tombstones"][number];
 
-export interface Wanted {
-  readonly replicas: readonly WantedReplica[];
+export interface DesiredState {
+  readonly replicas: readonly DesiredReplica[];
   readonly tombstones: readonly GroupEpoch[];
 }
 
-/** A replica's view of its group while it leads. */
-export interface Leading {
+/** A leader's view of its Raft group. */
+export interface LeaderView {
   readonly voters: readonly string[];
   readonly outgoing: readonly string[];
   readonly learners: readonly string[];
-  /** Whether that membership is committed: only then may the next change begin. */
+  /** Whether this membership is committed. The next membership change must wait until it is. */
   readonly committed: boolean;
-  /** Other members that answer and have (nearly) all entries. */
+  /** The other members that are responsive and have all or nearly all entries. */
   readonly caughtUp: readonly string[];
 }
 
 /** A replica on this broker's disk. */
 export interface HostedGroup extends GroupEpoch {
   readonly open: boolean;
-  /** Null unless this replica leads its group. */
-  readonly leading: Leading | null;
+  /** The leader's view of the group, or null if this replica is not the leader. */
+  readonly leaderView: LeaderView | null;
 }
 
 export type Action =
-  /** Make a replica where there is none: with the first membership or blank, as it is assigned. */
-  | { readonly kind: "create"; readonly groupId: string; readonly epoch: number }
-  /** Start a replica that lies on the disk. */
-  | { readonly kind: "open"; readonly groupId: string; readonly epoch: number }
-  /** Let an older epoch's log go on in the wanted one (`succession.ts`). */
-  | { readonly kind: "succeed"; readonly groupId: string; readonly epoch: number }
-  /** Stop a replica of an epoch that was given up, and keep its files elsewhere. */
-  | { readonly kind: "give_up"; readonly groupId: string; readonly epoch: number }
-  /** Stop a replica and remove its data. */
-  | { readonly kind: "delete"; readonly groupId: string; readonly epoch: number }
-  /** Ask Raft for a new membership of a group that is led here. */
+  /**
+   * Creates a replica, either with the initial membership or empty, as its assignment specifies.
+   */
+  | { readonly kind: "create"; readonly raftGroupId: string; readonly epoch: number }
+  /** Starts a replica that is already on the disk. */
+  | { readonly kind: "open"; readonly raftGroupId: string; readonly epoch: number }
+  /** Continues the log of an older epoch in the assigned epoch (see `unclean_recovery.ts`). */
+  | { readonly kind: "continue_in_new_epoch"; readonly raftGroupId: string; readonly epoch: number }
+  /** Stops a replica of an obsolete epoch and sets its files aside. */
+  | { readonly kind: "abandon"; readonly raftGroupId: string; readonly epoch: number }
+  /** Stops a replica and deletes its data. */
+  | { readonly kind: "delete"; readonly raftGroupId: string; readonly epoch: number }
+  /** Proposes a new membership in a Raft group that this broker leads. */
   | {
     readonly kind: "change_members";
-    readonly groupId: string;
+    readonly raftGroupId: string;
     readonly voters: readonly string[];
     readonly learners: readonly string[];
   }
-  /** Hand the leadership to the preferred leader. */
-  | { readonly kind: "transfer_leadership"; readonly groupId: string; readonly to: string };
+  /** Transfers the leadership to the preferred leader. */
+  | { readonly kind: "transfer_leadership"; readonly raftGroupId: string; readonly to: string };
 
-/** The actions due now, sorted by group; empty when all is as wanted. `self`: own replica id. */
+/**
+ * Returns the actions to execute now, sorted by Raft group id. The list is empty if the replicas
+ * match the assignments. `self` is this broker's replica id.
+ */
 export function reconcile(
   self: string,
-  wanted: Wanted,
+  desired: DesiredState,
   hosted: readonly HostedGroup[],
 ): readonly Action[] {
-  const wantedByGroup = new Map(wanted.replicas.map((replica) => [replica.groupId, replica]));
-  const hostedGroups = new Set(hosted.map((replica) => replica.groupId));
-  const buried = new Map(wanted.tombstones.map(({ groupId, epoch }) => [groupId, epoch]));
+  const desiredByGroup = new Map(desired.replicas.map((replica) => [replica.raftGroupId, replica]));
+  const hostedGroups = new Set(hosted.map((replica) => replica.raftGroupId));
+  const tombstoneEpochs = new Map(
+    desired.tombstones.map(({ raftGroupId, epoch }) => [raftGroupId, epoch]),
+  );
   const actions: Action[] = [];
-  for (const { groupId, epoch, replicas, bootstrap = false } of wanted.replicas) {
-    // A founder that is to be elsewhere by now founds all the same: the others may need its vote.
-    if (hostedGroups.has(groupId) || !(bootstrap || replicas.includes(self))) continue;
-    actions.push({ kind: "create", groupId, epoch });
+  for (const { raftGroupId, epoch, replicas, bootstrap = false } of desired.replicas) {
+    // An initial member bootstraps its replica even if the partition has since been moved
+    // elsewhere, because the other initial members may need its vote.
+    if (hostedGroups.has(raftGroupId) || !(bootstrap || replicas.includes(self))) continue;
+    actions.push({ kind: "create", raftGroupId, epoch });
   }
   for (const replica of hosted) {
-    const { groupId, epoch } = replica;
-    const here = wantedByGroup.get(groupId);
-    const buriedEpoch = buried.get(groupId) ?? 0;
-    const action = isReleased(self, here, buriedEpoch, epoch)
-      ? { kind: "delete", groupId, epoch } as const
-      : outlived(here, buriedEpoch, replica) ?? keep(self, here, replica);
+    const { raftGroupId, epoch } = replica;
+    const assignment = desiredByGroup.get(raftGroupId);
+    const tombstoneEpoch = tombstoneEpochs.get(raftGroupId) ?? 0;
+    const action = mayDelete(self, assignment, tombstoneEpoch, epoch)
+      ? { kind: "delete", raftGroupId, epoch } as const
+      : actionIfObsolete(assignment, tombstoneEpoch, replica) ??
+        actionIfCurrent(self, assignment, replica);
     if (action !== null) actions.push(action);
   }
   return actions.sort((left, right) =>
-    left.groupId < right.groupId ? -1 : Number(left.groupId !== right.groupId)
+    left.raftGroupId < right.raftGroupId ? -1 : Number(left.raftGroupId !== right.raftGroupId)
   );
 }
 
-/** Whether a tombstone allows a replica to be deleted, given what is wanted of its group. */
-export function isReleased(
+/**
+ * Returns whether a tombstone allows a replica to be deleted, given the assignment of its Raft
+ * group.
+ */
+export function mayDelete(
   self: string,
-  wanted: Pick<WantedReplica, "replicas"> | undefined,
-  buriedEpoch: number,
+  desired: Pick<DesiredReplica, "replicas"> | undefined,
+  tombstoneEpoch: number,
   epoch: number,
 ): boolean {
-  return !wanted?.replicas.includes(self) && buriedEpoch === epoch;
+  return !desired?.replicas.includes(self) && tombstoneEpoch === epoch;
 }
 
 /**
- * A replica of an epoch that was given up must not take part any more; nor is it removed, since
- * an operator may still want its data. A tombstone of a later epoch says the same as an assignment.
+ * Returns the action for a replica whose epoch is obsolete, or null if its epoch is current. Such a
+ * replica must stop participating, but it is not deleted, because an operator may still need its
+ * data. Either an assignment or a tombstone of a later epoch makes an epoch obsolete.
  */
-function outlived(
-  wanted: WantedReplica | undefined,
-  buriedEpoch: number,
-  { groupId, epoch }: HostedGroup,
+function actionIfObsolete(
+  desired: DesiredReplica | undefined,
+  tombstoneEpoch: number,
+  { raftGroupId, epoch }: HostedGroup,
 ): Action | null {
-  const wantedEpoch = wanted?.epoch ?? 0;
-  if (Math.max(wantedEpoch, buriedEpoch) <= epoch) return null;
-  const goesOn = wantedEpoch > epoch && (wanted?.recovery ?? null) !== null;
-  return { kind: goesOn ? "succeed" : "give_up", groupId, epoch: wantedEpoch || buriedEpoch };
+  const desiredEpoch = desired?.epoch ?? 0;
+  if (Math.max(desiredEpoch, tombstoneEpoch) <= epoch) return null;
+  const continues = desiredEpoch > epoch && (desired?.recovery ?? null) !== null;
+  return {
+    kind: continues ? "continue_in_new_epoch" : "abandon",
+    raftGroupId,
+    epoch: desiredEpoch || tombstoneEpoch,
+  };
 }
 
-function keep(
+function actionIfCurrent(
   self: string,
-  wanted: WantedReplica | undefined,
+  desired: DesiredReplica | undefined,
   hosted: HostedGroup,
 ): Action | null {
-  const { groupId, epoch } = hosted;
-  if (wanted !== undefined && wanted.epoch !== epoch) return null;
-  if (!hosted.open) return { kind: "open", groupId, epoch };
-  if (wanted === undefined || hosted.leading === null) return null;
-  return changeMembers(self, groupId, wanted.replicas, hosted.leading) ??
-    moveLeadership(self, groupId, wanted.replicas, hosted.leading);
+  const { raftGroupId, epoch } = hosted;
+  if (desired !== undefined && desired.epoch !== epoch) return null;
+  if (!hosted.open) return { kind: "open", raftGroupId, epoch };
+  if (desired === undefined || hosted.leaderView === null) return null;
+  return changeMembers(self, raftGroupId, desired.replicas, hosted.leaderView) ??
+    moveLeadership(self, raftGroupId, desired.replicas, hosted.leaderView);
 }
 
 /**
- * The next step from the present membership to the wanted one: first the missing voters learn beside
- * the present ones, then one joint change swaps them. Of two replicas one learns for good.
+ * Returns the next step from the current membership towards the assigned one. The missing voters
+ * first catch up as learners, and then one joint-consensus change replaces the voters. If a
+ * partition has two replicas, one of them remains a learner permanently.
  */
 function changeMembers(
   self: string,
-  groupId: string,
+  raftGroupId: string,
   replicas: readonly string[],
-  leading: Leading,
+  leaderView: LeaderView,
 ): Action | null {
-  if (!leading.committed || leading.outgoing.length > 0) return null;
-  const wanted = votersOf(replicas);
-  const copies = replicas.filter((id) => !wanted.includes(id)).sort();
-  const missing = wanted.filter((id) => !leading.voters.includes(id)).sort();
-  // One that is to vote alone must have all, whether it votes now or not.
-  const awaited = wanted.length === 1 ? wanted.filter((id) => id !== self) : missing;
-  if (awaited.every((id) => leading.caughtUp.includes(id))) {
-    const voters = [...wanted].sort();
-    if (sameSet(voters, leading.voters) && sameSet(copies, leading.learners)) return null;
-    if (missing.every((id) => leading.learners.includes(id))) {
-      return { kind: "change_members", groupId, voters, learners: copies };
+  if (!leaderView.committed || leaderView.outgoing.length > 0) return null;
+  const desired = votersOf(replicas);
+  const permanentLearners = replicas.filter((id) => !desired.includes(id)).sort();
+  const missing = desired.filter((id) => !leaderView.voters.includes(id)).sort();
+  // A replica that will be the only voter must have caught up, even if it is already a voter.
+  const mustCatchUp = desired.length === 1 ? desired.filter((id) => id !== self) : missing;
+  if (mustCatchUp.every((id) => leaderView.caughtUp.includes(id))) {
+    const voters = [...desired].sort();
+    if (sameSet(voters, leaderView.voters) && sameSet(permanentLearners, leaderView.learners)) {
+      return null;
+    }
+    if (missing.every((id) => leaderView.learners.includes(id))) {
+      return { kind: "change_members", raftGroupId, voters, learners: permanentLearners };
     }
   }
-  const learners = [...missing, ...copies.filter((id) => !leading.voters.includes(id))].sort();
-  if (sameSet(learners, leading.learners)) return null;
-  const voters = [...leading.voters].sort();
-  return { kind: "change_members", groupId, voters, learners };
+  const learners = [
+    ...missing,
+    ...permanentLearners.filter((id) => !leaderView.voters.includes(id)),
+  ]
+    .sort();
+  if (sameSet(learners, leaderView.learners)) return null;
+  const voters = [...leaderView.voters].sort();
+  return { kind: "change_members", raftGroupId, voters, learners };
 }
 
 function moveLeadership(
   self: string,
-  groupId: string,
+  raftGroupId: string,
   replicas: readonly string[],
-  leading: Leading,
+  leaderView: LeaderView,
 ): Action | null {
   const preferred = replicas[0];
-  // In the middle of a change a new leader would have to find out again how far the learners are.
-  const settled = leading.committed && leading.outgoing.length === 0 &&
-    leading.voters.length + leading.learners.length === replicas.length &&
-    sameSet(votersOf(replicas), leading.voters);
-  if (preferred === self || !settled || !leading.caughtUp.includes(preferred)) return null;
-  return { kind: "transfer_leadership", groupId, to: preferred };
+  // The leadership is not transferred during a membership change, because the new leader would have
+  // to determine the learners' progress again.
+  const isMembershipStable = leaderView.committed && leaderView.outgoing.length === 0 &&
+    leaderView.voters.length + leaderView.learners.length === replicas.length &&
+    sameSet(votersOf(replicas), leaderView.voters);
+  if (preferred === self || !isMembershipStable || !leaderView.caughtUp.includes(preferred)) {
+    return null;
+  }
+  return { kind: "transfer_leadership", raftGroupId, to: preferred };
 }
 
 function sameSet(left: readonly string[], right: readonly string[]): boolean {

@@ -1,4 +1,8 @@
-/** Files of the replicas on a broker's disk: opened, noted, set aside and removed. */
+/**
+ * This module performs the file operations on a broker's replicas. It opens their logs, and removes
+ * their directories or moves them aside for inspection. It also writes each replica's manifest, a
+ * small file that records the replica's Raft group and state (see `replica_manifest.ts`).
+ */
 
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -11,22 +15,22 @@ import {
   makeDurableDirectory,
   nextSetAsideDirectory,
 } from "../../consensus/storage/layout.ts";
-import { endFirstTerms } from "../../consensus/storage/first_terms.ts";
+import { raiseFirstReleaseTerm } from "../../consensus/storage/first_terms.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import {
-  type HostingNotes,
   type HostingState,
-  labelOf,
-  raftGroup,
-  readNotes,
-  writeNotes,
-} from "./hosting_notes.ts";
-import type { Hosted } from "./served_partition.ts";
+  raftGroupName,
+  readReplicaManifest,
+  type ReplicaManifest,
+  writeReplicaManifest,
+} from "./replica_manifest.ts";
+import type { HostedReplica } from "./served_partition.ts";
+import { partitionLabel } from "../protocol/partition_label.ts";
 
 export interface ReplicaFilesOptions {
   readonly disk: Disk;
-  /** Names the hosted groups, and the replica that hosts them. */
+  /** The identity file, which holds this broker's replica id and the list of hosted Raft groups. */
   readonly identity: Pick<
     DataDirectory,
     "replicaId" | "cluster" | "stored" | "groups" | "setGroups"
@@ -35,7 +39,7 @@ export interface ReplicaFilesOptions {
   readonly logger: Logger;
 }
 
-type Place = Pick<Hosted, "directory" | "notes">;
+type ReplicaDirectory = Pick<HostedReplica, "directory" | "manifest">;
 
 export class ReplicaFiles {
   constructor(private readonly options: ReplicaFilesOptions) {}
@@ -51,22 +55,30 @@ export class ReplicaFiles {
     });
   }
 
-  /** For logs that only the first release has written to: `first_terms.ts`. */
-  endFirstTerms(places: Iterable<Place>): void {
-    for (const { directory, notes } of places) {
-      if (notes.state === "open") this.tryWithLog(directory, raftGroup(notes), endFirstTerms);
+  /** Upgrades logs that only the first release has written to (see `first_terms.ts`). */
+  endFirstTerms(replicas: Iterable<ReplicaDirectory>): void {
+    for (const { directory, manifest } of replicas) {
+      if (manifest.state === "open") {
+        this.tryWithLog(directory, raftGroupName(manifest), raiseFirstReleaseTerm);
+      }
     }
   }
 
-  /** Whether a log was made and never used: its replica has neither voted nor stored anything. */
+  /**
+   * Returns whether a log was created but never used, which means that its replica has neither
+   * voted nor stored an entry.
+   */
   isUntouched(directory: string, group: string): boolean {
     const recovered = this.tryWithLog(directory, group, (store) => store.recovered);
     return recovered?.hardState.term === 0 && recovered.last.index === 0;
   }
 
-  /** Null for a log that has rotted: it is found so again when it is opened. */
+  /**
+   * Opens a log, calls `use` and closes the log. Returns null if the log is corrupt. The corruption
+   * is detected again when the replica is opened.
+   */
   private tryWithLog<T>(directory: string, group: string, use: (store: LogStore) => T): T | null {
-    return unless("corrupt", () => {
+    return ignoringError("corrupt", () => {
       const store = this.openStore(directory, group);
       try {
         return use(store);
@@ -76,42 +88,49 @@ export class ReplicaFiles {
     });
   }
 
-  /** The notes on a directory; null where there are none that can be read. */
-  tryReadNotes(directory: string): HostingNotes | null {
-    return unless("corrupt", () => readNotes(this.options.disk, directory));
+  /** Returns the manifest in a directory, or null if it is missing or corrupt. */
+  tryReadManifest(directory: string): ReplicaManifest | null {
+    return ignoringError("corrupt", () => readReplicaManifest(this.options.disk, directory));
   }
 
-  /** A full disk does not keep a replica from being quarantined or removed: it is found so again. */
-  note(hosted: Place, state: HostingState): void {
-    hosted.notes = { ...hosted.notes, state };
-    unless("disk_full", () => writeNotes(this.options.disk, hosted.directory, hosted.notes));
+  /**
+   * Changes the state in a replica's manifest. A `disk_full` error is ignored, so that a full disk
+   * cannot prevent a quarantine or a deletion. The next start then detects the reason for the
+   * change again.
+   */
+  setState(hosted: ReplicaDirectory, state: HostingState): void {
+    hosted.manifest = { ...hosted.manifest, state };
+    ignoringError(
+      "disk_full",
+      () => writeReplicaManifest(this.options.disk, hosted.directory, hosted.manifest),
+    );
   }
 
-  /** Keeps the files of a replica that takes part no more. */
-  setAside({ directory, notes }: Place): void {
+  /** Moves the files of a replica that no longer participates into a `set-aside-N` directory. */
+  setAside({ directory, manifest }: ReplicaDirectory): void {
     const { disk, logger } = this.options;
     const aside = nextSetAsideDirectory(disk);
     makeDurableDirectory(disk, joinPath(aside, GROUPS_DIRECTORY));
     disk.rename(directory, joinPath(aside, directory));
     disk.syncDirectory(joinPath(aside, GROUPS_DIRECTORY));
     disk.syncDirectory(GROUPS_DIRECTORY);
-    logger.warn("the files of an outlived replica were set aside", {
-      partition: labelOf(notes),
+    logger.warn("the files of a replica that is no longer in use were set aside", {
+      partition: partitionLabel(manifest),
       directory: aside,
     });
   }
 
-  /** Removes a directory of a group, durably. */
+  /** Durably removes the directory of a replica. */
   remove(directory: string): void {
     this.options.disk.remove(directory);
     this.options.disk.syncDirectory(GROUPS_DIRECTORY);
   }
 }
 
-/** What `act` returns; null where it fails with this code. */
-export function unless<T>(code: ErrorCode, act: () => T): T | null {
+/** Returns the result of `action`, or null if it throws an error with the given code. */
+export function ignoringError<T>(code: ErrorCode, action: () => T): T | null {
   try {
-    return act();
+    return action();
   } catch (thrown) {
     if (toTrilogError(thrown).code !== code) throw thrown;
     return null;

@@ -1,17 +1,23 @@
-/** Starts a replica on its log: a partition's, or that of a home of groups. */
+/**
+ * This module starts a replica whose log is already open. The replica belongs either to a partition
+ * that stores messages or to a coordinator partition.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Host } from "../../consensus/multiraft/host.ts";
 import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
-import { GroupMachine } from "../groups/machine.ts";
+import { GroupMachine } from "../coordinator/machine.ts";
 import { PartitionMachine } from "../partition/machine.ts";
-import { HOMES_SINCE, HOMES_TOPIC } from "../protocol/mod.ts";
-import { type HostingNotes, raftGroup } from "./hosting_notes.ts";
+import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
+import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
-import type { Coordinators } from "./participation.ts";
+import type { Coordinators } from "./transaction_participant.ts";
 import { dropTrimmed } from "./retention.ts";
 import { ServedPartition } from "./served_partition.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
+import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
@@ -19,58 +25,84 @@ export interface ReplicaStartOptions {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly assignments: Pick<LatestAssignments, "replica">;
-  /** Without it no partition takes part in transactions. */
+  /** The transaction coordinators. If they are omitted, no partition supports transactions. */
   readonly coordinators?: Coordinators;
-  /** The cluster's level; null while it is not known. By default it is one that has group coordinators. */
+  /**
+   * Returns the cluster's feature level, or null while it is unknown. The default is a feature
+   * level that has coordinator partitions.
+   */
   readonly clusterLevel?: () => number | null;
 }
 
 /**
- * Whether a replica stores the state of groups; null while that is not known. At level 1 the name of the
- * internal topic can only be that of a user's topic, which keeps the cluster at that level.
+ * Returns whether a replica belongs to a coordinator partition, or null while that is unknown. At
+ * feature level 1 the internal topic of the coordinator partitions does not exist yet, so a topic
+ * with that name was created by a user. The cluster stays at feature level 1 for as long as such a
+ * topic exists.
  */
-export function storesGroups(
-  { topic }: HostingNotes,
-  { clusterLevel = () => HOMES_SINCE }: ReplicaStartOptions,
+export function isCoordinatorPartition(
+  { topic }: ReplicaManifest,
+  { clusterLevel = () => COORDINATOR_LEVEL }: ReplicaStartOptions,
 ): boolean | null {
-  if (topic !== HOMES_TOPIC) return false;
+  if (topic !== COORDINATOR_TOPIC) return false;
   const level = clusterLevel();
-  return level === null ? null : level >= HOMES_SINCE;
+  return level === null ? null : level >= COORDINATOR_LEVEL;
 }
 
-/** Throws `unsupported_version` for a stored state that a replica here could not go on from. */
+/** Throws `unsupported_version` if this build cannot restore a stored snapshot. */
 export function requireKnownState(state: Iterable<Uint8Array>): void {
   for (const part of state) {
-    const machine = GroupMachine.wrote(part) ? new GroupMachine() : new PartitionMachine();
+    const machine = GroupMachine.isCoordinatorSnapshot(part)
+      ? new GroupMachine()
+      : new PartitionMachine();
     return machine.requireKnown([part]);
   }
 }
 
 export function startReplica(
-  notes: HostingNotes,
+  manifest: ReplicaManifest,
+  store: LogStore,
+  options: ReplicaStartOptions,
+): ServedReplica {
+  if (!isCoordinatorPartition(manifest, options)) return startPartition(manifest, store, options);
+  const machine = new GroupMachine();
+  // A snapshot of the group state replaces the log entries before it.
+  const replica = openReplica(manifest, { machine, store, compaction: "previous" }, options);
+  return new CoordinatorPartition(manifest, machine, replica, options.clock);
+}
+
+function openReplica(
+  manifest: ReplicaManifest,
+  storage: Pick<Parameters<Host["open"]>[0], "machine" | "store" | "compaction">,
+  options: ReplicaStartOptions,
+): Replica {
+  return options.host.open({
+    ...storage,
+    group: raftGroupName(manifest),
+    raft: raftOptions(options),
+    rejoinFence: manifest.rejoinFence.term === 0 ? undefined : manifest.rejoinFence,
+  });
+}
+
+function startPartition(
+  manifest: ReplicaManifest,
   store: LogStore,
   options: ReplicaStartOptions,
 ): ServedPartition {
   const machine = new PartitionMachine();
-  const home = storesGroups(notes, options) ? new GroupMachine() : null;
-  const replica = options.host.open({
-    group: raftGroup(notes),
-    machine: home ?? machine,
-    store,
-    raft: raftOptions(options),
-    // Messages are dropped by retention; the state of groups makes up for its log.
-    compaction: home === null ? "manual" : "previous",
-    rejoinFence: notes.rejoinFence.term === 0 ? undefined : notes.rejoinFence,
-  });
-  const partition = new ServedPartition(notes, machine, replica, options.clock, home);
-  partition.compaction = () => options.assignments.replica(notes.groupId)?.compaction ?? null;
-  // Until its first assignments arrive, a broker keeps a partition closed that only a restore wrote.
+  // The log holds the messages, so only retention may delete its entries.
+  const replica = openReplica(manifest, { machine, store, compaction: "manual" }, options);
+  const partition = new ServedPartition(manifest, machine, replica, options.clock);
+  partition.compaction = () =>
+    options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;
+  // The managers report whether a topic is being restored from a backup. Until their first report
+  // arrives, a partition counts as being restored if all its messages came from a restore.
   partition.isRestoring = () =>
-    options.assignments.replica(notes.groupId)?.isRestoring ??
+    options.assignments.replica(manifest.raftGroupId)?.isRestoring ??
       (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
   if (options.coordinators !== undefined) {
-    partition.participation.coordinators = options.coordinators;
+    partition.participant.coordinators = options.coordinators;
   }
-  if (home === null) replica.onApplied(() => dropTrimmed(partition));
+  replica.onApplied(() => dropTrimmed(partition));
   return partition;
 }

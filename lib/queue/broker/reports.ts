@@ -1,43 +1,56 @@
 /**
- * What heartbeats say of a broker's replicas. While all of them rest it is what was said before: to
- * look through thousands every second would be most of an idle broker's work.
+ * This module builds the two lists in a broker's heartbeat, which are the replicas that the broker
+ * hosts and the partitions that it leads. While all replicas are quiescent (idle), the previous
+ * lists are reused, because scanning thousands of replicas every second would be most of an idle
+ * broker's work.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import type { LedPartition } from "../protocol/mod.ts";
 import type { Hosting } from "./hosting.ts";
-import { settledOf } from "./leading.ts";
-import type { ServedPartition } from "./served_partition.ts";
-import type { Lists } from "./heartbeat_lists.ts";
+import { stableMembershipOf } from "./leader_view.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
+import type { ReplicaLists } from "./heartbeat_lists.ts";
 
-/** All are looked through at least so often: a repair begins, and segments go, while partitions rest. */
+/**
+ * The maximum interval between full scans. A repair can start, and segments can be deleted, even
+ * while a partition is quiescent.
+ */
 const REPORT_ALL_MS = 15_000;
 
-export class Reports {
-  /** What was said of a partition that is led here, and since when it has been awake then. */
-  private readonly atRest = new WeakMap<
-    ServedPartition,
+export class ReplicaReports {
+  /**
+   * The last report of each quiescent partition that this broker leads, and the time at which the
+   * partition had last become active.
+   */
+  private readonly quiescentReports = new WeakMap<
+    ServedReplica,
     { readonly report: LedPartition; readonly awakeSinceMs: number }
   >();
-  private last: { readonly lists: Lists; readonly atMs: number; readonly state: string } | null =
-    null;
+  private last:
+    | { readonly lists: ReplicaLists; readonly atMs: number; readonly state: string }
+    | null = null;
 
-  /** `activity`: changes where a partition has not rested; null while one does not. */
+  /**
+   * `activity` returns a counter that changes whenever a partition has been active, or null while a
+   * partition is active.
+   */
   constructor(
     private readonly hosting: Hosting,
     private readonly clock: Clock,
     private readonly activity: () => number | null,
   ) {}
 
-  lists(): Lists {
+  lists(): ReplicaLists {
     const { hosting, clock, activity } = this;
     const atMs = clock.monotonicMs();
     const active = activity();
-    const state = [active, hosting.closings, hosting.size].join();
-    // The managers rely on a membership that is as new as the assignments that a heartbeat names.
-    const isKnown = active !== null && this.last?.state === state &&
+    const state = [active, hosting.closedCount, hosting.size].join();
+    // The lists are reused only if nothing has changed, because the managers rely on the reported
+    // memberships being as recent as the assignment version in the heartbeat.
+    const isUnchanged = active !== null && this.last?.state === state &&
       atMs - this.last.atMs < REPORT_ALL_MS;
-    if (!isKnown) {
+    if (!isUnchanged) {
       this.last = { lists: { led: this.led(), hosted: hosting.listed() }, atMs, state };
     }
     return this.last!.lists;
@@ -49,21 +62,21 @@ export class Reports {
       const { replica } = partition;
       if (!replica.isLeader) continue;
       const { quiescent, awakeSinceMs } = replica;
-      const known = quiescent ? this.atRest.get(partition) : undefined;
-      // Segments may be dropped while a partition rests.
-      const isSame = known?.awakeSinceMs === awakeSinceMs &&
-        known.report.sizeBytes === replica.store.bytes();
+      const cached = quiescent ? this.quiescentReports.get(partition) : undefined;
+      // Segments may be deleted while a partition is quiescent.
+      const isSame = cached?.awakeSinceMs === awakeSinceMs &&
+        cached.report.sizeBytes === replica.store.bytes();
       if (isSame) {
-        led.push(known.report);
+        led.push(cached.report);
         continue;
       }
       const status = replica.status();
       if (!status.readReady) continue;
-      const { index: membershipIndex = 0, voters = [] } = settledOf(status) ?? {};
-      const { groupId, epoch, machine: { startOffset, endOffset } } = partition;
-      const extent = { startOffset, endOffset, sizeBytes: replica.store.bytes() };
-      const report = { groupId, epoch, term: status.term, membershipIndex, voters, ...extent };
-      if (quiescent) this.atRest.set(partition, { report, awakeSinceMs });
+      const { index: membershipIndex = 0, voters = [] } = stableMembershipOf(status) ?? {};
+      const { raftGroupId, epoch, offsetRange } = partition;
+      const extent = { ...offsetRange, sizeBytes: replica.store.bytes() };
+      const report = { raftGroupId, epoch, term: status.term, membershipIndex, voters, ...extent };
+      if (quiescent) this.quiescentReports.set(partition, { report, awakeSinceMs });
       led.push(report);
     }
     return led;

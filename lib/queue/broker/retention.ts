@@ -1,112 +1,125 @@
 /**
- * Keeps partitions to their limits of size and age. Every replica ends its segments by age, too.
- * The leader proposes where the log shall begin, and an entry where nothing is written any more;
- * every replica, when it has applied that, drops what lies before its own last checkpoint at or
- * before that place, so that the checkpoint a follower would be sent still brings everything kept.
+ * This module enforces the size and age limits of partitions. Every replica rolls its segments by
+ * age as well as by size. The leader proposes a `trim` command that names the new first entry of
+ * the log. In an idle partition it also proposes an empty entry, which rolls the active segment.
+ * After a replica has applied a trim, it deletes the entries before its own last checkpoint at or
+ * before that entry. A follower that is sent this checkpoint therefore still receives all retained
+ * messages.
  *
- * On a full disk that decision would wait for the room that it makes. A replica whose entries wait
- * for room therefore drops by itself what the limits allow of its own files: compaction, which Raft
- * leaves to each replica, of entries that are applied. What the group agrees on follows when it can
- * write again: the leader proposes the trim that its own log has anticipated. Until then a replica
- * with more of the log may still hand out messages beyond the limits, and none lacks any within.
+ * On a full disk the trim cannot be written, because it needs the space that it would free. A
+ * replica whose entries are waiting for disk space therefore deletes, without a command, the
+ * applied entries that exceed the limits. Raft allows each replica to compact its log
+ * independently. When the leader can write again, it proposes a trim that matches its own log.
+ * Until then a replica with a longer log may still deliver messages beyond the limits, but no
+ * replica lacks a message within the limits.
  *
- * What a compaction has appended again is younger in the log than it is: its places say how old it is,
- * and it goes by its offsets.
+ * Batches that compaction has appended again are older than their log entries. Their original
+ * append times are recorded in the state machine, and they are deleted by offset.
  */
 
-import { Chores } from "../../base/chores.ts";
+import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { TopicSettings } from "../protocol/mod.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Term } from "../../consensus/raft/types.ts";
-import { SEGMENTS } from "../../consensus/storage/segment_size.ts";
+import { MIN_SEGMENTS } from "../../consensus/storage/segment_size.ts";
 import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
 import {
-  type ClockWatch,
-  isStampDue,
+  checkClock,
+  type ClockCheck,
+  compactedRetentionOffset,
+  isRollEntryDue,
   isWorthATrim,
-  jumpedFrom,
-  placesPlan,
+  MIN_ROLL_MS,
   type RetainedSegment,
   type RetentionPlan,
   retentionPlan,
   rollAfterMs,
-  SHORTEST_ROLL_MS,
+  timeBeforeJump,
   trustedNowMs,
-  watchClock,
 } from "../partition/retention_plan.ts";
 import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
-import { changeBounds, type ServedPartition } from "./served_partition.ts";
+import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 
-/** Level from which on a partition begins at a message rather than at a batch. */
-const EXACT_SINCE = 2;
+/** The first feature level at which a partition's start offset can be in the middle of a batch. */
+const EXACT_DELETION_LEVEL = 2;
 
 export class Retention {
   readonly compaction: Compaction;
-  /** Per partition that is led here; a new leadership checks the clock again. */
-  private readonly watches = new WeakMap<
+  /**
+   * The result of the last check for clock jumps, for each partition that this broker leads. It is
+   * reset in each new term.
+   */
+  private readonly clockChecks = new WeakMap<
     ServedPartition,
-    { readonly term: number; readonly watch: ClockWatch }
+    { readonly term: number; readonly clockCheck: ClockCheck }
   >();
-  private readonly proposing: Chores;
-  private readonly known = new WeakSet<ServedPartition>();
+  private readonly proposals: BackgroundTasks;
+  private readonly configuredPartitions = new WeakSet<ServedPartition>();
 
   constructor(private readonly options: CompactionOptions) {
     this.compaction = new Compaction(options);
-    this.proposing = new Chores(options.logger, "could not drop old messages");
+    this.proposals = new BackgroundTasks(options.logger, "cannot delete old messages");
   }
 
-  /** Whether a partition was looked after: its log ends segments as its limits ask for it. */
-  hasSeen(partition: ServedPartition): boolean {
-    return this.known.has(partition);
+  /**
+   * Returns whether {@link maintain} has been called for a partition. Only then does its log roll
+   * segments according to the topic's limits.
+   */
+  isConfigured(partition: ServedPartition): boolean {
+    return this.configuredPartitions.has(partition);
   }
 
-  /** Looks after one partition; call it every few seconds. */
-  lookAfter(partition: ServedPartition, settings: TopicSettings): void {
+  /** Applies retention and compaction to one partition. Call it every few seconds. */
+  maintain(partition: ServedPartition, settings: TopicSettings): void {
     const { replica, machine } = partition;
-    this.known.add(partition);
-    divideLog(partition, settings);
-    if (this.proposing.isBusy(partition) || !(replica.isLeader || replica.diskFull)) return;
+    this.configuredPartitions.add(partition);
+    configureSegments(partition, settings);
+    if (this.proposals.isBusy(partition) || !(replica.isLeader || replica.diskFull)) return;
     const { clock, logger } = this.options;
-    const now = { wallMs: replica.stampMs(), monotonicMs: clock.monotonicMs() };
+    const now = { wallMs: replica.logTimeMs(), monotonicMs: clock.monotonicMs() };
     const { term } = replica.raft;
-    const known = this.watches.get(partition);
-    const previous = known?.term === term ? known.watch : null;
-    const watch = watchClock(previous, now, stampBefore(partition, term, clock.wallMs()));
-    this.watches.set(partition, { term, watch });
-    if (watch.distrustUntilMs !== null && (previous?.distrustUntilMs ?? null) === null) {
-      logger.warn("the time is far ahead of the log's last entry: retention by age waits", {
+    const lastCheck = this.clockChecks.get(partition);
+    const previous = lastCheck?.term === term ? lastCheck.clockCheck : null;
+    const clockCheck = checkClock(previous, now, referenceTimeMs(partition, term, clock.wallMs()));
+    this.clockChecks.set(partition, { term, clockCheck });
+    if (clockCheck.distrustUntilMs !== null && (previous?.distrustUntilMs ?? null) === null) {
+      logger.warn("retention by age is suspended: the clock is far ahead of the log's last entry", {
         partition: partition.label,
       });
     }
-    const nowMs = trustedNowMs(watch);
-    this.compaction.lookAfter(partition, settings.retentionMs, nowMs);
-    if (!machine.places.isEmpty) return this.dropPlaced(partition, settings, nowMs);
+    const nowMs = trustedNowMs(clockCheck);
+    this.compaction.enqueueIfDue(partition, settings.retentionMs, nowMs);
+    if (!machine.compactedBatches.isEmpty) return this.trimCompacted(partition, settings, nowMs);
     const segments = segmentsOf(partition);
     const plan = retentionPlan(segments, settings, nowMs, clock.wallMs());
-    if (replica.diskFull) return this.makeRoom(partition, plan);
+    if (replica.diskFull) return this.freeDiskSpace(partition, plan);
     const { trimTo } = plan;
-    const planned = trimTo !== null && drops(partition, trimTo) ? trimTo : 0;
-    const index = Math.max(planned, anticipated(partition));
+    const planned = trimTo !== null && isTrimWorthwhile(partition, trimTo) ? trimTo : 0;
+    const index = Math.max(planned, localTrimIndex(partition));
     if (index > 0) {
-      logger.info("dropping old messages", {
+      logger.info("deleting old messages", {
         partition: partition.label,
         reason: plan.reason ?? "disk_full",
         before: partition.machine.offsetFrom(index),
       });
       return this.propose(partition, { kind: "trim", index });
     }
-    // A crash or a full disk may have cost later segments the checkpoint that a trim needs.
-    const last = segments.findLast(({ stampBeforeMs }) => stampBeforeMs !== null) ?? segments[0];
+    // A trim needs a checkpoint at the start of a segment, and the newest segments may lack one
+    // because of a crash or a full disk. The last segment that has one is therefore treated as the
+    // active segment.
+    const last = segments.findLast(({ previousAppendMs }) => previousAppendMs !== null) ??
+      segments[0];
     const holdsMessages = last !== undefined && machine.offsetFrom(last.first) < machine.endOffset;
-    if (isStampDue(holdsMessages, replica.raft.lastTimeMs, settings, nowMs)) {
+    if (isRollEntryDue(holdsMessages, replica.raft.lastTimeMs, settings, nowMs)) {
+      // The `stamp` command changes no message. Its timestamp rolls the active segment.
       this.propose(partition, { kind: "stamp" });
     }
   }
 
-  /** The same where a compaction has appended the first messages again. */
-  private dropPlaced(
+  /** Applies retention to a partition whose first messages are in compacted batches. */
+  private trimCompacted(
     partition: ServedPartition,
     settings: TopicSettings,
     nowMs: number | null,
@@ -114,26 +127,35 @@ export class Retention {
     const { machine } = partition;
     const laterBytes = machine.sizeBefore(Infinity);
     const wallMs = this.options.clock.wallMs();
-    const offset = placesPlan(machine.places, laterBytes, settings, nowMs, wallMs);
+    const offset = compactedRetentionOffset(
+      machine.compactedBatches,
+      laterBytes,
+      settings,
+      nowMs,
+      wallMs,
+    );
     if (offset > machine.startOffset) this.propose(partition, { kind: "delete_before", offset });
   }
 
   private propose(partition: ServedPartition, command: PartitionCommand): void {
-    this.proposing.begin(() => partition.replica.propose(encodeCommand(command)), partition);
+    this.proposals.start(() => partition.replica.propose(encodeCommand(command)), partition);
   }
 
-  private makeRoom(partition: ServedPartition, { trimTo, reason }: RetentionPlan): void {
+  private freeDiskSpace(partition: ServedPartition, { trimTo, reason }: RetentionPlan): void {
     if (trimTo === null || !dropBefore(partition.replica, trimTo)) return;
-    this.options.logger.warn("the disk is full: what the limits allow is dropped at once", {
-      partition: partition.label,
-      reason,
-      before: partition.machine.offsetFrom(trimTo),
-    });
+    this.options.logger.warn(
+      "the disk is full: deleting messages beyond the retention limits immediately",
+      {
+        partition: partition.label,
+        reason,
+        before: partition.machine.offsetFrom(trimTo),
+      },
+    );
   }
 }
 
-/** Ends segments so that messages can go by the limits, and by compaction. */
-function divideLog(partition: ServedPartition, settings: TopicSettings): void {
+/** Configures when segments roll, so that retention and compaction can remove messages in time. */
+function configureSegments(partition: ServedPartition, settings: TopicSettings): void {
   const { replica: { store, checkpoints }, machine } = partition;
   const compaction = partition.compaction();
   const byAgeMs = rollAfterMs(settings);
@@ -145,59 +167,84 @@ function divideLog(partition: ServedPartition, settings: TopicSettings): void {
   const { segmentMs, segmentBytes, longestLagMs } = compaction;
   const deadlineMs = Math.min(byAgeMs || Infinity, longestLagMs);
   const spanMs = Math.min(deadlineMs, segmentMs, tombstoneLagMs(compaction));
-  store.rollAfterMs = Math.max(SHORTEST_ROLL_MS, spanMs);
-  // A short `segment.ms` does not count here: without a round, its checkpoints would pile up.
-  checkpoints.maxIntervalMs = Math.max(SHORTEST_ROLL_MS, Math.min(deadlineMs, DAY_MS));
-  // What is live is kept.
-  const retainedBytes = Math.min(settings.retentionBytes || Infinity, machine.places.sizeBytes);
-  store.segmentSize.retainedBytes = Math.max(1, Math.min(retainedBytes, SEGMENTS * segmentBytes));
+  store.rollAfterMs = Math.max(MIN_ROLL_MS, spanMs);
+  // The checkpoint interval ignores `segment.ms`. If that is short, checkpoints would accumulate
+  // until the next round of compaction.
+  checkpoints.maxIntervalMs = Math.max(MIN_ROLL_MS, Math.min(deadlineMs, DAY_MS));
+  // The size of the compacted messages is an estimate of how much the log retains.
+  const retainedBytes = Math.min(
+    settings.retentionBytes || Infinity,
+    machine.compactedBatches.sizeBytes,
+  );
+  store.segmentSize.retainedBytes = Math.max(
+    1,
+    Math.min(retainedBytes, MIN_SEGMENTS * segmentBytes),
+  );
 }
 
 /**
- * What a new leader holds the time against: the last stamp of an earlier leader, or the one before a
- * jump of less than an hour ago, since all their clocks may be wrong. Stamps of this leader's own say
- * nothing about its clock. Where the log ends with a checkpoint the machine has seen no stamp yet.
+ * Returns the log append time against which a new leader checks its clock.
+ *
+ * - Normally this is the last timestamp of an earlier leader. This leader's own timestamps are
+ *   ignored, because they come from the clock that is being checked.
+ * - If the timestamps jumped forward less than an hour ago, it is the timestamp before the jump,
+ *   because the clocks of all leaders since then may be wrong.
+ * - If the state machine has applied no entry since it restored a checkpoint, the timestamp of that
+ *   checkpoint is used.
  */
-function stampBefore({ machine, replica }: ServedPartition, term: Term, wallMs: number): number {
-  const nowMs = replica.stampMs();
-  const marks = replica.checkpoints.list()
+function referenceTimeMs(
+  { machine, replica }: ServedPartition,
+  term: Term,
+  wallMs: number,
+): number {
+  const nowMs = replica.logTimeMs();
+  const timestamps = replica.checkpoints.list()
     .map(({ last, timeMs }) => ({ term: last.term, timeMs }))
-    // The entries that found a group have no stamps.
-    .filter((mark) => mark.term < term && mark.timeMs > 0);
-  const last = machine.stampBefore(term) || (marks.at(-1)?.timeMs ?? nowMs);
-  return jumpedFrom([...marks, { term, timeMs: nowMs }], wallMs) ?? last;
+    // The entries that bootstrap a Raft group have no timestamps.
+    .filter((timestamp) => timestamp.term < term && timestamp.timeMs > 0);
+  const last = machine.appendTimeBefore(term) || (timestamps.at(-1)?.timeMs ?? nowMs);
+  return timeBeforeJump([...timestamps, { term, timeMs: nowMs }], wallMs) ?? last;
 }
 
-/** Where the log begins here, if that is beyond what the group has agreed on; else 0. */
-function anticipated({ startOffset, machine, replica }: ServedPartition): number {
+/**
+ * Returns the first index of the local log if this replica has deleted messages that the state
+ * machine still counts as retained. Returns 0 otherwise.
+ */
+function localTrimIndex({ startOffset, machine, replica }: ServedPartition): number {
   return startOffset > machine.startOffset ? replica.store.firstIndex() : 0;
 }
 
-/** Whether a trim to this entry drops enough. */
-export function drops({ machine, replica: { store } }: ServedPartition, trimTo: number): boolean {
+/** Returns whether a trim to this entry would delete enough to be worthwhile. */
+export function isTrimWorthwhile(
+  { machine, replica: { store } }: ServedPartition,
+  trimTo: number,
+): boolean {
   const dropped = store.segmentStarts().filter(({ first }) => first < trimTo);
   const bytes = dropped.reduce((sum, segment) => sum + segment.bytes, 0);
   return isWorthATrim(machine.offsetFrom(trimTo) - machine.startOffset, bytes);
 }
 
-/** The log's segments, as retention plans with them. */
+/** Returns the log's segments in the form that `retentionPlan` takes. */
 export function segmentsOf(
   { replica: { checkpoints, store } }: ServedPartition,
 ): RetainedSegment[] {
-  const stamps = new Map(checkpoints.list().map((meta) => [meta.last.index + 1, meta.timeMs]));
+  const timestamps = new Map(checkpoints.list().map((meta) => [meta.last.index + 1, meta.timeMs]));
   return store.segmentStarts().map(({ first, bytes }) => ({
     first,
     bytes,
-    stampBeforeMs: stamps.get(first) ?? null,
+    previousAppendMs: timestamps.get(first) ?? null,
   }));
 }
 
-/** Drops what an applied trim allows; cheap where there is nothing. */
+/** Deletes the entries before the last applied trim. It is cheap if there are none. */
 export function dropTrimmed({ machine, replica }: ServedPartition): void {
   dropBefore(replica, machine.trimmedTo);
 }
 
-/** Begins to drop what lies before the last checkpoint below `index`; false: there is nothing. */
+/**
+ * Starts deleting the entries up to the last checkpoint before `index`. Returns false if there are
+ * none.
+ */
 function dropBefore(replica: Replica, index: number): boolean {
   const { store } = replica;
   if (index <= store.firstIndex()) return false;
@@ -208,9 +255,9 @@ function dropBefore(replica: Replica, index: number): boolean {
 }
 
 /**
- * Deletes the messages before `offset`; in groups of the first level those in one batch with the message
- * there stay. Resolves with the offset of the first message that is left. Rejects with
- * `offset_out_of_range`.
+ * Deletes the messages before `offset`, and returns the new start offset. At feature level 1,
+ * messages in the same batch as `offset` are kept. Rejects with `offset_out_of_range` if `offset`
+ * is beyond the end.
  */
 export async function deleteBefore(partition: ServedPartition, offset: number): Promise<number> {
   partition.requireLeader("delete messages of");
@@ -218,13 +265,13 @@ export async function deleteBefore(partition: ServedPartition, offset: number): 
   const { machine, replica } = partition;
   await replica.readBarrier();
   if (offset > machine.endOffset) {
-    const state = `it ends at ${machine.endOffset}`;
-    const message = `Cannot delete messages of ${partition.label} before ${offset}: ${state}`;
+    const reason = `the partition ends at offset ${machine.endOffset}`;
+    const message = `Cannot delete messages of ${partition.label} before ${offset}: ${reason}`;
     throw new TrilogError("offset_out_of_range", message);
   }
   const index = machine.locate(offset)?.index ?? replica.appliedIndex + 1;
-  const command: PartitionCommand = replica.level >= EXACT_SINCE
+  const command: PartitionCommand = replica.level >= EXACT_DELETION_LEVEL
     ? { kind: "delete_before", offset }
     : { kind: "trim", index };
-  return (await changeBounds(partition, command)).startOffset;
+  return (await proposeBoundsCommand(partition, command)).startOffset;
 }

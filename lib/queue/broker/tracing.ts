@@ -1,7 +1,8 @@
 /**
- * What a broker remembers of the way of messages, for people who ask about one: when a partition's
- * messages were committed here, which client sent them, and which ones fetched them. It is in memory
- * only, a few kilobytes for each partition that is written to; older times become less exact.
+ * This module records the history of messages for tracing: when a partition's messages were
+ * committed on this broker, which clients produced them, and which clients fetched them. The
+ * history is kept only in memory and takes a few kilobytes per active partition. Older timestamps
+ * are stored with less precision.
  */
 
 import { RecentMap } from "../../base/lru.ts";
@@ -9,109 +10,124 @@ import { NO_PRODUCER } from "../batch/batch_header.ts";
 import { endOffsetOf } from "../batch/batch_reader.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import type { AnswerOf } from "../protocol/method.ts";
-import type { FetchAnswer, FetchRequest, Receiver, traceMethod } from "../protocol/mod.ts";
+import type { ResponseOf } from "../protocol/method.ts";
+import type { FetchRequest, FetchResponse, Receiver, traceMethod } from "../protocol/mod.ts";
 
-/** Messages that came within so little time are noted together. */
-const TOGETHER_MS = 50;
-const MOST_ARRIVALS = 64;
-const MOST_SENDERS = 64;
-const MOST_READINGS = 64;
-/** Kafka clients call themselves as they like. */
-const MOST_NAME = 249;
+/** Messages that are committed within this interval share one record. */
+const MERGE_INTERVAL_MS = 50;
+const MAX_COMMIT_RECORDS = 64;
+const MAX_SENDERS = 64;
+const MAX_FETCH_RANGES = 64;
+/** The maximum stored length of a client name. Kafka clients can choose names of any length. */
+const MAX_NAME_LENGTH = 249;
 
-/** Messages up to an offset, from the one before on. */
-interface Arrival {
+/**
+ * The time range in which the messages between the previous record and `endOffset` were committed.
+ */
+interface CommitRecord {
   readonly endOffset: number;
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** Messages that one client has fetched one after the other. */
-interface Reading extends Receiver {
+/** A range of consecutive messages that one client has fetched. */
+interface FetchRange extends Receiver {
   readonly offset: number;
   endOffset: number;
   toMs: number;
 }
 
-type Sender = NonNullable<AnswerOf<typeof traceMethod>["sender"]>;
+type Sender = NonNullable<ResponseOf<typeof traceMethod>["sender"]>;
 
 export class Trace {
   private readonly startedMs: number;
-  /** Messages that were on the disk when this process began. */
+  /** The end offset of the messages that were already on the disk when this process started. */
   private storedOffset = 0;
-  private arrivals: Arrival[] = [];
-  /** By producer id. */
-  private readonly senders = new RecentMap<number, Sender>(MOST_SENDERS);
-  private readonly readings: Reading[] = [];
+  private commitRecords: CommitRecord[] = [];
+  /** The clients that have produced recently, by producer id. */
+  private readonly senders = new RecentMap<number, Sender>(MAX_SENDERS);
+  private readonly fetchRanges: FetchRange[] = [];
   private lastProducer = NO_PRODUCER;
 
   constructor(private readonly clock: Pick<Clock, "wallMs">) {
     this.startedMs = clock.wallMs();
   }
 
-  /** What the log held at the start is applied now. */
-  restored(endOffset: number): void {
+  /** Records that the messages before `endOffset` were replayed from the log at startup. */
+  recordReplayed(endOffset: number): void {
     this.storedOffset = endOffset;
   }
 
-  /** Messages were committed. */
-  arrived(endOffset: number): void {
-    const last = this.arrivals.at(-1);
+  /** Records that the messages before `endOffset` have been committed. */
+  recordCommitted(endOffset: number): void {
+    const last = this.commitRecords.at(-1);
     if (endOffset <= (last?.endOffset ?? this.storedOffset)) return;
     const nowMs = this.clock.wallMs();
-    if (last !== undefined && nowMs - last.fromMs < TOGETHER_MS) this.arrivals.pop();
-    const fromMs = last !== undefined && nowMs - last.fromMs < TOGETHER_MS ? last.fromMs : nowMs;
-    this.arrivals.push({ endOffset, fromMs, toMs: nowMs });
-    if (this.arrivals.length > MOST_ARRIVALS) this.arrivals = thinned(this.arrivals);
+    if (last !== undefined && nowMs - last.fromMs < MERGE_INTERVAL_MS) this.commitRecords.pop();
+    const fromMs = last !== undefined && nowMs - last.fromMs < MERGE_INTERVAL_MS
+      ? last.fromMs
+      : nowMs;
+    this.commitRecords.push({ endOffset, fromMs, toMs: nowMs });
+    if (this.commitRecords.length > MAX_COMMIT_RECORDS) {
+      this.commitRecords = mergeOlderHalf(this.commitRecords);
+    }
   }
 
-  /** A client sent a batch. */
-  sent(producerId: number, client: string, host: string): void {
+  /** Records the client that has sent a batch. */
+  recordSender(producerId: number, client: string, host: string): void {
     if (producerId === this.lastProducer || producerId === NO_PRODUCER) return;
     this.lastProducer = producerId;
-    this.senders.set(producerId, { client: client.slice(0, MOST_NAME), host });
+    this.senders.set(producerId, { client: client.slice(0, MAX_NAME_LENGTH), host });
   }
 
-  /** A client was sent the messages from `offset` on, up to `endOffset`. */
-  fetched(offset: number, endOffset: number, name: string, host: string): void {
+  /** Records that a client has fetched the messages from `offset` up to `endOffset`. */
+  recordFetched(offset: number, endOffset: number, name: string, host: string): void {
     if (endOffset <= offset) return;
     const nowMs = this.clock.wallMs();
-    const client = name.slice(0, MOST_NAME);
-    const known = this.readings.findLast((one) =>
-      one.endOffset === offset && one.host === host && one.client === client
+    const client = name.slice(0, MAX_NAME_LENGTH);
+    const adjacent = this.fetchRanges.findLast((range) =>
+      range.endOffset === offset && range.host === host && range.client === client
     );
-    if (known !== undefined) {
-      known.endOffset = endOffset;
-      known.toMs = nowMs;
+    if (adjacent !== undefined) {
+      adjacent.endOffset = endOffset;
+      adjacent.toMs = nowMs;
       return;
     }
-    this.readings.push({ client, host, offset, endOffset, fromMs: nowMs, toMs: nowMs });
-    if (this.readings.length <= MOST_READINGS) return;
-    const idleMs = Math.min(...this.readings.map(({ toMs }) => toMs));
-    this.readings.splice(this.readings.findIndex(({ toMs }) => toMs === idleMs), 1);
+    this.fetchRanges.push({ client, host, offset, endOffset, fromMs: nowMs, toMs: nowMs });
+    if (this.fetchRanges.length <= MAX_FETCH_RANGES) return;
+    const oldestMs = Math.min(...this.fetchRanges.map(({ toMs }) => toMs));
+    this.fetchRanges.splice(this.fetchRanges.findIndex(({ toMs }) => toMs === oldestMs), 1);
   }
 
-  /** About when a message was committed here; null where it was before the start, or is not yet. */
+  /**
+   * Returns the approximate time at which a message was committed on this broker. Returns null if
+   * it was committed before the process started, or is not committed yet.
+   */
   committedMs(offset: number): number | null {
-    const at = this.arrivals.findIndex(({ endOffset }) => offset < endOffset);
+    const at = this.commitRecords.findIndex(({ endOffset }) => offset < endOffset);
     if (at < 0 || offset < this.storedOffset) return null;
-    const { endOffset, fromMs, toMs } = this.arrivals[at];
-    const first = this.arrivals[at - 1]?.endOffset ?? this.storedOffset;
+    const { endOffset, fromMs, toMs } = this.commitRecords[at];
+    const first = this.commitRecords[at - 1]?.endOffset ?? this.storedOffset;
     return fromMs + (toMs - fromMs) * (offset - first) / (endOffset - first);
   }
 
-  /** When the message with this offset was committed here, who sent it and who fetched it. */
-  of(offset: number, producerId: number): AnswerOf<typeof traceMethod> {
-    const arrival = this.arrivals.find(({ endOffset }) => offset < endOffset);
+  /**
+   * Returns when the message at `offset` was committed on this broker, which client produced it,
+   * and which clients fetched it.
+   */
+  describe(offset: number, producerId: number): ResponseOf<typeof traceMethod> {
+    const commitRecord = this.commitRecords.find(({ endOffset }) => offset < endOffset);
     const committed = offset < this.storedOffset
       ? { fromMs: 0, toMs: this.startedMs }
-      : arrival === undefined
+      : commitRecord === undefined
       ? null
-      : { fromMs: arrival.fromMs, toMs: arrival.toMs };
-    const receivers = this.readings.filter((one) => one.offset <= offset && offset < one.endOffset)
+      : { fromMs: commitRecord.fromMs, toMs: commitRecord.toMs };
+    const receivers = this.fetchRanges.filter((range) =>
+      range.offset <= offset && offset < range.endOffset
+    )
       .map(({ client, host, fromMs, toMs }): Receiver => {
-        // A reader that has followed for days did not get it before it was there.
+        // A fetch range may span days, but the client cannot have fetched this message before it
+        // was committed.
         const sinceMs = Math.min(toMs, Math.max(fromMs, committed?.fromMs ?? 0));
         return { client, host, fromMs: sinceMs, toMs };
       });
@@ -119,24 +135,28 @@ export class Trace {
   }
 }
 
-/** Homes of work groups read for their workers, and pages and `why` only look: they wait for nothing. */
-export function noteFetch(
+/**
+ * Records a consumer's fetch. Fetches by other brokers are ignored, because coordinators read on
+ * behalf of their workers. Fetches that do not wait for messages are ignored too, because they come
+ * from the dashboard or from the `why` command.
+ */
+export function recordFetch(
   trace: Trace,
   { offset, minBytes }: FetchRequest,
-  { batches }: FetchAnswer,
+  { batches }: FetchResponse,
   { caller, from }: Pick<Call, "caller" | "from">,
 ): void {
   if (batches.length === 0 || minBytes === 0 || caller.replicaId !== null) return;
-  trace.fetched(offset, endOffsetOf(batches[batches.length - 1]), caller.name, from);
+  trace.recordFetched(offset, endOffsetOf(batches[batches.length - 1]), caller.name, from);
 }
 
-/** With half as many times for the older half. */
-function thinned(arrivals: readonly Arrival[]): Arrival[] {
-  const half = arrivals.length >> 1;
-  return arrivals.flatMap((arrival, at) => {
-    if (at >= half) return [arrival];
+/** Merges the older half of the records in pairs, and returns all records. */
+function mergeOlderHalf(commitRecords: readonly CommitRecord[]): CommitRecord[] {
+  const half = commitRecords.length >> 1;
+  return commitRecords.flatMap((commitRecord, at) => {
+    if (at >= half) return [commitRecord];
     if (at % 2 === 0 && at + 1 < half) return [];
-    const before = at % 2 === 1 ? arrivals[at - 1] : arrival;
-    return [{ ...arrival, fromMs: before.fromMs }];
+    const before = at % 2 === 1 ? commitRecords[at - 1] : commitRecord;
+    return [{ ...commitRecord, fromMs: before.fromMs }];
   });
 }

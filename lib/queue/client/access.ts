@@ -1,4 +1,7 @@
-/** What producers and readers need of their client; tests put a cluster of their own behind it. */
+/**
+ * This module declares the interfaces through which producers, readers and transactions use their
+ * client. Tests implement them with a fake cluster.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { TrilogError } from "../../base/errors.ts";
@@ -8,75 +11,86 @@ import type { Method } from "../protocol/method.ts";
 import type { Managers } from "./managers.ts";
 import type { Route } from "./routing.ts";
 
-/** Requests to a partition name its group and epoch; the client fills these in. */
+/**
+ * The Raft group id and epoch that every request to a partition carries. The client fills them in.
+ */
 export interface PartitionRequest {
-  readonly groupId: string;
+  readonly raftGroupId: string;
   readonly epoch: number;
 }
 
 /**
- * The partition that a reader means, whatever is made under the topic's name later: the group that
- * answered its first request; null before.
+ * A pin, which binds a reader to one partition, even if the topic is deleted and created again
+ * under the same name. The pin holds the id of the Raft group that answered the first request, or
+ * null before that.
  */
 export interface PartitionPin {
-  groupId: string | null;
+  raftGroupId: string | null;
 }
 
 export interface PartitionAccess {
   readonly clock: Clock;
   readonly random: Random;
-  /** The topic's partitions; rejects with `no_such_topic`. */
+  /** Returns the metadata of a topic. Rejects with `no_such_topic`. */
   topic(name: string): Promise<TopicMetadata>;
-  /** How many partitions a topic in use has now, as far as is known; null where it is not. */
+  /** Returns the cached number of partitions of a topic, or null if the topic is not cached. */
   partitionCount(topic: string): number | null;
-  /** Where requests for a partition go; rejects with `no_such_topic` or `no_such_partition`. */
+  /**
+   * Returns the route to a partition's leader. Rejects with `no_such_topic` or `no_such_partition`.
+   */
   route(topic: string, partition: number): Promise<Route>;
-  /** One attempt at the broker that a route names. */
-  askLeader<Request extends PartitionRequest, Answer>(
+  /** Sends a request to the broker that the route names, without retrying. */
+  askLeader<Request extends PartitionRequest, Result>(
     route: Route,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
-  ): Promise<Answer>;
-  /** Learns from a failed attempt: milliseconds to wait before the next, or null to give up. */
+  ): Promise<Result>;
+  /**
+   * Records a failed attempt. Returns the delay before the next attempt in milliseconds, or null if
+   * the request must not be retried.
+   */
   noteFailure(route: Route, error: TrilogError): number | null;
 }
 
-/** How long and for whom a request to a partition is repeated. */
-export interface RequestBounds {
+/** Options that control how a request to a partition is routed and retried. */
+export interface RequestOptions {
   readonly deadlineMs: number;
-  /** Once it is aborted, a failed attempt is the last. */
+  /** After this signal is aborted, failed attempts are not retried. */
   readonly signal?: AbortSignal | undefined;
-  /** The request is refused where the topic was deleted and another of its name was made. */
+  /** If set, the request fails when the topic has been deleted and created again. */
   readonly pin?: PartitionPin | undefined;
-  /** The request is about the offset of this group, whose home may answer in place of the partition. */
+  /**
+   * The consumer group whose offset the request concerns. If set, the group's coordinator may
+   * answer instead of the partition.
+   */
   readonly group?: string | undefined;
   /**
-   * The server may refuse a retry although an earlier attempt took effect. A refusal that follows an
-   * attempt with an unknown outcome is therefore reported as `outcome_unknown`.
+   * Whether the server may refuse a retry although an earlier attempt took effect. If so, a refusal
+   * that follows an attempt with an unknown outcome is reported as `outcome_unknown`.
    */
   readonly mayRefuseRetry?: boolean | undefined;
 }
 
-/** What readers and consumers need of their client. */
+/** The part of the client that readers and consumers use. */
 export interface PartitionRequests {
   readonly clock: Clock;
   readonly random: Random;
   /**
-   * The answer of a partition's leader to a request that may be repeated without harm. Rejects with
-   * the refusal, which is `topic_replaced` for another topic than the pinned one, or after
-   * `deadlineMs` with `unavailable` or `outcome_unknown`.
+   * Sends an idempotent request to a partition's leader and returns the response. Rejects if the
+   * leader refuses it, with `topic_replaced` if the pinned topic was replaced, and with
+   * `unavailable` or `outcome_unknown` after `deadlineMs`.
    */
-  partitionRequest<Request extends PartitionRequest, Answer>(
+  partitionRequest<Request extends PartitionRequest, Result>(
     topic: string,
     partition: number,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    bounds: RequestBounds,
-  ): Promise<Answer>;
+    requestOptions: RequestOptions,
+  ): Promise<Result>;
 }
 
-/** What transactions need of their client. */
+/** The part of the client that transactions use. */
 export interface TransactionAccess extends PartitionRequests, Pick<PartitionAccess, "topic"> {
   readonly managers: Pick<Managers, "request">;
   readonly newRequestId: () => string;

@@ -1,15 +1,15 @@
 /**
- * A client of the queue. It caches topics and partition leaders, and sends each request to the right
- * server until it is answered.
+ * This module implements the queue's client. The client caches topics and partition leaders, routes
+ * each request to the right server, and retries it until it gets a response.
  *
- * A closed client refuses calls for good, so that no loop of retries keeps its program alive.
+ * A closed client refuses all further calls, so that no retry loop keeps the program running.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { isNewer } from "../../base/levels.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
-import { gaveUp, refusal, Retry, within } from "../../base/retry.ts";
+import { refusal, retriesExhaustedError, Retry, withTimeout } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
@@ -19,76 +19,81 @@ import { MappedRpcClient } from "../../consensus/net/mapped_client.ts";
 import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
-import type { PartitionPin, PartitionRequest, RequestBounds } from "./access.ts";
+import type { PartitionPin, PartitionRequest, RequestOptions } from "./access.ts";
 import { Consumer } from "./consumer.ts";
 import type { ConsumerOptions } from "./consumer_options.ts";
 import { GroupRequests } from "./group_requests.ts";
-import { HomeRequests } from "./home_requests.ts";
+import { OffsetRequests } from "./offset_requests.ts";
 import { LeaderWatch } from "./leader_watch.ts";
-import { Managers, ofOneServer } from "./managers.ts";
+import { Managers, retryableIfWrongCluster } from "./managers.ts";
 import { MetadataCache } from "./metadata_cache.ts";
 import { addressesOption } from "./options.ts";
 import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
-import { askMethod, judgeFor } from "../protocol/calls.ts";
-import { type ClusterMetadata, HOMES_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
+import { callMethod, levelCheckFor } from "../protocol/calls.ts";
+import { type ClusterMetadata, COORDINATOR_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
 import { publicAddressOf } from "./public_addresses.ts";
 import { PartitionReads } from "./partition_reads.ts";
-import { noSuchPartition, type Route, ROUTE_PAUSE_MS, Routing } from "./routing.ts";
+import { noSuchPartition, type Route, ROUTE_RETRY_DELAY_MS, Routing } from "./routing.ts";
 import type { Transaction } from "./transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions.ts";
-import { Troubles } from "./troubles.ts";
+import { PartitionErrors } from "./partition_errors.ts";
 import { Worker } from "./worker.ts";
 import type { WorkOptions } from "./work_options.ts";
 
-/** How to reach a cluster; all but `bootstrap` have defaults. */
+/** Options for connecting to a cluster. Only `bootstrap` is required. */
 export interface ClientOptions {
-  /** Addresses (`host:port`) of some managers. */
+  /** The addresses (`host:port`) of one or more managers. */
   readonly bootstrap: readonly string[];
-  /** The cluster's token, or the one for its clients, where it has one. */
+  /** The cluster token or the client token, if the cluster requires one. */
   readonly token?: string;
-  /** PEM text of the authority that signed the servers' certificates: connects by TLS. */
+  /**
+   * The PEM certificate of the certificate authority that signed the servers' certificates. If it
+   * is set, the client connects with TLS.
+   */
   readonly tlsCa?: string;
-  /** User to log in as, instead of a token. */
+  /** The user to log in as, instead of using a token. */
   readonly user?: string;
   /** The user's password. */
   readonly password?: string;
   /**
-   * What is proved, where neither token nor user says it.
+   * The credential to authenticate with, as an alternative to `token`. It is ignored if `user` is
+   * set.
    *
    * @internal
    */
   readonly credential?: Credential;
   /**
-   * Connections of a server that the client is a part of, instead of its own.
+   * The connections of the server that embeds this client. If they are set, the client opens none
+   * itself.
    *
    * @internal
    */
   readonly caller?: Caller;
-  /** Name for the servers' logs. */
+  /** The name of this client in the servers' logs. */
   readonly name?: string;
-  /** The system's clock, where it is not given. */
+  /** The clock to use. Defaults to the system clock. */
   readonly clock?: Clock;
-  /** The system's randomness, where it is not given. */
+  /** The source of random numbers. Defaults to the system's. */
   readonly random?: Random;
-  /** Makes the ids by which repeated changes are recognised, where the system's do not serve. */
+  /** Generates the request ids by which servers detect retried changes. Defaults to random ids. */
   readonly newRequestId?: () => string;
   /**
-   * The machine's network, where it is not given.
+   * The network implementation. Defaults to the operating system's sockets.
    *
    * @internal
    */
   readonly sockets?: Sockets;
 }
 
-/** Time for a request that a person waits for, in milliseconds. */
-export const REQUEST_MS = 5_000;
-/** Longest time one attempt at a broker may take, beyond that for which the answer may be held back. */
-const ATTEMPT_MS = 3_000;
+/** The timeout of an interactive request, in milliseconds. */
+export const REQUEST_TIMEOUT_MS = 5_000;
+/** The timeout of one attempt at a broker, in addition to the request's long-poll time. */
+const ATTEMPT_TIMEOUT_MS = 3_000;
 
-/** A connection to a cluster: the way to its producers and consumers. */
+/** A connection to a cluster. It creates producers, consumers, workers and readers. */
 export class Client {
   /** @internal */
   readonly clock: Clock;
@@ -97,48 +102,49 @@ export class Client {
   /** @internal */
   readonly managers: Managers;
   /**
-   * Who coordinates consumer groups.
+   * Sends requests to the coordinators of consumer groups.
    *
    * @internal
    */
   readonly groups: GroupRequests;
   /**
-   * Makes a new identity for a request that is to be recognised when it is repeated.
+   * Returns a new request id, by which a server detects retries of a request.
    *
    * @internal
    */
   readonly newRequestId: () => string;
   private readonly rpc: Caller;
-  /** Its own connections; null where it uses a server's. */
+  /** The connections that this client owns, or null if it uses those of a server. */
   private readonly connections: RpcClient | null;
   private readonly routing: Routing;
-  private readonly troubles: Troubles;
+  private readonly partitionErrors: PartitionErrors;
   private readonly metadata: MetadataCache;
   private readonly leaders: LeaderWatch;
-  private readonly homes: HomeRequests;
+  private readonly offsetRequests: OffsetRequests;
   private readonly transactions: Transactions;
 
   private constructor(options: ClientOptions) {
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;
-    this.connections = options.caller === undefined ? this.connectionsWith(options) : null;
+    this.connections = options.caller === undefined ? this.createConnections(options) : null;
     this.rpc = this.connections ?? options.caller!;
     const bootstrap = addressesOption("bootstrap", options.bootstrap);
     this.managers = new Managers(this.rpc, this.clock, this.random, bootstrap);
     this.routing = new Routing(this.random);
-    this.troubles = new Troubles((groupId) => this.routing.has(groupId));
+    this.partitionErrors = new PartitionErrors((raftGroupId) => this.routing.has(raftGroupId));
     this.metadata = new MetadataCache(this.clock, this.random, this.managers, this.routing);
     this.leaders = new LeaderWatch(this.clock, this.rpc, this.routing);
-    this.homes = new HomeRequests(this.clock, this);
+    this.offsetRequests = new OffsetRequests(this.clock, this);
     this.groups = new GroupRequests(this.clock, this);
     this.transactions = new Transactions(this);
   }
 
-  /** Connections of its own, on which it proves what the options say. */
-  private connectionsWith(options: ClientOptions): RpcClient {
+  /** Creates the client's connections, which authenticate with the credentials in the options. */
+  private createConnections(options: ClientOptions): RpcClient {
     const { name = "client" } = options;
-    // Partitions of another cluster may have the ids of this one's, and be those of other topics.
+    // The cluster id is checked because another cluster may use the same partition ids for
+    // different topics.
     const clusterId = () => this.routing.clusterId;
     return new MappedRpcClient({
       bootstrap: options.bootstrap,
@@ -149,26 +155,27 @@ export class Client {
       counters: newCounters(),
       sockets: options.tlsCa === undefined
         ? options.sockets
-        : new TlsSockets({ authorities: [options.tlsCa], certificate: null }),
+        : new TlsSockets({ certificateAuthorities: [options.tlsCa], certificate: null }),
     });
   }
 
   /**
-   * A client that connects when it is first used. Throws `invalid_argument` as `connect` rejects.
+   * Returns a client that connects when it is first used. Throws `invalid_argument` for invalid
+   * options.
    */
   static unconnected(options: ClientOptions): Client {
     return new Client(options);
   }
 
   /**
-   * Connects and learns what servers there are. Rejects with `unavailable` when no manager answers
-   * within `deadlineMs`, `unauthorized` when the token is wrong, or `invalid_argument` for options
-   * that cannot be used.
+   * Connects to a cluster and discovers its servers. Rejects with `unavailable` if no manager
+   * answers within `deadlineMs`, `unauthorized` if the token is wrong, or `invalid_argument` for
+   * invalid options.
    */
-  static async connect(options: ClientOptions, deadlineMs = REQUEST_MS): Promise<Client> {
+  static async connect(options: ClientOptions, deadlineMs = REQUEST_TIMEOUT_MS): Promise<Client> {
     const client = new Client(options);
     try {
-      await client.metadata.first(deadlineMs);
+      await client.metadata.fetchBestAvailable(deadlineMs);
       return client;
     } catch (error) {
       client.close();
@@ -176,42 +183,49 @@ export class Client {
     }
   }
 
-  /** Why some partition that was asked for cannot be used just now, for people; null: all can. */
+  /**
+   * A human-readable reason why a requested partition is currently unavailable, or null if all are
+   * available.
+   */
   get trouble(): string | null {
-    return this.troubles.current;
+    return this.partitionErrors.current;
   }
 
-  /** Ends all requests and connections. */
+  /** Cancels all requests and closes all connections. */
   close(): void {
     this.leaders.close();
     this.connections?.close();
   }
 
-  /** Sends messages to any topics; stop it before the client is closed. */
+  /** Creates a producer, which can send to any topic. Stop it before you close the client. */
   producer(options: ProducerOptions = {}): Producer {
     return new Producer(this, options);
   }
 
-  /** Consumes topics as a member of a group, which is made when its first member joins. */
+  /**
+   * Creates a consumer that reads topics as a member of a consumer group. The group is created when
+   * its first member joins.
+   */
   consumer(group: string, topics: readonly string[], options: ConsumerOptions = {}): Consumer {
     return new Consumer(this, group, topics, options);
   }
 
   /**
-   * Works on the messages of topics one by one, each finished, retried or given up by itself. The
-   * group is made when its first worker asks for a job.
+   * Creates a worker that processes the messages of topics as jobs. Each job is completed, retried
+   * or rejected individually. The work group is created when its first worker requests a job.
    */
   work(topics: string | readonly string[], options: WorkOptions): Worker {
     return new Worker(this, typeof topics === "string" ? [topics] : topics, options);
   }
 
   /**
-   * Commits messages for any partitions and a consumer's offsets atomically when `work` resolves, and
-   * returns its result. If `work` rejects, the transaction is aborted and rejects with the same error.
+   * Runs `work` in a transaction and returns its result. When `work` resolves, the messages that it
+   * sent and a consumer's offsets are committed atomically. If `work` rejects, the transaction is
+   * aborted and rejects with the same error.
    *
-   * Only after `outcome_unknown` may a rejected transaction have been committed. `producer_fenced` means
-   * that it timed out, or that another process has taken its `id`; in the second case this client can
-   * never use that id again.
+   * If the error is `outcome_unknown`, the transaction may have been committed. After any other
+   * error it was not. `producer_fenced` means that the transaction timed out, or that another
+   * process has taken over its `id`. In the second case this client can never use that id again.
    */
   transaction<T>(
     work: (transaction: Transaction) => Promise<T>,
@@ -220,40 +234,40 @@ export class Client {
     return this.transactions.run(work, options);
   }
 
-  /** Reads one partition from an offset on. */
+  /** Creates a reader for one partition, starting at a given offset. */
   reader(topic: string, partition: number, options: ReaderOptions): PartitionReader {
     return new PartitionReader(this, topic, partition, options);
   }
 
   /**
-   * Fresh, linearizable metadata of all topics, brokers and managers.
+   * Fetches linearizable metadata of all topics, brokers and managers.
    *
    * @internal
    */
-  refresh(deadlineMs = REQUEST_MS): Promise<ClusterMetadata> {
+  refresh(deadlineMs = REQUEST_TIMEOUT_MS): Promise<ClusterMetadata> {
     return this.metadata.all(deadlineMs);
   }
 
   /**
-   * Brings the metadata of the topics in use up to date.
+   * Refreshes the metadata of the topics in use.
    *
    * @internal
    */
   latestMetadata(): Promise<void> {
-    return this.metadata.latest(REQUEST_MS);
+    return this.metadata.latest(REQUEST_TIMEOUT_MS);
   }
 
   /**
-   * The topic's partitions; asks the managers where it is not known here.
+   * Returns the metadata of a topic, and fetches it from the managers if it is not cached.
    *
    * @internal
    */
   topic(name: string): Promise<TopicMetadata> {
-    return this.metadata.topic(name, REQUEST_MS);
+    return this.metadata.topic(name, REQUEST_TIMEOUT_MS);
   }
 
   /**
-   * How many partitions a topic in use has, as far as is known; null where it is not known.
+   * Returns the cached number of partitions of a topic, or null if the topic is not cached.
    *
    * @internal
    */
@@ -261,15 +275,18 @@ export class Client {
     return this.metadata.partitionCount(topic);
   }
 
-  /** The partition's first offset, its end, or the first message at or after a time. */
+  /**
+   * Returns a partition's first offset (`earliest`), its end offset (`latest`), or the offset of
+   * its first message at or after `timeMs` (`time`).
+   */
   offset(
     topic: string,
     partition: number,
     at: "earliest" | "latest" | "time",
     timeMs = 0,
   ): Promise<number> {
-    const bounds = () => ({ deadlineMs: REQUEST_MS });
-    return new PartitionReads(this, { topic, partition }, bounds).offset(at, timeMs);
+    const requestOptions = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
+    return new PartitionReads(this, { topic, partition }, requestOptions).offset(at, timeMs);
   }
 
   /**
@@ -277,72 +294,83 @@ export class Client {
    *
    * @internal
    */
-  async partitionRequest<Request extends PartitionRequest, Answer>(
+  async partitionRequest<Request extends PartitionRequest, Result>(
     topic: string,
     partition: number,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group, mayRefuseRetry }: RequestBounds,
-  ): Promise<Answer> {
+    { deadlineMs, signal, pin, group, mayRefuseRetry }: RequestOptions,
+  ): Promise<Result> {
     if (group !== undefined) {
-      // Where that fails there is a reason, which the attempts below find out.
+      // A routing error is ignored here, because the attempts below will report it.
       const route = await this.pinnedRoute(topic, partition, pin).catch(() => null);
-      const answer = route &&
-        await this.homes.ask(group, { topic, partition, ...route }, method, request);
-      if (answer !== null) return answer;
+      const response = route &&
+        await this.offsetRequests.sendToCoordinator(
+          group,
+          { topic, partition, ...route },
+          method,
+          request,
+        );
+      if (response !== null) return response;
     }
     const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
     let route: Route | null = null;
-    const ending = await retry.run(async (leftMs) => {
+    const result = await retry.run(async (remainingMs) => {
       route = null;
-      const finding = this.pinnedRoute(topic, partition, pin);
-      route = await within(this.clock, leftMs, finding, () => {
-        const state = `no manager has named the leader of ${topic}/${partition} in time`;
-        return new TrilogError("unavailable", `Cannot use partition: ${state}`);
+      const routeLookup = this.pinnedRoute(topic, partition, pin);
+      route = await withTimeout(this.clock, remainingMs, routeLookup, () => {
+        const reason = `the managers did not report the leader of ${topic}/${partition} in time`;
+        return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
       });
-      const attemptMs = Math.min(retry.leftMs, heldMs(request) + ATTEMPT_MS);
-      const answer = await this.askLeader(route, method, request, attemptMs)
+      const attemptMs = Math.min(retry.remainingMs, longPollMs(request) + ATTEMPT_TIMEOUT_MS);
+      const response = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
-          throw topic === HOMES_TOPIC ? ofHome(toTrilogError(thrown)) : thrown;
+          throw topic === COORDINATOR_TOPIC ? coordinatorError(toTrilogError(thrown)) : thrown;
         });
-      // Not before: the route may have been that of a topic which was deleted long ago.
-      if (pin !== undefined) pin.groupId ??= route.groupId;
-      return answer;
+      // Set the pin only after a response, because a cached route may belong to a topic that was
+      // deleted long ago.
+      if (pin !== undefined) pin.raftGroupId ??= route.raftGroupId;
+      return response;
     }, (error) => {
-      const withoutRouteMs = error.retryable ? ROUTE_PAUSE_MS : null;
-      const pauseMs = route === null ? withoutRouteMs : this.noteFailure(route, error);
-      return pauseMs !== null && signal?.aborted ? Infinity : pauseMs;
+      const noRouteDelayMs = error.retryable ? ROUTE_RETRY_DELAY_MS : null;
+      const delayMs = route === null ? noRouteDelayMs : this.noteFailure(route, error);
+      return delayMs !== null && signal?.aborted ? Infinity : delayMs;
     });
-    if (ending.kind === "answered") return ending.answer;
+    if (result.kind === "answered") return result.response;
     const inDoubt = retry.mayHaveHappened && !method.isRead;
-    const isRefused = ending.kind === "refused" && !(inDoubt && mayRefuseRetry);
-    throw (isRefused ? refusal : gaveUp)(ending.error!, inDoubt);
+    const isRefused = result.kind === "refused" && !(inDoubt && mayRefuseRetry);
+    throw (isRefused ? refusal : retriesExhaustedError)(result.error!, inDoubt);
   }
 
-  /** @internal Where a request goes. Rejects with `topic_replaced` for a pin of another topic. */
+  /**
+   * Returns the route for a request. A request may carry a pin, which binds it to one Raft group.
+   * Rejects with `topic_replaced` if the pinned topic was deleted and created again.
+   *
+   * @internal
+   */
   async pinnedRoute(
     topic: string,
     partition: number,
     pin: PartitionPin | undefined,
   ): Promise<Route> {
-    const known = await this.route(topic, partition);
-    if (isMeant(known, pin)) return known;
-    // What is known here may be the topic before the one that is meant.
-    await this.metadata.latest(REQUEST_MS);
+    const cached = await this.route(topic, partition);
+    if (matchesPin(cached, pin)) return cached;
+    // The cached topic may be a deleted predecessor of the pinned one.
+    await this.metadata.latest(REQUEST_TIMEOUT_MS);
     const latest = await this.route(topic, partition);
-    if (isMeant(latest, pin)) return latest;
-    const state = "its topic was deleted and another of that name was made";
-    throw new TrilogError("topic_replaced", `Cannot go on in ${topic}/${partition}: ${state}`);
+    if (matchesPin(latest, pin)) return latest;
+    const reason = "its topic was deleted and created again";
+    throw new TrilogError("topic_replaced", `Cannot continue in ${topic}/${partition}: ${reason}`);
   }
 
   /** @internal */
   async route(topic: string, partition: number): Promise<Route> {
-    const known = this.metadata.known(topic);
-    const route = known === undefined ? null : this.routing.route(topic, partition);
+    const cached = this.metadata.cached(topic);
+    const route = cached === undefined ? null : this.routing.route(topic, partition);
     if (route !== null) return route;
     let { partitions } = await this.topic(topic);
     if (partitions[partition] === undefined) {
-      await this.metadata.latest(REQUEST_MS);
+      await this.metadata.latest(REQUEST_TIMEOUT_MS);
       ({ partitions } = await this.topic(topic));
     }
     const fresh = this.routing.route(topic, partition);
@@ -350,87 +378,102 @@ export class Client {
     if (partitions[partition] === undefined) {
       throw noSuchPartition(topic, partition, partitions.length);
     }
-    this.metadata.failed();
-    const state = "none of its brokers is in the cluster at the moment";
-    throw new TrilogError("unavailable", `Cannot use ${topic}/${partition}: ${state}`);
+    this.metadata.requestRefresh();
+    const reason = "none of its brokers is in the cluster at the moment";
+    throw new TrilogError("unavailable", `Cannot use ${topic}/${partition}: ${reason}`);
   }
 
   /** @internal */
-  async askLeader<Request extends PartitionRequest, Answer>(
+  async askLeader<Request extends PartitionRequest, Result>(
     route: Route,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
-  ): Promise<Answer> {
-    const { groupId, epoch } = route;
-    const full = { ...request, groupId, epoch } as unknown as Request;
-    const params = method.request.encode(full);
-    const judge = judgeFor(method, full);
-    const options = { deadlineMs: Math.max(1, Math.ceil(deadlineMs)), judge };
+  ): Promise<Result> {
+    const { raftGroupId, epoch } = route;
+    const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
+    const params = method.request.encode(fullRequest);
+    const checkLevel = levelCheckFor(method, fullRequest);
+    const options = { deadlineMs: Math.max(1, Math.ceil(deadlineMs)), checkLevel };
     try {
       const call = this.rpc.call(route.address, method.name, params, options);
-      const answer = await this.leaders.watch(route, heldMs(request), call);
+      const response = await this.leaders.watch(route, longPollMs(request), call);
       this.routing.succeeded(route);
-      this.troubles.succeeded(groupId);
-      return method.answer.decode(answer, method.name);
+      this.partitionErrors.succeeded(raftGroupId);
+      return method.answer.decode(response, method.name);
     } catch (thrown) {
       const { address } = route;
       const broker = { address, name: this.routing.brokerAt(address) };
-      this.refuseLost(toTrilogError(thrown));
-      const error = ofOneServer(address, toTrilogError(thrown));
-      throw this.troubles.note(groupId, this.routing.labelOf(groupId), broker, error);
+      this.throwIfClusterReplaced(toTrilogError(thrown));
+      const error = retryableIfWrongCluster(address, toTrilogError(thrown));
+      throw this.partitionErrors.record(
+        raftGroupId,
+        this.routing.labelOf(raftGroupId),
+        broker,
+        error,
+      );
     }
   }
 
-  /** Throws `wrong_cluster` after a broker's failure if another cluster has replaced this one. */
-  private refuseLost(failure: TrilogError): void {
-    // A server's own client keeps trying: the server itself is a part of the cluster.
-    const lost = this.connections === null ? null : this.managers.loss.errorAfter(failure);
-    if (lost === null) return;
-    // The managers are asked again, because the cluster may return.
-    this.metadata.failed();
-    throw lost;
+  /**
+   * Throws `wrong_cluster` after a failed call to a broker if another cluster now runs at the
+   * addresses of this client's cluster.
+   */
+  private throwIfClusterReplaced(failure: TrilogError): void {
+    // A client inside a server keeps retrying, because that server is itself part of the cluster.
+    const fatalError = this.connections === null ? null : this.managers.loss.errorAfter(failure);
+    if (fatalError === null) return;
+    // Keep polling the managers, because the original cluster may return.
+    this.metadata.requestRefresh();
+    throw fatalError;
   }
 
   /**
-   * One attempt at any server.
+   * Sends a request to the server at an address, without retrying.
    *
    * @internal
    */
-  askServer<Request, Answer>(
+  askServer<Request, Result>(
     address: string,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Request,
     deadlineMs: number,
-  ): Promise<Answer> {
-    return askMethod(this.rpc, address, method, request, deadlineMs);
+  ): Promise<Result> {
+    return callMethod(this.rpc, address, method, request, deadlineMs);
   }
 
   /** @internal */
   noteFailure(route: Route, error: TrilogError): number | null {
-    const advice = this.routing.failed(route, error);
-    if (advice.kind === "give_up") return null;
-    // The next attempt must not wait for managers that may be away themselves.
-    if (advice.refresh) this.metadata.failed();
-    return advice.delayMs;
+    const decision = this.routing.failed(route, error);
+    if (decision.kind === "give_up") return null;
+    // Refresh in the background, because the managers may be unavailable too.
+    if (decision.refresh) this.metadata.requestRefresh();
+    return decision.delayMs;
   }
 }
 
-/** How long the leader may hold the answer to a request back, in milliseconds. */
-function heldMs(request: object): number {
+/**
+ * Returns the long-poll time of a request, which is how long the leader may delay its response, in
+ * milliseconds.
+ */
+function longPollMs(request: object): number {
   return "maxWaitMs" in request && typeof request.maxWaitMs === "number" ? request.maxWaitMs : 0;
 }
 
-/** Where there are homes the cluster has their level: a broker that lacks it is just being replaced. */
-function ofHome(error: TrilogError): TrilogError {
-  if (!isNewer(error)) return error;
+/**
+ * Makes an unsupported-version error of a coordinator partition retryable. Coordinator partitions
+ * exist only after the cluster has reached the feature level that introduces them. A broker that
+ * does not support that level must therefore be in the middle of an upgrade.
+ */
+function coordinatorError(error: TrilogError): TrilogError {
+  if (!isUnsupportedVersion(error)) return error;
   const { message } = error;
   return new TrilogError("unavailable", message, { retryable: true, answered: true, cause: error });
 }
 
-/** Whether a route leads to the pinned partition; without a pin every one does. */
-function isMeant({ groupId }: Route, pin: PartitionPin | undefined): boolean {
-  return (pin?.groupId ?? groupId) === groupId;
+/** Returns whether a route leads to the pinned partition. Without a pin, every route matches. */
+function matchesPin({ raftGroupId }: Route, pin: PartitionPin | undefined): boolean {
+  return (pin?.raftGroupId ?? raftGroupId) === raftGroupId;
 }
 
 function credentialOf({ user, password = "", token = "", credential }: ClientOptions): Credential {

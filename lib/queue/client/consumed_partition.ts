@@ -1,11 +1,14 @@
 /**
- * One partition that was granted to a member of a consumer group: claims it, fetches, keeps count
- * of what was handed out and committed, and gives it up when it is to go to another member.
+ * This module consumes one partition that is assigned to a member of a consumer group. It claims
+ * the partition (registers this member as its owner, which fences earlier owners), fetches
+ * messages, and releases the partition when it is revoked.
  *
- *     committed <= done <= handed out <= fetched
+ * A message is first fetched, then delivered to the application, then done (processed by the
+ * application), and finally committed. The offsets therefore always satisfy `committed <= done <=
+ * delivered <= fetched`.
  */
 
-import { Backoff, type PauseRange } from "../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../base/backoff.ts";
 import { sleep, type Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -21,257 +24,301 @@ import {
   type Method,
 } from "../protocol/mod.ts";
 
-/** What a partition needs of its consumer. */
-interface ConsumedOptions extends ConsumerSettings {
+/** The settings and callbacks that a consumer passes to each of its partitions. */
+interface ConsumedPartitionOptions extends ConsumerSettings {
   readonly group: string;
-  /** Name of the member that the partition is granted to. */
+  /** The id of the member that the partition is assigned to. */
   readonly member: string;
   /** Aborts when the consumer has stopped. */
   readonly signal: AbortSignal;
-  /** There are messages to hand out, or there will be no more. */
-  readonly onNews: (partition: ConsumedPartition) => void;
-  /** It is not consumed here any more: given up, or lost to another member. */
+  /** Called when messages become available, or when no more will follow. */
+  readonly onUpdate: (partition: ConsumedPartition) => void;
+  /** Called when the partition has been released or lost to another member. */
   readonly onEnded: (partition: ConsumedPartition) => void;
   /**
-   * The program gets this error. Where the error is retryable it is tried again; else the
-   * partition waits for a seek.
+   * Reports an error to the application. After a retryable error the partition tries again. After
+   * any other error it waits for a seek.
    */
   readonly onFailed: (error: TrilogError) => void;
 }
 
-/** For one request; it is repeated until the consumer's patience is over. */
-const REQUEST_MS = 5_000;
-/** The partition is another member's, or was deleted; the managers will say so, too. */
-const GONE: ReadonlySet<ErrorCode> = new Set([
+/**
+ * The timeout of one request. Requests are retried until the consumer's retry timeout
+ * (`patienceMs`) has elapsed.
+ */
+const REQUEST_TIMEOUT_MS = 5_000;
+/**
+ * The errors that mean that the partition belongs to another member or was deleted. The next
+ * assignment will show this too.
+ */
+const PARTITION_GONE_CODES: ReadonlySet<ErrorCode> = new Set([
   "fenced",
   "no_such_topic",
   "no_such_partition",
   "topic_replaced",
 ]);
-const PAUSES: PauseRange = { firstMs: 50, longestMs: 1_000 };
+const RETRY_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 };
 
 export class ConsumedPartition {
   readonly topic: string;
   readonly partition: number;
-  readonly groupId: string;
+  readonly raftGroupId: string;
   readonly generation: number;
-  /** Whether it is to go to another member; see {@link setRevoked}. */
+  /** Whether the partition is being moved to another member. See {@link setRevoked}. */
   isRevoked = false;
   isPaused = false;
+  /**
+   * The generation in which the group was created. It distinguishes the group from a deleted
+   * group of the same name.
+   */
   private readonly born: number;
   private readonly signal: AbortSignal;
-  private readonly ending = new AbortController();
+  private readonly endController = new AbortController();
   private readonly backoff: Backoff;
-  /** Fetched and not handed out. */
+  /** The records of the last fetch. Those from `nextRecord` on have not been delivered yet. */
   private records: readonly BatchRecord[] = [];
   private nextRecord = 0;
-  private handed = 0;
-  /** Behind what was handed out nothing lies before this offset; it counts as done together with that. */
-  private emptyTo = 0;
-  /** The first of those that were handed out and not committed, where there are any. */
-  private openFrom = 0;
+  private deliveredOffset = 0;
+  /**
+   * No messages exist between the delivered offset and this offset. The gap counts as done once all
+   * delivered messages are done.
+   */
+  private gapEndOffset = 0;
+  /** The offset of the first message that was delivered but not committed, if there is one. */
+  private firstUncommittedOffset = 0;
   private started = false;
-  /** Where a seek sent it before it had begun. */
-  private sought: number | null = null;
-  private seeks = 0;
-  /** How many seeks there were when what is asked for now was chosen. */
-  private heededSeeks = 0;
-  private done = 0;
+  /** The target of a seek that was made before consuming started. */
+  private pendingSeekOffset: number | null = null;
+  private seekCount = 0;
+  /** The number of seeks that had been made when the offset of the current request was chosen. */
+  private appliedSeekCount = 0;
+  private doneOffset = 0;
   private committed = 0;
-  /** The partition has offsets up to here, as far as is known. */
-  private seen = 0;
-  /** What is to be committed, and the work on it. */
-  private wanted = 0;
+  /** The highest offset that the partition is known to have reached. */
+  private knownEndOffset = 0;
+  /** The offset to commit. */
+  private commitTarget = 0;
+  /** The commit in flight. */
   private committing: Promise<void> | null = null;
   private revokeTimer: Timer | null = null;
-  /** The program's listener to the revocation, until it is done. */
-  private listening: Promise<void> | null = null;
+  /** The pending call of the application's `onRevoked` listener. */
+  private revokeListener: Promise<void> | null = null;
   private draining = false;
   private finished = false;
-  /** It failed, and waits for a seek. */
+  /** Whether the partition has failed and is waiting for a seek. */
   private suspended = false;
-  /** Ends what the run waits for. */
+  /** Wakes the fetch loop. */
   private wake: (() => void) | null = null;
-  private answeredMs: number;
+  private lastResponseMs: number;
 
   constructor(
     private readonly access: PartitionRequests,
-    grant: AssignedPartition,
-    private readonly options: ConsumedOptions,
+    assignment: AssignedPartition,
+    private readonly options: ConsumedPartitionOptions,
   ) {
-    this.topic = grant.topic;
-    this.partition = grant.partition;
-    this.groupId = grant.groupId;
-    this.generation = grant.generation;
-    this.born = grant.born;
-    this.signal = AbortSignal.any([options.signal, this.ending.signal]);
-    this.backoff = new Backoff(access.random, PAUSES);
-    this.answeredMs = access.clock.monotonicMs();
+    this.topic = assignment.topic;
+    this.partition = assignment.partition;
+    this.raftGroupId = assignment.raftGroupId;
+    this.generation = assignment.generation;
+    this.born = assignment.born;
+    this.signal = AbortSignal.any([options.signal, this.endController.signal]);
+    this.backoff = new Backoff(access.random, RETRY_BACKOFF);
+    this.lastResponseMs = access.clock.monotonicMs();
   }
 
   get ended(): boolean {
     return this.signal.aborted;
   }
 
-  /** Whether nothing more will be handed out: the end was reached, or it failed. */
+  /**
+   * Whether no more messages will be delivered, because the end was reached or the partition
+   * failed.
+   */
   get atEnd(): boolean {
     return this.suspended || (this.finished && !this.hasMessages);
   }
 
-  /** Whether {@link take} has something. */
+  /** Whether {@link take} would return messages. */
   get hasMessages(): boolean {
     return !this.ended && !this.isRevoked && !this.isPaused &&
       this.nextRecord < this.records.length;
   }
 
-  /** Whether something that was handed out is not committed. */
+  /** Whether any delivered message has not been committed. */
   get uncommitted(): boolean {
-    return this.committed < this.handed;
+    return this.committed < this.deliveredOffset;
   }
 
   start(): void {
     void this.run();
   }
 
-  /** Up to `count` messages; they count as handed out from now on. */
+  /** Returns up to `count` messages and marks them as delivered. */
   take(count: number): readonly BatchRecord[] {
     if (!this.hasMessages) return [];
-    const taken = this.records.slice(this.nextRecord, this.nextRecord + count);
-    if (!this.uncommitted) this.openFrom = taken[0].offset;
-    this.nextRecord += taken.length;
-    this.handed = this.seen = taken[taken.length - 1].offset + 1;
+    const records = this.records.slice(this.nextRecord, this.nextRecord + count);
+    if (!this.uncommitted) this.firstUncommittedOffset = records[0].offset;
+    this.nextRecord += records.length;
+    this.deliveredOffset = this.knownEndOffset = records[records.length - 1].offset + 1;
     if (this.nextRecord >= this.records.length) this.wakeUp();
-    return taken;
+    return records;
   }
 
-  /** The program is done with what was handed out, or with what of it lies before `offset`. */
+  /** Marks the delivered messages as done, or only those before `offset`. */
   settle(offset: number = Infinity): void {
-    this.done = Math.max(this.done, Math.min(offset, this.handed));
-    this.passOver();
+    this.doneOffset = Math.max(this.doneOffset, Math.min(offset, this.deliveredOffset));
+    this.skipGap();
     if (this.isRevoked && this.options.autoCommit) void this.drain();
   }
 
-  /** Compactions and aborted transactions leave offsets out: a group with nothing to do is at the end. */
-  private passOver(): void {
-    const isEmpty = this.done === this.handed && this.emptyTo > this.handed;
-    // A program that commits by itself is not to be waited for.
+  /**
+   * Skips offsets that compaction or aborted transactions left empty, so that a group that has
+   * processed everything shows no lag.
+   */
+  private skipGap(): void {
+    const isEmpty = this.doneOffset === this.deliveredOffset &&
+      this.gapEndOffset > this.deliveredOffset;
+    // With manual commits, skipped offsets would look uncommitted and delay a revocation.
     if (!isEmpty || !this.options.autoCommit) return;
-    if (!this.uncommitted) this.openFrom = this.emptyTo;
-    this.done = this.handed = this.seen = this.emptyTo;
-  }
-
-  /** All that was handed out, as a transaction commits it. */
-  get handedOut() {
-    return { ...this.claimant(), born: this.born, offset: this.handed };
-  }
-
-  committedElsewhere(offset: number): void {
-    this.done = Math.max(this.done, offset);
-    this.committed = this.wanted = Math.max(this.committed, offset);
-    // Messages may have been delivered during the commit: an abort must rewind only to those.
-    this.openFrom = Math.max(this.openFrom, Math.min(offset, this.handed));
-    this.giveUpWhenClean();
-  }
-
-  /** What is not committed was not done, and comes again. */
-  handOutAgain(): void {
-    this.seek(this.openFrom);
-    this.giveUpWhenClean();
-  }
-
-  /** While it is paused nothing is handed out. */
-  setPaused(paused: boolean): void {
-    if (this.isPaused === paused || this.ended) return;
-    this.isPaused = paused;
-    this.options.onNews(this);
-  }
-
-  /** Goes on at another offset; what was fetched is dropped, what was handed out counts as done. */
-  seek(offset: number): void {
-    if (this.ended) return;
-    this.seeks += 1;
-    this.records = [];
-    this.nextRecord = this.emptyTo = 0;
-    this.finished = false;
-    if (this.started) this.handed = this.done = this.openFrom = offset;
-    else this.sought = offset;
-    this.options.onNews(this);
-    this.wakeUp();
-  }
-
-  /** Commits what is done. Rejects with `fenced` where another member has the partition. */
-  async commit(): Promise<void> {
-    await this.commitUpTo(this.done);
+    if (!this.uncommitted) this.firstUncommittedOffset = this.gapEndOffset;
+    this.doneOffset = this.deliveredOffset = this.knownEndOffset = this.gapEndOffset;
   }
 
   /**
-   * The partition is to go to another member (or is not any more): what was handed out may still
-   * be committed for a while, nothing else is handed out. It stays until `listening` has resolved.
+   * The offset after the last delivered message, with the identity under which this member owns the
+   * partition. A transaction commits the offset in this form.
    */
-  setRevoked(revoked: boolean, listening: Promise<void> | null = null): void {
+  get handedOut() {
+    return { ...this.claimant(), born: this.born, offset: this.deliveredOffset };
+  }
+
+  markCommitted(offset: number): void {
+    this.doneOffset = Math.max(this.doneOffset, offset);
+    this.committed = this.commitTarget = Math.max(this.committed, offset);
+    // More messages may have been delivered during the commit. An abort must rewind only to the
+    // first of these newer messages.
+    this.firstUncommittedOffset = Math.max(
+      this.firstUncommittedOffset,
+      Math.min(offset, this.deliveredOffset),
+    );
+    this.releaseIfCommitted();
+  }
+
+  /**
+   * Rewinds to the first uncommitted message, so that it and all later ones are delivered again.
+   */
+  redeliver(): void {
+    this.seek(this.firstUncommittedOffset);
+    this.releaseIfCommitted();
+  }
+
+  /** Pauses or resumes the delivery of messages. */
+  setPaused(paused: boolean): void {
+    if (this.isPaused === paused || this.ended) return;
+    this.isPaused = paused;
+    this.options.onUpdate(this);
+  }
+
+  /**
+   * Continues at another offset. Fetched messages are dropped, and delivered messages count as
+   * done.
+   */
+  seek(offset: number): void {
+    if (this.ended) return;
+    this.seekCount += 1;
+    this.records = [];
+    this.nextRecord = this.gapEndOffset = 0;
+    this.finished = false;
+    if (this.started) this.deliveredOffset = this.doneOffset = this.firstUncommittedOffset = offset;
+    else this.pendingSeekOffset = offset;
+    this.options.onUpdate(this);
+    this.wakeUp();
+  }
+
+  /**
+   * Commits the messages that are done. Rejects with `fenced` if another member owns the partition.
+   */
+  async commit(): Promise<void> {
+    await this.commitUpTo(this.doneOffset);
+  }
+
+  /**
+   * Starts or cancels the revocation of the partition. While it is revoked, no more messages are
+   * delivered, but delivered ones can be committed for up to `revokeMs`. Within that time, the
+   * partition is kept until `revokeListener` has resolved.
+   */
+  setRevoked(revoked: boolean, revokeListener: Promise<void> | null = null): void {
     if (this.isRevoked === revoked || this.ended) return;
     this.isRevoked = revoked;
     this.revokeTimer?.cancel();
-    this.listening = listening;
-    listening?.then(() => {
-      if (this.listening !== listening) return;
-      this.listening = null;
-      this.giveUpWhenClean();
+    this.revokeListener = revokeListener;
+    revokeListener?.then(() => {
+      if (this.revokeListener !== revokeListener) return;
+      this.revokeListener = null;
+      this.releaseIfCommitted();
     });
     if (!revoked) {
-      if (this.hasMessages) this.options.onNews(this);
+      if (this.hasMessages) this.options.onUpdate(this);
       return;
     }
     this.revokeTimer = this.access.clock.after(this.options.revokeMs, () => this.end());
     if (this.options.autoCommit) void this.drain();
-    this.giveUpWhenClean();
-    this.options.onNews(this);
+    this.releaseIfCommitted();
+    this.options.onUpdate(this);
   }
 
-  /** Stops consuming it at once. */
+  /** Stops consuming the partition immediately. */
   end(): void {
     if (this.ended) return;
     this.revokeTimer?.cancel();
-    this.ending.abort();
+    this.endController.abort();
     this.wakeUp();
     this.options.onEnded(this);
   }
 
-  private giveUpWhenClean(): void {
-    const clean = !this.uncommitted && this.committing === null;
-    if (this.isRevoked && clean && this.listening === null) this.end();
+  private releaseIfCommitted(): void {
+    const isFullyCommitted = !this.uncommitted && this.committing === null;
+    if (this.isRevoked && isFullyCommitted && this.revokeListener === null) this.end();
   }
 
-  /** Commits what is done, as often as it takes, while the partition is to go and is not gone. */
+  /**
+   * Commits the messages that are done, and retries for as long as the revocation is in progress.
+   */
   private async drain(): Promise<void> {
     if (this.draining) return;
     this.draining = true;
-    while (!this.ended && this.isRevoked && this.committed < this.done) {
-      await this.commit().catch(() => sleep(this.access.clock, PAUSES.firstMs));
+    while (!this.ended && this.isRevoked && this.committed < this.doneOffset) {
+      await this.commit().catch(() => sleep(this.access.clock, RETRY_BACKOFF.firstMs));
     }
     this.draining = false;
   }
 
   private async commitUpTo(offset: number): Promise<void> {
-    this.wanted = Math.max(this.wanted, offset);
-    if (this.wanted <= this.committed) return;
-    await (this.committing ??= this.commitWanted());
-    this.giveUpWhenClean();
+    this.commitTarget = Math.max(this.commitTarget, offset);
+    if (this.commitTarget <= this.committed) return;
+    await (this.committing ??= this.commitToTarget());
+    this.releaseIfCommitted();
   }
 
-  private async commitWanted(): Promise<void> {
+  private async commitToTarget(): Promise<void> {
     try {
-      while (this.committed < this.wanted) {
-        const offset = this.wanted;
-        // Only the partition itself can refuse an offset that it does not have.
-        await this.request(commitMethod, { ...this.claimant(), offset }, offset <= this.seen);
+      while (this.committed < this.commitTarget) {
+        const offset = this.commitTarget;
+        // Only the partition can refuse an offset beyond its end. The commit may therefore go to
+        // the coordinator only if the offset is known to be within the partition.
+        await this.request(
+          commitMethod,
+          { ...this.claimant(), offset },
+          offset <= this.knownEndOffset,
+        );
         this.committed = Math.max(this.committed, offset);
       }
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (error.code === "fenced") this.end();
-      // The next commit is of what is done then: a seek may have gone back from an impossible offset.
-      this.wanted = this.committed;
+      // Drop the offset whose commit failed. That offset may be invalid, and a seek may since have
+      // moved to a lower offset.
+      this.commitTarget = this.committed;
       throw error;
     } finally {
       this.committing = null;
@@ -281,7 +328,7 @@ export class ConsumedPartition {
   private async run(): Promise<void> {
     while (!this.ended) {
       try {
-        await this.begin();
+        await this.claimAndConsume();
       } catch (thrown) {
         if (!this.ended) await this.recover(toTrilogError(thrown));
       }
@@ -289,100 +336,110 @@ export class ConsumedPartition {
   }
 
   private async recover(error: TrilogError): Promise<void> {
-    if (GONE.has(error.code)) return this.end();
-    // A seek came while the failure was on its way here: it is tried at the new place first.
-    if (this.heededSeeks !== this.seeks) return;
-    const silentMs = this.access.clock.monotonicMs() - this.answeredMs;
-    const patient = silentMs <= this.options.patienceMs;
-    if (error.retryable && patient) return await sleep(this.access.clock, this.backoff.next());
+    if (PARTITION_GONE_CODES.has(error.code)) return this.end();
+    // A seek was made while the failed request was in flight, so try the new offset first.
+    if (this.appliedSeekCount !== this.seekCount) return;
+    const unresponsiveMs = this.access.clock.monotonicMs() - this.lastResponseMs;
+    const withinTimeout = unresponsiveMs <= this.options.patienceMs;
+    if (error.retryable && withinTimeout) {
+      return await sleep(this.access.clock, this.backoff.next());
+    }
     this.suspended = !error.retryable;
     this.options.onFailed(error);
-    if (this.suspended) await this.woken();
+    if (this.suspended) await this.waitForWakeUp();
     else await sleep(this.access.clock, this.backoff.next());
     this.suspended = false;
-    this.answered();
+    this.recordResponse();
   }
 
-  /** Claims the partition and consumes it until it is given up. */
-  private async begin(): Promise<void> {
-    this.heededSeeks = this.seeks;
+  /** Claims the partition and consumes it until it is released. */
+  private async claimAndConsume(): Promise<void> {
+    this.appliedSeekCount = this.seekCount;
     const claim = { ...this.claimant(), born: this.born };
     const { offset } = await this.request(claimMethod, claim, true);
     if (this.ended) return;
-    // After an outage it goes on behind what was handed out under this claim already.
-    if (!this.started) await this.startBehind(offset);
-    while (!this.ended) await this.readOn();
+    // After an outage, consuming resumes after the messages that were already delivered since this
+    // member claimed the partition.
+    if (!this.started) await this.startFromCommitted(offset);
+    while (!this.ended) await this.readLoop();
   }
 
-  /** Begins at the committed offset, or where a seek has sent it meanwhile. */
-  private async startBehind(committed: number | null): Promise<void> {
+  /** Starts at the committed offset, or at the target of a seek that was made in the meantime. */
+  private async startFromCommitted(committed: number | null): Promise<void> {
     if (committed !== null) this.startAt(committed);
-    else if (this.sought === null) await this.startAtBound(this.options.from);
-    if (this.sought !== null) {
-      this.startAt(this.sought);
-      this.committed = this.wanted = committed ?? -1;
+    else if (this.pendingSeekOffset === null) await this.startAtBound(this.options.from);
+    if (this.pendingSeekOffset !== null) {
+      this.startAt(this.pendingSeekOffset);
+      this.committed = this.commitTarget = committed ?? -1;
     }
     this.started = true;
   }
 
   private startAt(offset: number): void {
-    this.openFrom = this.handed = this.done = offset;
-    this.committed = this.wanted = offset;
+    this.firstUncommittedOffset = this.deliveredOffset = this.doneOffset = offset;
+    this.committed = this.commitTarget = offset;
   }
 
   private async boundAt(at: "earliest" | "latest"): Promise<number> {
     const { offset } = await this.request(listOffsetsMethod, { at, timeMs: 0 });
-    this.seen = offset;
+    this.knownEndOffset = offset;
     return offset;
   }
 
   /**
-   * `latest` is committed at once: else the next owner would begin at a later end. So is what takes
-   * the place of an offset beyond the end.
+   * Starts at the first offset or at the end of the partition. If `shouldCommit` is true, the offset is
+   * committed immediately. That is needed when starting at the end, because the next owner would
+   * otherwise start at a later end, and when the committed offset was beyond the end.
    */
-  private async startAtBound(at: "earliest" | "latest", commits = at === "latest"): Promise<void> {
-    const { seeks } = this;
+  private async startAtBound(
+    at: "earliest" | "latest",
+    shouldCommit = at === "latest",
+  ): Promise<void> {
+    const { seekCount } = this;
     const offset = await this.boundAt(at);
-    if (seeks !== this.seeks) return;
+    if (seekCount !== this.seekCount) return;
     this.startAt(offset);
-    if (commits) {
+    if (shouldCommit) {
       this.committed = -1;
       await this.commitUpTo(offset);
     }
   }
 
-  /** Reads from its position until it has ended or a seek sends it elsewhere. */
-  private async readOn(): Promise<void> {
-    const seeks = this.heededSeeks = this.seeks;
+  /**
+   * Reads from the current position until the partition is released or a seek moves the position.
+   */
+  private async readLoop(): Promise<void> {
+    const seekCount = this.appliedSeekCount = this.seekCount;
     const { maxBytes, until, signal } = this.options;
     const { topic, partition } = this;
     const end = until(topic, partition);
     const reader = new PartitionReader(this.access, topic, partition, {
-      from: this.handed,
+      from: this.deliveredOffset,
       maxBytes,
-      patienceMs: REQUEST_MS,
+      patienceMs: REQUEST_TIMEOUT_MS,
       signal,
-      groupId: this.groupId,
+      groupId: this.raftGroupId,
       onLoss: (from, to) => this.options.onLoss({ topic, partition, from, to }),
     });
-    // Others may have come further than the end that this member looked up; or there is no such offset.
-    if (this.handed > end && reader.offset > await this.boundAt("latest")) {
+    // The position is past `until`. Either other members advanced that far, or the offset does not
+    // exist.
+    if (this.deliveredOffset > end && reader.offset > await this.boundAt("latest")) {
       await this.skipTo(reader);
     }
-    while (!this.ended && seeks === this.seeks) {
+    while (!this.ended && seekCount === this.seekCount) {
       if (reader.offset >= end) {
         this.finished = true;
-        await this.announce();
+        await this.notifyAndWait();
         continue;
       }
       const records = await this.fetch(reader);
-      if (this.ended || seeks !== this.seeks) return;
+      if (this.ended || seekCount !== this.seekCount) return;
       this.records = records.filter(({ offset }) => offset < end);
       this.nextRecord = 0;
-      if (this.records.length > 0) await this.announce();
+      if (this.records.length > 0) await this.notifyAndWait();
       else {
-        this.emptyTo = Math.min(reader.offset, end);
-        this.passOver();
+        this.gapEndOffset = Math.min(reader.offset, end);
+        this.skipGap();
       }
     }
   }
@@ -390,54 +447,64 @@ export class ConsumedPartition {
   private async fetch(reader: PartitionReader): Promise<readonly BatchRecord[]> {
     try {
       const fetched = await this.unlessWoken(reader.next());
-      this.answered();
+      this.recordResponse();
       return fetched?.records ?? [];
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      const isWanted = this.heededSeeks === this.seeks;
-      if (error.code !== "offset_out_of_range" || this.ended || !isWanted) throw error;
+      const isCurrent = this.appliedSeekCount === this.seekCount;
+      if (error.code !== "offset_out_of_range" || this.ended || !isCurrent) throw error;
       await this.skipTo(reader, error);
       return [];
     }
   }
 
-  /** Retention was faster than this group, or the group is beyond the end. */
+  /**
+   * Applies `onBehind` when retention has deleted the next message or the position is beyond the
+   * end.
+   */
   private async skipTo(reader: PartitionReader, cause?: TrilogError): Promise<void> {
     const { onBehind, group } = this.options;
     const end = await this.boundAt("latest");
-    if (this.heededSeeks !== this.seeks) return;
+    if (this.appliedSeekCount !== this.seekCount) return;
     const isBeyond = reader.offset > end;
     if (onBehind === "fail") {
-      const state = isBeyond
-        ? `the partition ends at ${end}, and the new messages up to there would be skipped`
-        : "the message is not there any more";
+      const reason = isBeyond
+        ? `the partition ends at offset ${end}, so new messages before this offset would be ` +
+          "skipped"
+        : "the message no longer exists";
       throw new TrilogError(
         "offset_out_of_range",
-        `Cannot consume ${this.topic}/${this.partition} at offset ${reader.offset} for group ` +
-          `${group}: ${state}; reset the group, seek, or choose another onBehind (--on-behind)`,
+        `Cannot consume ${this.topic}/${this.partition} at offset ${reader.offset} for ` +
+          `group ${group}: ${reason}; reset the group, seek, or choose another onBehind ` +
+          "(--on-behind)",
         { cause },
       );
     }
     await this.startAtBound(onBehind, isBeyond);
-    reader.seek(this.handed);
+    reader.seek(this.deliveredOffset);
   }
 
-  /** Notifies the consumer, and waits: see {@link woken}. */
-  private async announce(): Promise<void> {
-    const woken = this.woken();
-    this.options.onNews(this);
-    await woken;
+  /** Notifies the consumer and waits for {@link waitForWakeUp}. */
+  private async notifyAndWait(): Promise<void> {
+    const waitForWakeUp = this.waitForWakeUp();
+    this.options.onUpdate(this);
+    await waitForWakeUp;
   }
 
-  /** Resolves when all messages are taken, after a seek, and at the end. */
-  private woken(): Promise<void> {
+  /**
+   * Resolves when all fetched messages have been delivered, after a seek, or when the partition is
+   * released.
+   */
+  private waitForWakeUp(): Promise<void> {
     if (this.ended) return Promise.resolve();
     return new Promise((resolve) => {
       this.wake = resolve;
     });
   }
 
-  /** What `work` comes to, or null where a seek or the end comes first. */
+  /**
+   * Returns the result of `work`, or null if a seek or the release of the partition comes first.
+   */
   private async unlessWoken<T>(work: Promise<T>): Promise<T | null> {
     const { promise, resolve, reject } = deferred<T | null>();
     this.wake = () => resolve(null);
@@ -459,22 +526,36 @@ export class ConsumedPartition {
     return { group, generation: this.generation, member };
   }
 
-  private answered(): void {
-    this.answeredMs = this.access.clock.monotonicMs();
+  private recordResponse(): void {
+    this.lastResponseMs = this.access.clock.monotonicMs();
     this.backoff.reset();
   }
 
-  /** `atHome`: the group's home may answer. */
-  private async request<Request extends PartitionRequest, Answer>(
-    method: Method<Request, Answer>,
+  /**
+   * Sends a request to the partition. If `viaCoordinator` is true, the group's coordinator may answer
+   * instead.
+   */
+  private async request<Request extends PartitionRequest, Result>(
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    atHome = false,
-  ): Promise<Answer> {
+    viaCoordinator = false,
+  ): Promise<Result> {
     const { topic, partition, signal } = this;
-    const group = atHome ? this.options.group : undefined;
-    const bounds = { deadlineMs: REQUEST_MS, signal, pin: { groupId: this.groupId }, group };
-    const answer = await this.access.partitionRequest(topic, partition, method, request, bounds);
-    this.answered();
-    return answer;
+    const group = viaCoordinator ? this.options.group : undefined;
+    const requestOptions = {
+      deadlineMs: REQUEST_TIMEOUT_MS,
+      signal,
+      pin: { raftGroupId: this.raftGroupId },
+      group,
+    };
+    const response = await this.access.partitionRequest(
+      topic,
+      partition,
+      method,
+      request,
+      requestOptions,
+    );
+    this.recordResponse();
+    return response;
   }
 }

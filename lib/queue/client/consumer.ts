@@ -1,7 +1,8 @@
 /**
- * Consumes topics as a member of a group: the group's members divide the partitions, and each
- * message goes to one of them. At least once: what was handed out and not committed when a member
- * dies goes to the next owner of its partition.
+ * This module implements the consumer, which reads topics as a member of a consumer group. The
+ * partitions are assigned among the members, so each message goes to one of them. Delivery is at
+ * least once. If a member dies, the next owner of its partitions receives the messages that it had
+ * not committed.
  */
 
 import type { Timer } from "../../base/clock.ts";
@@ -20,43 +21,54 @@ import {
 import { type GroupAccess, GroupMembership } from "./group_membership.ts";
 import { GroupWatch } from "./group_watch.ts";
 import { type Message, type MessageBatch, messageOf } from "./message.ts";
-import { nameOption, wholeOption } from "./options.ts";
-import { type AssignedPartition, byPlace, type GroupAssignment } from "../protocol/mod.ts";
+import { integerOption, nameOption } from "./options.ts";
+import { type AssignedPartition, byTopicPartition, type GroupAssignment } from "../protocol/mod.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 
-/** What a consumer needs of its client; tests put a cluster of their own behind it. */
+/** The part of the client that a consumer uses. Tests implement it with a fake cluster. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
 
-/** What a transaction uses of a partition; the package's declarations name nothing of the protocol. */
+/**
+ * The view of a consumed partition that a transaction uses. It is declared separately so that the
+ * package's type declarations do not refer to the protocol.
+ */
 export interface UncommittedPartition extends TopicPartition {
-  readonly groupId: string;
+  readonly raftGroupId: string;
+  /**
+   * The offset after the last delivered message, with the member and the group incarnation that own
+   * the partition.
+   */
   readonly handedOut: {
     readonly generation: number;
     readonly member: string;
     readonly born: number;
     readonly offset: number;
   };
-  committedElsewhere(offset: number): void;
-  handOutAgain(): void;
+  markCommitted(offset: number): void;
+  redeliver(): void;
   end(): void;
 }
 
-/** For a transaction that is made of it. */
+/** The uncommitted progress of a consumer, which a transaction can commit. */
 export interface Uncommitted {
-  /** Those with messages that are not committed. */
+  /** The partitions that have delivered but uncommitted messages. */
   readonly partitions: readonly UncommittedPartition[];
-  /** Others have gone to another member before that, which will hand them out again. */
+  /**
+   * The error to report if a partition with uncommitted messages has moved to another member. That
+   * member will deliver the messages again.
+   */
   readonly lost: TrilogError | null;
 }
 
-interface Taken extends TopicPartition {
-  /** At least one. */
+interface PartitionRecords extends TopicPartition {
+  /** One or more records. */
   readonly records: readonly BatchRecord[];
 }
 
 /**
- * A member of a consumer group. Iterate over it (or call {@link Consumer.next}) in one place only,
- * and {@link Consumer.stop} it in the end. Joining begins with the first message asked for.
+ * A member of a consumer group. Iterate over it, or call {@link Consumer.next}, from one place
+ * only, and call {@link Consumer.stop} when you are finished. The consumer joins its group when you
+ * request the first message.
  */
 export class Consumer implements AsyncIterable<Message> {
   private readonly membership: GroupMembership;
@@ -69,21 +81,24 @@ export class Consumer implements AsyncIterable<Message> {
   private member = "";
   private started = false;
   private stopping: Promise<void> | null = null;
-  /** Why it will not go on. */
+  /** The fatal error that ended the consumer. */
   private failure: TrilogError | null = null;
-  /** Faults of partitions and listeners that the program has not heard of. */
-  private readonly faults: unknown[] = [];
-  /** What was handed out and lost before it was committed, until {@link commit} says so. */
+  /** Errors of partitions and listeners that have not been reported to the application yet. */
+  private readonly pendingErrors: unknown[] = [];
+  /**
+   * The error that the next {@link commit} throws because a partition with uncommitted messages was
+   * lost.
+   */
   private lost: TrilogError | null = null;
-  /** Partition of the messages handed out last. */
-  private inHand: ConsumedPartition | null = null;
+  /** The partition of the most recently delivered messages. */
+  private lastDelivered: ConsumedPartition | null = null;
   private wake: (() => void) | null = null;
   private timer: Timer | null = null;
-  private readonly others: GroupWatch;
-  /** Since when it has had nothing to hand out. */
+  private readonly otherMembers: GroupWatch;
+  /** The time at which the consumer last delivered a message, or started. */
   private idleSinceMs = 0;
 
-  /** Made by `client.consumer`. */
+  /** Use `client.consumer` to create a consumer. */
   constructor(
     private readonly access: ConsumerAccess,
     readonly group: string,
@@ -95,70 +110,90 @@ export class Consumer implements AsyncIterable<Message> {
     this.hasEnd = options.until !== undefined;
     this.settings = consumerSettings(options);
     const { revokeMs } = this.settings;
-    const onThrown = (thrown: unknown) => this.fault(thrown);
+    const onThrown = (thrown: unknown) => this.queueError(thrown);
     this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs);
-    const has = (topic: string, partition: number) => this.at(topic, partition) !== undefined;
-    this.others = new GroupWatch(access, { group, topics, until: this.settings.until, has });
+    const ownsPartition = (topic: string, partition: number) =>
+      this.assignedPartition(topic, partition) !== undefined;
+    this.otherMembers = new GroupWatch(access, {
+      group,
+      topics,
+      until: this.settings.until,
+      ownsPartition,
+    });
     this.membership = new GroupMembership(access, {
       ...this.settings,
       group,
       topics,
-      onAssigned: (assignment, member) => this.take(assignment, member),
+      onAssigned: (assignment, member) => this.applyAssignment(assignment, member),
       onExpelled: () => this.endAll(),
-      onSure: () => this.wakeUp(),
+      onConfirmed: () => this.wakeUp(),
       onFailed: (error) => this.fail(error),
     });
   }
 
-  /** The partitions it consumes at the moment, by topic and number. */
+  /**
+   * The partitions that are currently assigned to this consumer, sorted by topic and partition
+   * number.
+   */
   get assigned(): readonly TopicPartition[] {
-    return placesOf(this.held);
+    return sortedTopicPartitions(this.ownedPartitions);
   }
 
-  /** Those of them that are paused. */
+  /** The assigned partitions that are paused. */
   get paused(): readonly TopicPartition[] {
-    return placesOf(this.held.filter(({ isPaused }) => isPaused));
-  }
-
-  /** Why it has no partitions, or waits for those of others, for people; null: it has some. */
-  get waiting(): string | null {
-    const { others: { awaited }, membership: { assignment }, group } = this;
-    if (awaited !== null || this.partitions.size > 0) return awaited;
-    if (assignment === null) return `the coordinator has not let it into group ${group} yet`;
-    return assignment.pending === 0
-      ? `other members of group ${group} have all partitions`
-      : `other members of group ${group} have its partitions until they release them or are dead`;
+    return sortedTopicPartitions(this.ownedPartitions.filter(({ isPaused }) => isPaused));
   }
 
   /**
-   * The next message; null when the consumer was stopped, or has reached its `until`. To ask for
-   * it says that the one before is done.
-   *
-   * Rejects once for each partition that fails, however much the others have: with
-   * `offset_out_of_range` (see `onBehind`), or with `unavailable` when its brokers did not answer
-   * for the consumer's patience. The next call goes on with the other partitions. Rejects each time
-   * when the consumer cannot go on at all: with `no_such_topic` or `invalid_argument` where it
-   * cannot join, with `fenced` when another process has its `instanceId`, with `unavailable` when
-   * no coordinator answered for its patience. A topic that is deleted later has no more messages.
+   * A human-readable reason why the consumer has no partitions or is waiting for those of another
+   * member. It is null if the consumer has partitions and is not waiting.
    */
-  async next(): Promise<Message | null> {
-    const taken = await this.takeNext(1);
-    return taken === null ? null : messageOf(taken.topic, taken.partition, taken.records[0]);
+  get waiting(): string | null {
+    const { otherMembers: { waitReason }, membership: { assignment }, group } = this;
+    if (waitReason !== null || this.partitions.size > 0) return waitReason;
+    if (assignment === null) {
+      return `the coordinator has not yet accepted this consumer into group ${group}`;
+    }
+    return assignment.pending === 0
+      ? `other members of group ${group} own all partitions`
+      : `other members of group ${group} own this consumer's partitions until they release ` +
+        "them or time out";
   }
 
-  /** The same with all messages that were fetched of a partition, or the first `most` of them. */
-  async nextBatch(most: number = Infinity): Promise<MessageBatch | null> {
-    if (most !== Infinity) wholeOption("most", most, 1);
-    const taken = await this.takeNext(most);
-    if (taken === null) return null;
-    const { topic, partition, records } = taken;
+  /**
+   * Returns the next message, or null if the consumer was stopped or has reached `until`. Calling
+   * it marks the previous message as done.
+   *
+   * If a single partition fails, one call rejects, even if other partitions have messages, and the
+   * next call continues with the other partitions. The error is `offset_out_of_range` (see
+   * `onBehind`), or `unavailable` if the partition's brokers did not answer within `patienceMs`.
+   *
+   * If the whole consumer fails, every call rejects. The error is `no_such_topic` or
+   * `invalid_argument` if it cannot join, `fenced` if another process uses its `instanceId`, or
+   * `unavailable` if no coordinator answered within `patienceMs`. A topic that is deleted later
+   * just yields no more messages.
+   */
+  async next(): Promise<Message | null> {
+    const batch = await this.takeNext(1);
+    return batch === null ? null : messageOf(batch.topic, batch.partition, batch.records[0]);
+  }
+
+  /**
+   * Like {@link Consumer.next}, but returns all fetched messages of one partition, up to a limit of
+   * `maximum`.
+   */
+  async nextBatch(maximum: number = Infinity): Promise<MessageBatch | null> {
+    if (maximum !== Infinity) integerOption("most", maximum, 1);
+    const batch = await this.takeNext(maximum);
+    if (batch === null) return null;
+    const { topic, partition, records } = batch;
     const messages = records.map((record) => messageOf(topic, partition, record));
     return { topic, partition, messages };
   }
 
   /**
-   * Message by message. To leave the loop does not stop the consumer. A loop that ended with the
-   * error of one partition may be begun again, for the others.
+   * Iterates over single messages. Leaving the loop does not stop the consumer. If the loop ends
+   * with the error of one partition, you can start it again to read the other partitions.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
     for (;;) {
@@ -168,7 +203,7 @@ export class Consumer implements AsyncIterable<Message> {
     }
   }
 
-  /** Batch by batch. */
+  /** Iterates over batches of messages. */
   async *batches(): AsyncGenerator<MessageBatch, void, undefined> {
     for (;;) {
       const batch = await this.nextBatch();
@@ -178,47 +213,51 @@ export class Consumer implements AsyncIterable<Message> {
   }
 
   /**
-   * Hands out nothing more of these partitions, or of all that are assigned, until
-   * {@link Consumer.resume}. They stay this member's. A partition that went away and returned is
-   * not paused. Throws `invalid_argument` for one that is not assigned.
+   * Stops delivering messages from the given partitions, or from all assigned ones, until
+   * {@link Consumer.resume} is called. The partitions stay assigned. A partition that is revoked
+   * and later assigned again is no longer paused. Throws `invalid_argument` if a partition is not
+   * assigned.
    */
   pause(partitions: readonly TopicPartition[] = this.assigned): void {
     for (const partition of this.find("pause", partitions)) partition.setPaused(true);
   }
 
-  /** Ends {@link Consumer.pause} for these partitions, or all that are assigned. */
+  /** Resumes the given partitions, or all assigned ones, after {@link Consumer.pause}. */
   resume(partitions: readonly TopicPartition[] = this.assigned): void {
     for (const partition of this.find("resume", partitions)) partition.setPaused(false);
   }
 
   /**
-   * Goes on at another offset of an assigned partition, which what was handed out of it counts as
-   * done for. It also mends a partition that failed with `offset_out_of_range`. While a member has
-   * a partition its committed offset only rises: after a seek back, commits count again from where
-   * they had come to. `trilog group reset` moves the group itself. Throws `invalid_argument`.
+   * Continues at another offset of an assigned partition, and marks the messages already delivered
+   * from it as done. This also recovers a partition that failed with `offset_out_of_range`. Throws
+   * `invalid_argument` if the partition is not assigned or the offset is invalid.
+   *
+   * The committed offset never decreases while a member owns the partition. After a seek backwards,
+   * commits take effect again only when they pass the earlier committed offset. Use `trilog group
+   * reset` to rewind the group itself.
    */
   seek(topic: string, partition: number, offset: number): void {
-    wholeOption("offset", offset, 0);
+    integerOption("offset", offset, 0);
     const [found] = this.find("seek in", [{ topic, partition }]);
     found.seek(offset);
   }
 
   /**
-   * All messages of a partition before `offset` are done; for `doneBy: "settle"`. Of no effect where
-   * another member has the partition by now, and will deliver them again.
+   * Marks all messages of a partition before `offset` as done. Use it with `doneBy: "settle"`. It
+   * has no effect if the partition has moved to another member, which will redeliver the messages.
    */
   settle(topic: string, partition: number, offset: number): void {
-    wholeOption("offset", offset, 0);
-    this.at(topic, partition)?.settle(offset);
+    integerOption("offset", offset, 0);
+    this.assignedPartition(topic, partition)?.settle(offset);
   }
 
   /**
-   * Commits everything that was handed out: it counts as done, unless `settle` is to say so. Rejects
-   * with `fenced` if another member has some of the partitions by now and will deliver them again;
-   * the rest is committed.
+   * Marks all delivered messages as done and commits them. With `doneBy: "settle"`, it commits only
+   * the settled messages. Rejects with `fenced` if some partitions have moved to another member,
+   * which will redeliver their messages. The other partitions are still committed.
    */
   async commit(): Promise<void> {
-    this.settleInHand();
+    this.markLastDeliveredDone();
     await this.commitDone();
     const { lost } = this;
     this.lost = null;
@@ -226,89 +265,103 @@ export class Consumer implements AsyncIterable<Message> {
   }
 
   /**
-   * What a transaction is made of. Throws `invalid_argument` where it may be committed without that.
+   * Returns the progress for a transaction to commit. Throws `invalid_argument` if `autoCommit` is
+   * on.
    *
    * @internal
    */
   handedOut(): Uncommitted {
     if (this.settings.autoCommit) {
-      const state = "its consumer commits by itself: give it autoCommit false";
-      throw new TrilogError("invalid_argument", `Cannot commit in a transaction: ${state}`);
+      const reason =
+        "the consumer commits automatically. Create the consumer with autoCommit: false";
+      throw new TrilogError("invalid_argument", `Cannot commit in a transaction: ${reason}`);
     }
     const { lost } = this;
     this.lost = null;
-    return { partitions: this.held.filter(({ uncommitted }) => uncommitted), lost };
+    return { partitions: this.ownedPartitions.filter(({ uncommitted }) => uncommitted), lost };
   }
 
   /**
-   * Ends the iteration and leaves the group, so that the others go on at once (but see
-   * `instanceId`). With `autoCommit` everything that was handed out counts as done and is committed
-   * before, except what has `failed`. Rejects where the commit failed; it has left all the same.
+   * Ends the iteration and leaves the group, so that other members take over immediately (but see
+   * `instanceId`). With `autoCommit`, it first commits all delivered messages, except the last
+   * message or batch if `failed` is set. Rejects if that commit fails, but leaves the group in any
+   * case.
    */
   stop(options: StopOptions = {}): Promise<void> {
     return this.stopping ??= this.end(options);
   }
 
-  /** Commits what is done, then leaves whatever happened. */
+  /** Commits the messages that are done, then leaves the group even if the commit failed. */
   private async end({ failed = false, leave }: StopOptions): Promise<void> {
     this.timer?.cancel();
     this.wakeUp();
     try {
-      if (!failed) this.settleInHand();
-      await this.listeners.revokedAtLast(placesOf(this.held.filter(({ isRevoked }) => !isRevoked)));
+      if (!failed) this.markLastDeliveredDone();
+      await this.listeners.revokeOnStop(
+        sortedTopicPartitions(this.ownedPartitions.filter(({ isRevoked }) => !isRevoked)),
+      );
       if (this.settings.autoCommit) await this.commitDone();
     } finally {
-      const departs = leave ?? this.settings.instanceId === null;
-      if (!departs) await this.giveUpMoving();
-      await this.membership.leave(departs);
+      const leavesGroup = leave ?? this.settings.instanceId === null;
+      if (!leavesGroup) await this.releaseRevoked();
+      await this.membership.leave(leavesGroup);
       this.endAll();
       this.stopped.abort();
     }
   }
 
-  /** What was on its way to another member does not wait for this one's session to end. */
-  private async giveUpMoving(): Promise<void> {
-    const moving = this.held.filter(({ isRevoked }) => isRevoked);
-    for (const partition of moving) partition.end();
-    await this.membership.release(moving);
+  /**
+   * Releases revoked partitions now, so that their new owners need not wait for this member's
+   * session to expire.
+   */
+  private async releaseRevoked(): Promise<void> {
+    const revokedPartitions = this.ownedPartitions.filter(({ isRevoked }) => isRevoked);
+    for (const partition of revokedPartitions) partition.end();
+    await this.membership.release(revokedPartitions);
   }
 
-  /** The next messages of one partition, at most `count`; settles those before. */
-  private async takeNext(count: number): Promise<Taken | null> {
+  /**
+   * Marks the previous messages as done (processed by the application, and ready to be committed),
+   * and returns up to `count` messages of one partition.
+   */
+  private async takeNext(count: number): Promise<PartitionRecords | null> {
     this.start();
-    this.settleInHand();
-    this.inHand = null;
+    this.markLastDeliveredDone();
+    this.lastDelivered = null;
     for (;;) {
       if (this.stopping !== null) return null;
-      if (this.faults.length > 0) throw this.faults.shift();
+      if (this.pendingErrors.length > 0) throw this.pendingErrors.shift();
       if (this.failure !== null) throw this.failure;
       const [partition] = this.ready;
-      if (partition === undefined || !this.membership.isSure()) {
-        if (!this.isFinished()) await this.news();
-        else if (await this.hasAll()) return null;
+      if (partition === undefined || !this.membership.isConfirmed()) {
+        if (!this.isFinished()) await this.nextUpdate();
+        else if (await this.hasReachedEnd()) return null;
         continue;
       }
       const records: readonly BatchRecord[] = partition.take(count);
       if (!partition.hasMessages) this.ready.delete(partition);
       if (records.length === 0) continue;
-      this.inHand = partition;
+      this.lastDelivered = partition;
       this.idleSinceMs = this.access.clock.monotonicMs();
       return { topic: partition.topic, partition: partition.partition, records };
     }
   }
 
-  /** Whether nothing more will come. A partition may come while the others are looked at. */
-  private async hasAll(): Promise<boolean> {
-    if (await this.others.mayGetMore(this.member, this.idleSinceMs)) return false;
+  /**
+   * Returns whether no more messages will arrive. It checks twice, because a partition may be
+   * assigned while the other members are being checked.
+   */
+  private async hasReachedEnd(): Promise<boolean> {
+    if (await this.otherMembers.mayReceiveMessages(this.member, this.idleSinceMs)) return false;
     return this.isFinished();
   }
 
-  /** What was handed out last is done, unless the program says that by itself. */
-  private settleInHand(): void {
-    if (this.settings.doneBy === "next") this.inHand?.settle();
+  /** Marks the most recently delivered messages as done, unless the application uses `settle`. */
+  private markLastDeliveredDone(): void {
+    if (this.settings.doneBy === "next") this.lastDelivered?.settle();
   }
 
-  /** Joins the group and starts automatic commits, the first time. */
+  /** Joins the group and starts automatic commits on the first call. */
   private start(): void {
     if (this.started || this.stopping !== null) return;
     this.started = true;
@@ -316,90 +369,106 @@ export class Consumer implements AsyncIterable<Message> {
     this.membership.start();
     if (!this.settings.autoCommit) return;
     this.timer = every(this.access.clock, this.settings.autoCommitMs, () => {
-      // What fails is tried again, or the partition is lost and its next owner delivers it again.
+      // A failed commit is retried at the next tick. If the partition is lost, its next owner
+      // redelivers the messages.
       for (const partition of this.partitions.values()) partition.commit().catch(() => {});
     });
   }
 
-  /** Whether it has an end and has come there in everything that is its own. */
+  /** Returns whether `until` is set and has been reached in all partitions of this member. */
   private isFinished(): boolean {
     const { assignment } = this.membership;
     if (!this.hasEnd || assignment === null || assignment.pending > 0) return false;
-    // Until the coordinator has taken a release, the partition may be meant for this member again.
-    if (assignment.partitions.some((grant) => this.membership.hasReleased(grant))) return false;
-    // One that is to go may return, where its next owner leaves first. What is handed out of it is
-    // committed meanwhile; only the program itself can do that without `autoCommit`.
-    return this.held.every((partition) =>
+    // The iteration cannot end until the coordinator has confirmed the release of every revoked
+    // partition, because the coordinator may still assign such a partition to this member again.
+    if (
+      assignment.partitions.some((assignedPartition) =>
+        this.membership.hasReleased(assignedPartition)
+      )
+    ) return false;
+    // Wait while the messages of a revoked partition are being committed, because the partition may
+    // return to this member if its next owner leaves first. Without `autoCommit`, only the
+    // application can commit those messages, so there is nothing to wait for.
+    return this.ownedPartitions.every((partition) =>
       partition.atEnd ||
       (partition.isRevoked && partition.uncommitted && !this.settings.autoCommit)
     );
   }
 
-  /** Commits what is done in all partitions; rejects with the first failure. */
+  /** Commits the messages that are done in all partitions. Rejects with the first failure. */
   private async commitDone(): Promise<void> {
-    const results = await Promise.allSettled(this.held.map((partition) => partition.commit()));
+    const results = await Promise.allSettled(
+      this.ownedPartitions.map((partition) => partition.commit()),
+    );
     const failed = results.find((result) => result.status === "rejected");
     if (failed === undefined) return;
     this.lost = null;
     throw toTrilogError(failed.reason);
   }
 
-  /** Makes what is consumed what the coordinator granted. */
-  private take(assignment: GroupAssignment, member: string): void {
+  /** Applies a new assignment from the coordinator. */
+  private applyAssignment(assignment: GroupAssignment, member: string): void {
     if (this.stopping !== null) return;
     this.member = member;
-    const granted = new Map(assignment.partitions.map((grant) => [grant.groupId, grant]));
-    for (const partition of this.held) {
-      if (granted.get(partition.groupId)?.generation !== partition.generation) partition.end();
+    const assignedById = new Map(
+      assignment.partitions.map((
+        assignedPartition,
+      ) => [assignedPartition.raftGroupId, assignedPartition]),
+    );
+    for (const partition of this.ownedPartitions) {
+      if (assignedById.get(partition.raftGroupId)?.generation !== partition.generation) {
+        partition.end();
+      }
     }
     const added: ConsumedPartition[] = [];
     const revoked: ConsumedPartition[] = [];
-    for (const grant of granted.values()) {
-      const known = this.partitions.get(grant.groupId);
-      if (known !== undefined && grant.revoked && !known.isRevoked) revoked.push(known);
-      else if (known !== undefined) known.setRevoked(grant.revoked);
-      else if (this.membership.hasReleased(grant)) continue;
-      else if (grant.revoked) void this.membership.release([grant]);
-      else added.push(this.consumed(grant));
+    for (const assignedPartition of assignedById.values()) {
+      const existing = this.partitions.get(assignedPartition.raftGroupId);
+      if (existing !== undefined && assignedPartition.revoked && !existing.isRevoked) {
+        revoked.push(existing);
+      } else if (existing !== undefined) existing.setRevoked(assignedPartition.revoked);
+      else if (this.membership.hasReleased(assignedPartition)) continue;
+      else if (assignedPartition.revoked) void this.membership.release([assignedPartition]);
+      else added.push(this.addPartition(assignedPartition));
     }
-    const heard = this.listeners.revoked(placesOf(revoked));
-    for (const partition of revoked) partition.setRevoked(true, heard);
-    const admitted = this.listeners.assigned(placesOf(added));
-    if (admitted === null) { for (const partition of added) partition.start(); }
-    else admitted.then(() => added.forEach((partition) => partition.start()));
+    const revokeListener = this.listeners.revoked(sortedTopicPartitions(revoked));
+    for (const partition of revoked) partition.setRevoked(true, revokeListener);
+    const assignListener = this.listeners.assigned(sortedTopicPartitions(added));
+    if (assignListener === null) { for (const partition of added) partition.start(); }
+    else assignListener.then(() => added.forEach((partition) => partition.start()));
     this.wakeUp();
   }
 
-  /** A partition that is new here. */
-  private consumed(grant: AssignedPartition): ConsumedPartition {
-    const partition = new ConsumedPartition(this.access, grant, {
+  /** Creates the state for a newly assigned partition. */
+  private addPartition(assignedPartition: AssignedPartition): ConsumedPartition {
+    const partition = new ConsumedPartition(this.access, assignedPartition, {
       ...this.settings,
-      from: grant.isAdded ? "earliest" : this.settings.from,
+      from: assignedPartition.isAdded ? "earliest" : this.settings.from,
       group: this.group,
       member: this.member,
       signal: this.stopped.signal,
-      onNews: (partition) => {
+      onUpdate: (partition) => {
         if (partition.hasMessages) this.ready.add(partition);
         else this.ready.delete(partition);
         this.wakeUp();
       },
-      onEnded: (partition) => this.ended(partition),
-      onFailed: (error) => this.fault(error),
+      onEnded: (partition) => this.removePartition(partition),
+      onFailed: (error) => this.queueError(error),
     });
-    this.partitions.set(grant.groupId, partition);
+    this.partitions.set(assignedPartition.raftGroupId, partition);
     return partition;
   }
 
-  /** A partition was given up or lost. */
-  private ended(partition: ConsumedPartition): void {
-    this.partitions.delete(partition.groupId);
+  /** Removes a partition that was released or lost. */
+  private removePartition(partition: ConsumedPartition): void {
+    this.partitions.delete(partition.raftGroupId);
     this.ready.delete(partition);
-    if (this.inHand === partition) this.inHand = null;
+    if (this.lastDelivered === partition) this.lastDelivered = null;
     if (partition.uncommitted) {
       this.lost = new TrilogError(
         "fenced",
-        `Cannot commit in ${partition.topic}/${partition.partition} for group ${this.group}: ` +
-          "the partition has gone to another member",
+        `Cannot commit in ${partition.topic}/${partition.partition} for group ` +
+          `${this.group}: the partition has moved to another member`,
       );
     }
     if (this.stopping === null) {
@@ -409,60 +478,66 @@ export class Consumer implements AsyncIterable<Message> {
     this.wakeUp();
   }
 
-  /** Consumes no partition any more. */
+  /** Stops consuming all partitions. */
   private endAll(): void {
-    for (const partition of this.held) partition.end();
+    for (const partition of this.ownedPartitions) partition.end();
   }
 
-  /** The iteration is over. */
+  /** Ends the iteration with a fatal error. */
   private fail(error: TrilogError): void {
     this.failure ??= error;
-    // Only `stop` commits from now on: a program that closed its client may end without it.
+    // Stop the commit timer, so that an application that has closed its client can exit without
+    // calling `stop`.
     this.timer?.cancel();
     this.wakeUp();
   }
 
-  /** The program gets this error before the next message. */
-  private fault(error: unknown): void {
-    this.faults.push(error);
+  /** Queues an error that the application receives before the next message. */
+  private queueError(error: unknown): void {
+    this.pendingErrors.push(error);
     this.wakeUp();
   }
 
-  /** A copy of the assigned partitions: one that ends leaves the map. */
-  private get held(): ConsumedPartition[] {
+  /** A copy of the list of assigned partitions, which stays valid while partitions are removed. */
+  private get ownedPartitions(): ConsumedPartition[] {
     return [...this.partitions.values()];
   }
 
-  /** The assigned partition at this place. */
-  private at(topic: string, partition: number): ConsumedPartition | undefined {
-    return this.held.find((one) => one.topic === topic && one.partition === partition);
+  /** Returns the given partition if it is assigned. */
+  private assignedPartition(topic: string, partition: number): ConsumedPartition | undefined {
+    return this.ownedPartitions.find((candidate) =>
+      candidate.topic === topic && candidate.partition === partition
+    );
   }
 
-  /** The assigned partitions at these places. */
-  private find(act: string, places: readonly TopicPartition[]): ConsumedPartition[] {
-    return places.map(({ topic, partition }) => {
-      const found = this.at(topic, partition);
+  /** Returns the given partitions. Throws `invalid_argument` if one is not assigned. */
+  private find(operation: string, topicPartitions: readonly TopicPartition[]): ConsumedPartition[] {
+    return topicPartitions.map(({ topic, partition }) => {
+      const found = this.assignedPartition(topic, partition);
       if (found !== undefined) return found;
-      const state = "it is not assigned to this consumer";
-      throw new TrilogError("invalid_argument", `Cannot ${act} ${topic}/${partition}: ${state}`);
+      const reason = "the partition is not assigned to this consumer";
+      throw new TrilogError(
+        "invalid_argument",
+        `Cannot ${operation} ${topic}/${partition}: ${reason}`,
+      );
     });
   }
 
-  /** Resolves when there may be something to hand out, or none any more. */
-  private news(): Promise<void> {
+  /** Resolves when messages may be available, or when the iteration may have ended. */
+  private nextUpdate(): Promise<void> {
     return new Promise((resolve) => {
       this.wake = resolve;
     });
   }
 
-  /** Lets the iteration look again. */
+  /** Wakes the iteration so that it checks its state again. */
   private wakeUp(): void {
     this.wake?.();
     this.wake = null;
   }
 }
 
-/** By topic and number. */
-function placesOf(partitions: readonly TopicPartition[]): readonly TopicPartition[] {
-  return partitions.map(({ topic, partition }) => ({ topic, partition })).sort(byPlace);
+/** Returns the topic and number of each partition, in sorted order. */
+function sortedTopicPartitions(partitions: readonly TopicPartition[]): readonly TopicPartition[] {
+  return partitions.map(({ topic, partition }) => ({ topic, partition })).sort(byTopicPartition);
 }

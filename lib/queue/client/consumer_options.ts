@@ -1,139 +1,161 @@
-/** Options of a consumer. */
+/** This module declares and validates the options of a consumer. */
 
 import { limits } from "../../base/limits.ts";
 import {
   choiceOption,
   durationOption,
+  integerOption,
   labelOption,
   nameOption,
   numberOption,
-  wholeOption,
 } from "./options.ts";
 import type { AssignmentStrategy } from "../protocol/mod.ts";
 
-/** A partition by its place. */
+/** Identifies a partition by its topic and number. */
 export interface TopicPartition {
-  /** Name of its topic. */
+  /** The name of the topic. */
   readonly topic: string;
-  /** Its number, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
 }
 
 /**
- * What is called when partitions come and go; one call at a time. What it throws ends the
- * iteration's next step; the partitions come and go all the same.
+ * A callback for changes in a consumer's assignment. Listeners are called one at a time. If one
+ * throws, the next step of the iteration rejects with that error, but the assignment still changes.
  */
 export type PartitionListener = (partitions: readonly TopicPartition[]) => Promise<void> | void;
 
-/** Offsets of a partition that no message has: those that had them were lost in a recovery. */
+/** A range of offsets in a partition whose messages were lost in an unclean recovery. */
 export interface Loss extends TopicPartition {
-  /** The first of them. */
+  /** The first lost offset. */
   readonly from: number;
-  /** The offset after the last. */
+  /** The offset after the last lost one. */
   readonly to: number;
 }
 
-/** Options of a consumer; all have defaults. */
+/** The options of a consumer. All are optional. */
 export interface ConsumerOptions {
   /**
-   * Where to begin in partitions in which the group has committed nothing. Default `earliest`. A
-   * partition that was created after the group subscribed to its topic is read from its first message.
+   * Where to start in partitions for which the group has no committed offset. Defaults to
+   * `earliest`. A partition that was created after the group subscribed to its topic is always read
+   * from its first message.
    */
   readonly from?: "earliest" | "latest";
   /**
-   * What to do where the group's next message is not there any more, because retention dropped it,
-   * or where the group is beyond the partition's end and would skip new messages: reject with
-   * `offset_out_of_range` (`fail`, the default), or go on at the partition's `earliest` or `latest`
-   * message.
+   * What to do if retention has deleted the group's next message, or if the group's offset is
+   * beyond the end of the partition, so that new messages would be skipped. `fail`, the default,
+   * rejects with `offset_out_of_range`. `earliest` and `latest` continue at the start or the end of
+   * the partition.
    */
   readonly onBehind?: "earliest" | "latest" | "fail";
-  /** @deprecated The earlier name of `onBehind`, with `error` for `fail`. */
+  /** @deprecated Use `onBehind`, in which `error` is called `fail`. */
   readonly onOutOfRange?: "earliest" | "latest" | "error";
   /**
-   * What says that a message is done: that the `next` one is asked for (the default), or
-   * {@link Consumer.settle}, for programs that work on many at the same time.
+   * How messages are marked as done, which means that they are processed and may be committed. With
+   * `next`, the default, a message is done when you request the next one. With `settle`, you call
+   * {@link Consumer.settle}, which lets you process many messages concurrently.
    */
   readonly doneBy?: "next" | "settle";
   /**
-   * Commits by itself what was done: about every `autoCommitMs`, when a partition goes to another
-   * member, and at the end. Default true; false leaves it to {@link Consumer.commit}.
+   * Whether to commit messages that are done automatically. This happens about every
+   * `autoCommitMs`, when a partition is revoked, and when the consumer stops. Defaults to true. If
+   * it is false, call {@link Consumer.commit} yourself.
    */
   readonly autoCommit?: boolean;
-  /** Milliseconds; default 1,000. */
+  /** The interval between automatic commits, in milliseconds. Defaults to 1,000. */
   readonly autoCommitMs?: number;
-  /** How partitions are divided; the same for all members. Default `round_robin`. */
+  /**
+   * How partitions are assigned to members. All members must use the same strategy. Defaults to
+   * `round_robin`.
+   */
   readonly strategy?: AssignmentStrategy;
   /**
-   * A member that sends no heartbeat for this long loses its partitions, in milliseconds.
-   * From 1,000 to 300,000; default 10,000.
+   * A member that sends no heartbeat for this many milliseconds loses its partitions. It must be
+   * between 1,000 and 300,000, and defaults to 10,000.
    */
   readonly sessionTimeoutMs?: number;
   /**
-   * How long a partition that goes to another member waits for the messages that were handed out
-   * to be committed, and for `onRevoked`, in milliseconds. Default 5,000.
+   * How long a revoked partition is kept while its delivered messages are committed and `onRevoked`
+   * runs, in milliseconds. Defaults to 5,000.
    */
   readonly revokeMs?: number;
-  /** Bytes that are fetched of a partition at once. Default 256 KiB. */
+  /** The number of bytes to fetch from a partition in one request. Defaults to 256 KiB. */
   readonly maxBytes?: number;
-  /** Time without any answer after which consuming fails, in milliseconds. Default: never. */
+  /**
+   * How long to retry without any response before failing, in milliseconds. By default the consumer
+   * retries forever.
+   */
   readonly patienceMs?: number;
-  /** Name of this program without spaces, for `group describe`. Default empty. */
+  /** The name of this application in `trilog group describe`, without spaces. Empty by default. */
   readonly name?: string;
   /**
-   * A name of this member that is its own in the group, such as `worker-3`. A consumer that starts
-   * under the name again within the session timeout takes the partitions back, and no other
-   * member's change; so {@link Consumer.stop} does not leave the group. A second one that starts
-   * while the first runs ends it with `fenced`. 1 to 249 letters, digits, dots, underscores and
-   * dashes. Default: none.
+   * Enables static membership under an id that is unique in the group, such as `worker-3`. If a
+   * consumer restarts with the same id within the session timeout, it gets its partitions back and
+   * other members are not affected. For that reason {@link Consumer.stop} does not leave the group.
+   * If a second consumer starts with the id while the first is running, the first fails with
+   * `fenced`. The id consists of 1 to 249 letters, digits, dots, underscores and dashes.
    */
   readonly instanceId?: string;
   /**
-   * Offset at which a partition's messages are enough. When the consumer has handed out all there
-   * are below it in all its partitions, the iteration ends. Default: it never does.
+   * Returns the offset at which to stop reading a partition. The iteration ends when the consumer
+   * has delivered all messages below that offset in all of its partitions. By default it never
+   * ends.
    */
   readonly until?: (topic: string, partition: number) => number;
-  /** Called where the consumer comes to messages that were lost; it goes on behind them. */
+  /**
+   * Called when the consumer reaches offsets whose messages were lost. It then continues after
+   * them.
+   */
   readonly onLoss?: (loss: Loss) => void;
-  /** Partitions that are this member's from now on: called before their first message. */
+  /** Called with newly assigned partitions, before their first message is delivered. */
   readonly onAssigned?: PartitionListener;
   /**
-   * Partitions that are to be given up: nothing more of them is handed out, and what was handed
-   * out may still be committed. They go when that is done and this has resolved.
+   * Called with partitions that are being revoked. No more of their messages are delivered, but
+   * messages that were already delivered can still be committed. The partitions are released when
+   * those messages are committed and this listener has resolved.
    */
   readonly onRevoked?: PartitionListener;
-  /** Partitions that are another member's already, or gone: nothing can be committed any more. */
+  /**
+   * Called with partitions that already belong to another member or were deleted. Their messages
+   * can no longer be committed.
+   */
   readonly onLost?: PartitionListener;
 }
 
-/** How to stop. */
+/** The options of {@link Consumer.stop}. */
 export interface StopOptions {
-  /** The message or batch handed out last failed: it is not committed, and delivered again. */
+  /**
+   * Whether processing of the last message or batch failed. If so, it is not committed and will be
+   * redelivered.
+   */
   readonly failed?: boolean;
-  /** Whether to leave the group. Default true, false with an `instanceId`. */
+  /**
+   * Whether to leave the group. Defaults to true, or to false if the consumer has an `instanceId`.
+   */
   readonly leave?: boolean;
 }
 
-/** The options that are numbers, words and the like, with their defaults. */
+/** The consumer's options with defaults applied, without the rebalance listeners. */
 export type ConsumerSettings =
   & Required<
     Omit<ConsumerOptions, "instanceId" | "onOutOfRange" | "onAssigned" | "onRevoked" | "onLost">
   >
   & { readonly instanceId: string | null };
 
-/** Throws `invalid_argument` for what cannot be used. */
+/** Validates the options and applies defaults. Throws `invalid_argument` for an invalid option. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   const { instanceId } = options;
   const sessionTimeoutMs = options.sessionTimeoutMs ?? 10_000;
   return {
     from: choiceOption("from", options.from ?? "earliest", ["earliest", "latest"]),
-    onBehind: behindOption(options),
+    onBehind: onBehindOption(options),
     doneBy: choiceOption("doneBy", options.doneBy ?? "next", ["next", "settle"]),
     autoCommit: options.autoCommit ?? true,
     autoCommitMs: durationOption("autoCommitMs", options.autoCommitMs ?? 1_000, 1),
     strategy: choiceOption("strategy", options.strategy ?? "round_robin", ["round_robin", "range"]),
-    sessionTimeoutMs: wholeOption("sessionTimeoutMs", sessionTimeoutMs, limits.shortestSessionMs),
+    sessionTimeoutMs: integerOption("sessionTimeoutMs", sessionTimeoutMs, limits.shortestSessionMs),
     revokeMs: durationOption("revokeMs", options.revokeMs ?? 5_000, 0),
-    maxBytes: wholeOption("maxBytes", options.maxBytes ?? 256 * 1024, 1),
+    maxBytes: integerOption("maxBytes", options.maxBytes ?? 256 * 1024, 1),
     patienceMs: numberOption("patienceMs", options.patienceMs ?? Infinity, 0),
     name: labelOption("name", options.name ?? ""),
     instanceId: instanceId === undefined ? null : nameOption("instanceId", instanceId),
@@ -142,10 +164,14 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   };
 }
 
-function behindOption({ onBehind, onOutOfRange = "error" }: ConsumerOptions) {
+function onBehindOption({ onBehind, onOutOfRange = "error" }: ConsumerOptions) {
   if (onBehind !== undefined) {
     return choiceOption("onBehind", onBehind, ["earliest", "latest", "fail"]);
   }
-  const former = choiceOption("onOutOfRange", onOutOfRange, ["earliest", "latest", "error"]);
-  return former === "error" ? "fail" : former;
+  const deprecatedValue = choiceOption("onOutOfRange", onOutOfRange, [
+    "earliest",
+    "latest",
+    "error",
+  ]);
+  return deprecatedValue === "error" ? "fail" : deprecatedValue;
 }

@@ -1,10 +1,11 @@
 /**
- * A consumer's part in one transaction: the offsets that the transaction commits, and what the consumer
- * does after each outcome.
+ * This module tracks a consumer's part in one transaction. It determines the offsets that the
+ * transaction commits, and updates the consumer according to the outcome.
  *
- * A transaction commits the offsets of all messages that were delivered until its function resolved. If the
- * functions of two transactions overlapped, the first would commit the input of the second, which may still
- * abort. Both are therefore rejected.
+ * The application passes a function to `client.transaction`. The transaction commits the offsets of
+ * all messages that were delivered before that function resolved. If the functions of two
+ * transactions overlapped, the first transaction would commit the input of the second, which may
+ * still abort. Both transactions are therefore rejected.
  */
 
 import { deferred } from "../../base/deferred.ts";
@@ -16,61 +17,70 @@ import type { GroupOffsets } from "./transaction.ts";
 export type Outcome = "committed" | "aborted" | "unknown";
 
 export class ConsumerProgress {
-  /** The transaction has not ended. */
+  /** Whether the transaction is still open. */
   isActive = true;
-  /** It stays `aborted` unless the transaction reaches its commit. */
+  /** The outcome stays `aborted` unless the transaction reaches its commit. */
   outcome: Outcome = "aborted";
-  /** The offsets that the transaction commits; null until its function has resolved. */
-  private taken: ReadonlyMap<Uncommitted["partitions"][number], number> | null = null;
+  /** The offsets that the transaction commits, or null until its function has resolved. */
+  private offsetsToCommit: ReadonlyMap<Uncommitted["partitions"][number], number> | null = null;
   private isOverlapped = false;
   private readonly ended = deferred<void>();
 
   constructor(private readonly consumer: Consumer) {}
 
   /**
-   * Announces the consumer's next transaction, and resolves when that may begin. Throws or rejects if the
-   * consumer delivers that transaction's input again, because this one is not committed.
+   * Registers the consumer's next transaction, and resolves when it may begin. Throws if this
+   * transaction's function is still running. Rejects if this transaction does not commit, because
+   * the consumer then rewinds and redelivers the input of the next transaction too.
    */
-  follow(): Promise<void> {
-    if (this.taken === null) {
+  beforeNextTransaction(): Promise<void> {
+    if (this.offsetsToCommit === null) {
       this.isOverlapped = true;
-      throw overlap();
+      throw overlapError();
     }
     return this.ended.promise.then(() => {
-      if (this.outcome !== "committed") throw overlap();
+      if (this.outcome !== "committed") throw overlapError();
     });
   }
 
-  /** The offsets to commit, or null if there are none. Throws if the consumer has lost a partition. */
+  /**
+   * Returns the offsets to commit, or null if there are none. Throws if the consumer has lost a
+   * partition.
+   */
   takeOffsets(): GroupOffsets | null {
-    if (this.isOverlapped) throw overlap();
+    if (this.isOverlapped) throw overlapError();
     const { partitions, lost } = this.consumer.handedOut();
     if (lost !== null) throw lost;
-    this.taken = new Map(partitions.map((partition) => [partition, partition.handedOut.offset]));
-    const offsets = partitions.map(({ topic, partition, groupId, handedOut }) => {
-      const place = { topic, partition, groupId };
-      return { place, ...handedOut, metadata: null, leaderEpoch: null };
+    this.offsetsToCommit = new Map(
+      partitions.map((partition) => [partition, partition.handedOut.offset]),
+    );
+    const offsets = partitions.map(({ topic, partition, raftGroupId, handedOut: delivered }) => {
+      const partitionRef = { topic, partition, raftGroupId };
+      return { partitionRef, ...delivered, metadata: null, leaderEpoch: null };
     });
     return offsets.length === 0 ? null : { group: this.consumer.group, offsets };
   }
 
-  /** Moves the consumer on after a commit, and otherwise back to its committed offsets. */
+  /** Advances the consumer after a commit, and otherwise rewinds it to its committed offsets. */
   end(): void {
     this.isActive = false;
     this.ended.resolve();
     if (this.outcome === "committed") {
-      for (const [partition, offset] of this.taken!) partition.committedElsewhere(offset);
+      for (const [partition, offset] of this.offsetsToCommit!) partition.markCommitted(offset);
       return;
     }
     for (const partition of this.consumer.handedOut().partitions) {
-      // The partition's next owner reads the committed offset.
+      // If the outcome is unknown, release the partition, so that its next owner reads the
+      // committed offset.
       if (this.outcome === "unknown") partition.end();
-      else partition.handOutAgain();
+      else partition.redeliver();
     }
   }
 }
 
-function overlap(): TrilogError {
-  const reason = "its consumer takes part in another one; await each transaction before the next";
+function overlapError(): TrilogError {
+  const reason =
+    "the consumer is in use by another transaction. Await each transaction before you start " +
+    "the next";
   return new TrilogError("invalid_argument", `Cannot commit transaction: ${reason}`);
 }

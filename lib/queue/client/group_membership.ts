@@ -1,42 +1,48 @@
 /**
- * A consumer's membership in its group: joins, sends heartbeats, takes assignments, releases
- * partitions, leaves. A member that was expelled returns by itself under a new name.
+ * This module manages a consumer's membership in its group. It joins, sends heartbeats, receives
+ * assignments, releases partitions and leaves. An expelled member rejoins automatically under a new
+ * member id.
  *
- * States of a member:
- * - joining: it chose a random name and asks to join under it
- * - assigned: it claims what it is granted, fetches, hands out and commits
- * - revoking, for one partition: it hands out nothing more and commits what is done; it releases
- *   the partition when nothing is uncommitted, or after `revokeMs`
- * - fenced: the coordinator has expelled it, or another member has a partition; it drops everything
- *   and joins under a new name, or fails
- * - left: for good, or with an `instanceId` until a process of that name comes
+ * A member is in one of these states:
+ * - Joining. It has chosen a random member id and asks to join with it.
+ * - Assigned. It claims its partitions (registers as their owner), then consumes them.
+ * - Revoking, for one partition. It stops delivering and commits the messages that are done. It
+ *   releases the partition when everything is committed, or after `revokeMs`.
+ * - Fenced. The coordinator has expelled it, or another member owns its partition. It drops its
+ *   state and rejoins under a new member id, or fails.
+ * - Left. This is permanent, unless it has an `instanceId` and a process with that id joins.
  *
- * Windows of each state (tests: consumer_states_test.ts, consumer_rebalance_test.ts):
- * - joining, the answer is lost: the join is repeated under the same name, so there is one member
- * - joining, `stop` comes before the answer: the member leaves when the answer comes
- * - assigned, a claim's answer is lost: a claim of the same generation and member may be repeated
- * - assigned, the process sleeps for half a session: it hands out nothing until the
- *   coordinator has answered, since fetched messages may be another's
- * - assigned, a partition fails while another has a backlog: `next` rejects once before it hands
- *   out anything else; the others go on
- * - revoking, messages are done and not committed: they are committed at once, until it succeeds
- * - revoking, the program never asks for the next message: the partition goes after `revokeMs`, and
- *   the message in hand is delivered again
- * - revoking, the partition becomes its own again: it goes on under the same generation
- * - revoking, the release's answer is lost: heartbeats carry the release until an assignment shows
- *   it
- * - revoking, `onRevoked` does not resolve: `revokeMs` bounds it
- * - fenced while it holds messages: its commits are refused, and the messages are delivered again
- * - fenced, another process joins under its `instanceId`: the iteration ends for good, since two of
- *   one name would take turns without end
- * - left, the answer is lost: it has left; where the request was lost, the session timeout expels
- *   it
- * - left, the last commit fails: `stop` rejects, and has left
- * - left, a namesake comes within the session: it gets the partitions under a new generation
- * - left, an instance stops while a partition is on its way: that one is released at once
+ * Failures are handled as follows (see consumer_states_test.ts and consumer_rebalance_test.ts):
+ * - If the response to a join is lost, the join is retried with the same id, so only one member is
+ *   created.
+ * - If `stop` is called during a join, the member leaves when the response arrives.
+ * - If the response to a claim is lost, the claim is retried with the same generation and member.
+ * - If the process stalls for half a session timeout, it delivers nothing until the coordinator has
+ *   responded, because its fetched messages may now belong to another member.
+ * - If a partition fails while another has a backlog, `next` rejects once before it delivers
+ *   anything else. The other partitions continue.
+ * - If a revoked partition has messages that are done but not committed, they are committed
+ *   immediately, with retries.
+ * - If the application never requests the next message, a revoked partition is released after
+ *   `revokeMs`, and the current message is redelivered.
+ * - If a revocation is cancelled, the partition continues under the same generation.
+ * - If the response to a release is lost, heartbeats repeat the release until an assignment
+ *   reflects it.
+ * - If `onRevoked` does not resolve, the partition is released after `revokeMs`.
+ * - If the member is fenced while it holds messages, its commits are refused and the messages are
+ *   redelivered.
+ * - If another process joins with the same `instanceId`, the iteration ends permanently, because
+ *   the two would otherwise fence each other forever.
+ * - If the response to a leave is lost, the member has still left. If the request is lost, the
+ *   session timeout expels the member.
+ * - If the last commit fails, `stop` rejects, but the member has left.
+ * - If a process with the same `instanceId` joins within the session timeout, it gets the
+ *   partitions under a new generation.
+ * - If a static member stops while a partition is being revoked, that partition is released
+ *   immediately.
  */
 
-import { Backoff, type PauseRange } from "../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../base/backoff.ts";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
@@ -51,102 +57,110 @@ import {
   leaveGroupMethod,
 } from "../protocol/mod.ts";
 
-/** What a membership needs of its client. */
+/** The part of the client that a group membership uses. */
 export interface GroupAccess {
   readonly clock: Clock;
   readonly random: Random;
   readonly groups: Pick<GroupRequests, "request">;
-  /** A name that was never used before. */
+  /** Returns an id that has never been used before. */
   newRequestId(): string;
 }
 
 export interface MembershipOptions extends ConsumerSettings {
   readonly group: string;
   readonly topics: readonly string[];
-  /** A newer assignment of the member of that name: called in order of generation. */
+  /** Called with each new assignment of the member, in order of generation. */
   readonly onAssigned: (assignment: GroupAssignment, member: string) => void;
-  /** Nothing that was assigned is this consumer's any more. */
+  /** Called when the member has been expelled and has lost all of its partitions. */
   readonly onExpelled: () => void;
-  /** It is a member beyond doubt again; see {@link GroupMembership.isSure}. */
-  readonly onSure: () => void;
-  /** It will not go on by itself. */
+  /**
+   * Called when the coordinator confirms the membership after this process was paused or blocked.
+   * See {@link GroupMembership.isConfirmed}.
+   */
+  readonly onConfirmed: () => void;
+  /** Called when the membership has failed permanently. */
   readonly onFailed: (error: TrilogError) => void;
 }
 
-/** Heartbeats in a session timeout: so many may be lost, less one. */
-const HEARTBEATS_IN_SESSION = 4;
-const JOIN_MS = 5_000;
-const LEAVE_MS = 3_000;
-const PAUSES: PauseRange = { firstMs: 50, longestMs: 1_000 };
+/** The number of heartbeats per session timeout. The session survives if all but one are lost. */
+const HEARTBEATS_PER_SESSION = 4;
+const JOIN_TIMEOUT_MS = 5_000;
+const LEAVE_TIMEOUT_MS = 3_000;
+const RETRY_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 };
 
 export class GroupMembership {
-  /** This member's name, null while it is none. */
+  /** The member id, or null while the consumer is not a member. */
   private member: string | null = null;
-  /** The name it asked to join under: kept until it is certain whether it did. */
-  private joining: string | null = null;
-  /** Whether it was a member before. */
+  /** The member id of the pending join. It is kept until the outcome of the join is known. */
+  private joiningMemberId: string | null = null;
+  /** Whether the consumer has been a member before. */
   private returning = false;
-  /** The newest one; null before the first. */
+  /** The latest assignment, or null before the first one. */
   assignment: GroupAssignment | null = null;
   private readonly released = new Map<string, GrantedPartition>();
   private readonly heartbeatMs: number;
   private readonly backoff: Backoff;
-  /** Whether something was released since releases were last sent, and whether they are now. */
-  private unreported = false;
+  /** Whether any released partition has not been reported to the coordinator yet. */
+  private hasUnreportedReleases = false;
+  /** The request in flight that reports released partitions. */
   private reporting: Promise<void> | null = null;
   private stopped = false;
-  private departs = true;
-  private heardMs: number;
-  /** When this process was last seen awake, and when it last found that it had been asleep. */
-  private awakeMs: number;
-  private doubtMs = -Infinity;
+  private leavesGroup = true;
+  private lastResponseMs: number;
+  /** The time at which this process was last seen running. */
+  private lastRunningMs: number;
+  /** The time at which a stall was detected, or -Infinity if the membership is confirmed. */
+  private stallDetectedMs = -Infinity;
   private timer: Timer | null = null;
 
   constructor(private readonly access: GroupAccess, private readonly options: MembershipOptions) {
-    this.heartbeatMs = Math.floor(options.sessionTimeoutMs / HEARTBEATS_IN_SESSION);
-    this.backoff = new Backoff(access.random, PAUSES);
-    this.heardMs = this.awakeMs = access.clock.monotonicMs();
+    this.heartbeatMs = Math.floor(options.sessionTimeoutMs / HEARTBEATS_PER_SESSION);
+    this.backoff = new Backoff(access.random, RETRY_BACKOFF);
+    this.lastResponseMs = this.lastRunningMs = access.clock.monotonicMs();
   }
 
   start(): void {
     void this.run();
-    this.timer = every(this.access.clock, this.heartbeatMs, () => this.noticeSleep());
+    this.timer = every(this.access.clock, this.heartbeatMs, () => this.detectStall());
   }
 
   /**
-   * False when this process was asleep (paused, or busy without a break) for half a session and
-   * has not heard the coordinator since: it may have been expelled, and should deliver nothing until
-   * it has an answer. A mere lack of a coordinator is no reason, since no member is expelled then.
+   * Returns false if this process stalled (was paused, or blocked its event loop) for half a
+   * session timeout and has had no response from the coordinator since. The member may then have
+   * been expelled and must not deliver messages. An unavailable coordinator alone does not have
+   * this effect, because it expels no members.
    */
-  isSure(): boolean {
-    this.noticeSleep();
-    return this.doubtMs === -Infinity;
+  isConfirmed(): boolean {
+    this.detectStall();
+    return this.stallDetectedMs === -Infinity;
   }
 
-  /** Reports partitions as given up; resolves when the coordinator has answered, or is unreachable. */
+  /**
+   * Reports partitions as released. Resolves when the coordinator has responded or is unreachable.
+   */
   async release(partitions: readonly GrantedPartition[]): Promise<void> {
-    for (const { groupId, generation } of partitions) {
-      this.released.set(groupId, { groupId, generation });
+    for (const { raftGroupId, generation } of partitions) {
+      this.released.set(raftGroupId, { raftGroupId, generation });
     }
-    this.unreported ||= partitions.length > 0;
+    this.hasUnreportedReleases ||= partitions.length > 0;
     await this.reportReleases();
   }
 
-  /** Whether a partition was given up under this generation. */
-  hasReleased({ groupId, generation }: GrantedPartition): boolean {
-    return this.released.get(groupId)?.generation === generation;
+  /** Returns whether a partition was released in this generation. */
+  hasReleased({ raftGroupId, generation }: GrantedPartition): boolean {
+    return this.released.get(raftGroupId)?.generation === generation;
   }
 
   /**
-   * Ends the membership here. With `depart` the coordinator is asked to remove the member at once
-   * (what fails is left to the session timeout); without, the partitions wait for the next member
-   * of the same instance.
+   * Ends the membership locally. If `depart` is true, it asks the coordinator to remove the member
+   * immediately, and relies on the session timeout if that fails. Otherwise the partitions stay
+   * reserved for the next member with the same instance id.
    */
   async leave(depart: boolean): Promise<void> {
     this.stopped = true;
-    this.departs = depart;
+    this.leavesGroup = depart;
     this.timer?.cancel();
-    const member = this.member ?? this.joining;
+    const member = this.member ?? this.joiningMemberId;
     this.member = null;
     if (member !== null && depart) await this.depart(member);
   }
@@ -156,7 +170,7 @@ export class GroupMembership {
       try {
         if (this.member === null) await this.join();
         else await this.heartbeat(this.member, this.heartbeatMs);
-        this.heardMs = this.access.clock.monotonicMs();
+        this.lastResponseMs = this.access.clock.monotonicMs();
         this.backoff.reset();
       } catch (thrown) {
         if (!await this.recover(toTrilogError(thrown))) return;
@@ -166,29 +180,29 @@ export class GroupMembership {
 
   private async join(): Promise<void> {
     const { group, topics, strategy, sessionTimeoutMs, name, instanceId: instance } = this.options;
-    const member = this.joining ??= this.access.newRequestId();
+    const member = this.joiningMemberId ??= this.access.newRequestId();
     const session = { strategy, sessionTimeoutMs, instance, returning: this.returning };
     const request = { group, member, client: name, topics, ...session };
-    await this.access.groups.request(joinGroupMethod, request, JOIN_MS);
-    if (this.stopped) return this.departs ? await this.depart(member) : undefined;
-    this.joining = null;
+    await this.access.groups.request(joinGroupMethod, request, JOIN_TIMEOUT_MS);
+    if (this.stopped) return this.leavesGroup ? await this.depart(member) : undefined;
+    this.joiningMemberId = null;
     this.returning = true;
     this.member = member;
   }
 
-  private noticeSleep(): void {
+  private detectStall(): void {
     const nowMs = this.access.clock.monotonicMs();
-    const asleepMs = nowMs - this.awakeMs;
-    this.awakeMs = nowMs;
-    if (2 * asleepMs < this.options.sessionTimeoutMs || this.member === null) return;
-    this.doubtMs = nowMs;
-    // The heartbeat that waits for news there may wait for a while yet.
+    const stalledMs = nowMs - this.lastRunningMs;
+    this.lastRunningMs = nowMs;
+    if (2 * stalledMs < this.options.sessionTimeoutMs || this.member === null) return;
+    this.stallDetectedMs = nowMs;
+    // Send an extra heartbeat, because the pending long poll may not return for a while.
     this.heartbeat(this.member, 0).catch(() => {});
   }
 
   private async depart(member: string): Promise<void> {
     const { group } = this.options;
-    await this.access.groups.request(leaveGroupMethod, { group, member }, LEAVE_MS)
+    await this.access.groups.request(leaveGroupMethod, { group, member }, LEAVE_TIMEOUT_MS)
       .catch(() => {});
   }
 
@@ -198,64 +212,67 @@ export class GroupMembership {
     const generation = this.assignment?.generation ?? 0;
     const released = [...this.released.values()];
     const request = { group, member, instance, generation, released, maxWaitMs };
-    // A coordinator that is asked to wait is given that time again to answer.
+    // The timeout is twice the long-poll time, which leaves the coordinator time to respond.
     const attemptMs = 2 * this.heartbeatMs;
-    const askedMs = clock.monotonicMs();
-    const answer = await groups.request(groupHeartbeatMethod, request, attemptMs, attemptMs);
+    const sentMs = clock.monotonicMs();
+    const response = await groups.request(groupHeartbeatMethod, request, attemptMs, attemptMs);
     if (member !== this.member) return;
-    this.take(answer, member);
-    if (askedMs >= this.doubtMs) this.endDoubt();
+    this.applyAssignment(response, member);
+    if (sentMs >= this.stallDetectedMs) this.confirmMembership();
   }
 
-  private endDoubt(): void {
-    if (this.doubtMs === -Infinity) return;
-    this.doubtMs = -Infinity;
-    this.options.onSure();
+  private confirmMembership(): void {
+    if (this.stallDetectedMs === -Infinity) return;
+    this.stallDetectedMs = -Infinity;
+    this.options.onConfirmed();
   }
 
-  private take(assignment: GroupAssignment, member: string): void {
+  private applyAssignment(assignment: GroupAssignment, member: string): void {
     if (assignment.generation <= (this.assignment?.generation ?? 0)) return;
     this.assignment = assignment;
-    const listed = new Map(assignment.partitions.map((one) => [one.groupId, one.generation]));
-    for (const { groupId, generation } of [...this.released.values()]) {
-      if (listed.get(groupId) !== generation) this.released.delete(groupId);
+    const generations = new Map(
+      assignment.partitions.map((partition) => [partition.raftGroupId, partition.generation]),
+    );
+    for (const { raftGroupId, generation } of [...this.released.values()]) {
+      if (generations.get(raftGroupId) !== generation) this.released.delete(raftGroupId);
     }
     this.options.onAssigned(assignment, member);
   }
 
-  /** Sends what was released at once, beside the heartbeat that waits for news. */
+  /** Sends releases immediately, in parallel with the long-polling heartbeat. */
   private reportReleases(): Promise<void> {
     if (this.reporting !== null) return this.reporting;
-    if (!this.unreported || this.member === null) return Promise.resolve();
+    if (!this.hasUnreportedReleases || this.member === null) return Promise.resolve();
     return this.reporting = this.sendReleases();
   }
 
   private async sendReleases(): Promise<void> {
     try {
-      while (this.unreported && this.member !== null) {
-        this.unreported = false;
+      while (this.hasUnreportedReleases && this.member !== null) {
+        this.hasUnreportedReleases = false;
         await this.heartbeat(this.member, 0);
       }
     } catch {
-      // The next heartbeat says it again.
+      // The next heartbeat repeats the releases.
     } finally {
       this.reporting = null;
     }
   }
 
-  /** False where it is over. */
+  /** Handles a failed join or heartbeat. Returns false if the membership has ended. */
   private async recover(error: TrilogError): Promise<boolean> {
     if (this.stopped) return false;
     if (error.code === "no_such_member" || error.code === "no_such_group") {
-      this.loseAll();
+      this.resetMembership();
       return true;
     }
-    const silentMs = this.access.clock.monotonicMs() - this.heardMs;
-    if (!error.retryable || silentMs > this.options.patienceMs) {
+    const unresponsiveMs = this.access.clock.monotonicMs() - this.lastResponseMs;
+    if (!error.retryable || unresponsiveMs > this.options.patienceMs) {
       this.stopped = true;
       this.timer?.cancel();
-      // Another process has its place: it must not go on beside it, nor return.
-      if (error.code === "fenced") this.loseAll();
+      // Another process has taken over the instance id, so this one must neither continue nor
+      // rejoin.
+      if (error.code === "fenced") this.resetMembership();
       this.options.onFailed(error);
       return false;
     }
@@ -263,11 +280,11 @@ export class GroupMembership {
     return true;
   }
 
-  private loseAll(): void {
+  private resetMembership(): void {
     this.member = null;
     this.assignment = null;
     this.options.onExpelled();
     this.released.clear();
-    this.endDoubt();
+    this.confirmMembership();
   }
 }

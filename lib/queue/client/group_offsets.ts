@@ -1,4 +1,4 @@
-/** Committed offsets of a consumer group: read and reset. */
+/** This module reads and resets the committed offsets of a consumer group. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Client } from "./client.ts";
@@ -16,59 +16,79 @@ import {
   reserveGenerationMethod,
 } from "../protocol/mod.ts";
 
-/** Time for one request, in milliseconds. */
-const REQUEST_MS = 5_000;
-const BOUNDS = { deadlineMs: REQUEST_MS };
-/** The same for a reset: it may be the first use of groups, for which their homes are made. */
-const RESET_MS = 20_000;
-/** Member name that claims partitions for a reset; members have names of another form. */
-const RESETTER = "reset";
+/** The timeout of one request, in milliseconds. */
+const REQUEST_TIMEOUT_MS = 5_000;
+const REQUEST_OPTIONS = { deadlineMs: REQUEST_TIMEOUT_MS };
+/**
+ * The timeout of a reset. It is longer because the coordinator partitions may have to be created
+ * first.
+ */
+const RESET_TIMEOUT_MS = 20_000;
+/**
+ * The member id under which a reset claims partitions, that is, registers as their owner. Ids of
+ * real members have a different form.
+ */
+const RESET_MEMBER_ID = "reset";
 
-/** A group in one partition. */
-export interface GroupPosition {
+/** The progress of a group in one partition. */
+export interface GroupProgress {
   readonly topic: string;
   readonly partition: number;
-  /** Offset of the next message; null where nothing was committed. */
+  /** The offset of the next message to consume, or null if nothing has been committed. */
   readonly committed: number | null;
   readonly start: number;
   readonly end: number;
-  /** Messages from there to the end. */
+  /** The number of messages between the committed offset and the end. */
   readonly lag: number;
-  /** New messages that the group will skip, because it is beyond the end. */
+  /** The number of new messages that the group will skip because its offset is beyond the end. */
   readonly beyondEnd: number;
-  /** What it has yet to pass of the messages that recoveries have cost. */
+  /** The offset ranges ahead of the group that were lost in unclean recoveries. */
   readonly lost: readonly LostRange[];
-  /** The member that has the partition, and the one that is to have it. */
+  /** The member that owns the partition. */
   readonly owner: string | null;
+  /** The member that will own the partition next. */
   readonly target: string | null;
 }
 
-/** The group's position in every partition of its topics, by topic and number. */
-export async function groupPositions(
+/**
+ * Returns the group's progress in every partition of its topics, sorted by topic and partition
+ * number.
+ */
+export async function groupProgress(
   client: Client,
-  { group, partitions: owned }: GroupDescription,
-): Promise<GroupPosition[]> {
+  { group, partitions: assignments }: GroupDescription,
+): Promise<GroupProgress[]> {
   await client.refresh();
   const topics = await Promise.all([...group.topics].sort().map((topic) => client.topic(topic)));
-  const places = topics.flatMap(({ name, partitions }) =>
+  const topicPartitions = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition }))
   );
-  const of = { group: group.name, born: group.born };
-  return await Promise.all(places.map(async ({ topic, partition }) => {
-    const kept = await client.partitionRequest(topic, partition, committedOffsetMethod, of, BOUNDS);
-    const { offset, startOffset, endOffset, lag } = kept;
-    const at = owned.find((one) => one.topic === topic && one.partition === partition);
+  // `born` is the generation in which the group was created.
+  const groupRef = { group: group.name, born: group.born };
+  return await Promise.all(topicPartitions.map(async ({ topic, partition }) => {
+    const stored = await client.partitionRequest(
+      topic,
+      partition,
+      committedOffsetMethod,
+      groupRef,
+      REQUEST_OPTIONS,
+    );
+    const { offset, startOffset, endOffset, lag } = stored;
+    const at = assignments.find((candidate) =>
+      candidate.topic === topic && candidate.partition === partition
+    );
     const { owner, target } = at ?? { owner: null, target: null };
-    const bounds = { start: startOffset, end: endOffset };
+    const range = { start: startOffset, end: endOffset };
     const next = Math.max(offset ?? 0, startOffset);
-    // Else there is nothing to ask for.
+    // Lost ranges can exist only if the number of offsets up to the end exceeds the number of
+    // messages.
     const lost = endOffset - next > lag ? await lossesFrom(client, topic, partition, next) : [];
     const missed = { beyondEnd: beyondEnd(next, endOffset), lost };
-    return { topic, partition, committed: offset, ...bounds, lag, owner, target, ...missed };
+    return { topic, partition, committed: offset, ...range, lag, owner, target, ...missed };
   }));
 }
 
-/** What recoveries have left out from an offset on. */
+/** Returns the ranges at or after an offset that were lost in unclean recoveries. */
 export async function lossesFrom(
   client: Pick<Client, "partitionRequest">,
   topic: string,
@@ -76,18 +96,25 @@ export async function lossesFrom(
   offset: number,
 ): Promise<readonly LostRange[]> {
   try {
-    const lost = await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, BOUNDS);
+    const lost = await client.partitionRequest(
+      topic,
+      partition,
+      lostOffsetsMethod,
+      {},
+      REQUEST_OPTIONS,
+    );
     return lossesAhead(lost.ranges, offset);
   } catch (thrown) {
-    // Brokers of the first releases do not say.
+    // Brokers of the first releases do not report lost offsets.
     if (toTrilogError(thrown).code !== "unsupported_version") throw thrown;
     return [];
   }
 }
 
 /**
- * A place in a partition; `time`: its first message at or after `timeMs`, or its end; `before_end`:
- * so many offsets before the end, or its first message.
+ * A position in a partition. `time` selects the first message at or after `timeMs`, or the end if
+ * there is none. `before_end` selects the offset that is `count` before the end, but not before the
+ * first message.
  */
 export type LogPosition =
   | { readonly kind: "earliest" | "latest" }
@@ -95,7 +122,10 @@ export type LogPosition =
   | { readonly kind: "before_end"; readonly count: number }
   | { readonly kind: "time"; readonly timeMs: number };
 
-/** `moved`: so many offsets on from where the group is, or back, as far as the partition goes. */
+/**
+ * The target of a reset. `moved` shifts the committed offset forwards or backwards, within the
+ * bounds of the partition.
+ */
 export type ResetTarget = LogPosition | { readonly kind: "moved"; readonly by: number };
 
 export interface PartitionOffset {
@@ -104,58 +134,71 @@ export interface PartitionOffset {
 }
 
 export interface ResetOptions {
-  /** The only partition to reset; null: all of them. */
+  /** The partition to reset, or null for all partitions. */
   readonly partition?: number | null;
-  /** As the caller reaches them on whose behalf it is done. */
+  /**
+   * The connection to the managers, which may carry the identity of the user who requested the
+   * reset.
+   */
   readonly managers?: Pick<Managers, "request">;
 }
 
 /**
- * Moves a group without members to another offset in the partitions of a topic. Rejects with
- * `group_not_empty`; with `offset_out_of_range`, before anything has changed, where a partition
- * does not have the offset; or with `fenced` where a member joined meanwhile and came first.
+ * Resets a group's committed offsets in the partitions of a topic. Rejects with `group_not_empty`
+ * if the group has members, or with `fenced` if a new member took ownership of a partition first.
+ * If the requested offset is outside the range of any partition, it changes nothing and rejects
+ * with `offset_out_of_range`.
  */
 export async function resetGroup(
   client: Client,
   group: string,
   topic: string,
   to: ResetTarget,
-  { partition: only = null, managers = client.managers }: ResetOptions = {},
+  { partition: onlyPartition = null, managers = client.managers }: ResetOptions = {},
 ): Promise<PartitionOffset[]> {
-  const present = async () => {
-    const description = await managers.request(describeGroupMethod, { group }, REQUEST_MS);
-    const own = (await groupPositions(client, description)).filter((one) => one.topic === topic);
-    return new Map(own.map(({ partition, committed, start }) => [partition, committed ?? start]));
+  const current = async () => {
+    const description = await managers.request(describeGroupMethod, { group }, REQUEST_TIMEOUT_MS);
+    const topicProgress = (await groupProgress(client, description)).filter((candidate) =>
+      candidate.topic === topic
+    );
+    return new Map(
+      topicProgress.map(({ partition, committed, start }) => [partition, committed ?? start]),
+    );
   };
-  const targets = await resetTargets(client, topic, only, to, present);
-  await setPositions(client, group, topic, targets, managers);
+  const targets = await resetTargets(client, topic, onlyPartition, to, current);
+  await setCommittedOffsets(client, group, topic, targets, managers);
   return targets;
 }
 
-/** The offsets that a reset means, in all partitions or the `only` one. `where`: the group is now. */
+/**
+ * Resolves the target of a reset to an offset in each partition, or only in partition `onlyPartition`.
+ * `currentOffsets` returns the group's current offsets.
+ */
 export async function resetTargets(
   client: Client,
   topic: string,
-  only: number | null,
+  onlyPartition: number | null,
   to: ResetTarget,
-  where: () => Promise<ReadonlyMap<number, number>>,
+  currentOffsets: () => Promise<ReadonlyMap<number, number>>,
 ): Promise<PartitionOffset[]> {
   await client.refresh();
-  if (only !== null) await client.route(topic, only);
+  if (onlyPartition !== null) await client.route(topic, onlyPartition);
   const { partitions } = await client.topic(topic);
-  const chosen = partitions.filter(({ partition }) => only === null || partition === only);
-  const present = to.kind === "moved" ? await where() : null;
-  return await Promise.all(chosen.map(async ({ partition }) => ({
+  const selectedPartitions = partitions.filter(({ partition }) =>
+    onlyPartition === null || partition === onlyPartition
+  );
+  const current = to.kind === "moved" ? await currentOffsets() : null;
+  return await Promise.all(selectedPartitions.map(async ({ partition }) => ({
     partition,
-    offset: await targetOffset(client, topic, partition, to, present?.get(partition) ?? 0),
+    offset: await targetOffset(client, topic, partition, to, current?.get(partition) ?? 0),
   })));
 }
 
 /**
- * Has a group without members go on at these offsets of a topic's partitions. Rejects with
- * `group_not_empty`, or with `fenced` where a member joined meanwhile and came first.
+ * Sets the committed offsets of a group that has no members. Rejects with `group_not_empty` if the
+ * group has members, or with `fenced` if a new member took ownership of a partition first.
  */
-export async function setPositions(
+export async function setCommittedOffsets(
   client: Client,
   group: string,
   topic: string,
@@ -165,24 +208,36 @@ export async function setPositions(
   const { generation, born } = await managers.request(
     reserveGenerationMethod,
     { requestId: client.newRequestId(), group, topic },
-    RESET_MS,
+    RESET_TIMEOUT_MS,
   );
-  const claimant = { group, generation, member: RESETTER };
+  const claimant = { group, generation, member: RESET_MEMBER_ID };
   const claim = { ...claimant, born };
-  const bounds = { deadlineMs: RESET_MS };
+  const requestOptions = { deadlineMs: RESET_TIMEOUT_MS };
   await Promise.all(targets.map(async ({ partition, offset }) => {
-    await client.partitionRequest(topic, partition, claimMethod, claim, { ...bounds, group });
-    await client.partitionRequest(topic, partition, commitMethod, { ...claimant, offset }, bounds);
+    await client.partitionRequest(topic, partition, claimMethod, claim, {
+      ...requestOptions,
+      group,
+    });
+    await client.partitionRequest(
+      topic,
+      partition,
+      commitMethod,
+      { ...claimant, offset },
+      requestOptions,
+    );
   }));
 }
 
-/** `present`: where the group is, which `moved` goes on from. */
+/**
+ * Resolves the target of a reset in one partition. `current` is the group's current offset, to
+ * which `moved` is relative.
+ */
 async function targetOffset(
   client: Client,
   topic: string,
   partition: number,
   to: ResetTarget,
-  present: number,
+  current: number,
 ): Promise<number> {
   const offset = (at: "earliest" | "latest" | "time", timeMs = 0) =>
     client.offset(topic, partition, at, timeMs);
@@ -190,10 +245,11 @@ async function targetOffset(
   if (!("offset" in to || "count" in to || "by" in to)) return await offset(to.kind);
   const [start, end] = await Promise.all([offset("earliest"), offset("latest")]);
   if ("count" in to) return Math.max(start, end - to.count);
-  if ("by" in to) return Math.min(end, Math.max(start, present + to.by));
+  if ("by" in to) return Math.min(end, Math.max(start, current + to.by));
   if (to.offset >= start && to.offset <= end) return to.offset;
   throw new TrilogError(
     "offset_out_of_range",
-    `Cannot reset to offset ${to.offset}: ${topic}/${partition} goes from ${start} to ${end}`,
+    `Cannot reset to offset ${to.offset}: the offsets of ${topic}/${partition} range from ` +
+      `${start} to ${end}`,
   );
 }

@@ -1,134 +1,175 @@
 /**
- * Requests about consumer groups on their way to the homes of these. One about many groups is divided
- * among the homes, and their answers are put together.
+ * This module routes requests about consumer groups to their coordinators. A request about many
+ * groups is split by coordinator partition, and the responses are merged.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import {
-  type Asker,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
   deletedGroupsMethod,
   groupRequestMethod,
-  HOMES,
-  HOMES_TOPIC,
   kafkaGroupsMethod,
   listGroupsMethod,
   type Method,
+  type Requester,
 } from "../protocol/mod.ts";
-import type { RequestBounds } from "./access.ts";
-import { askHome, homeOf, type HomesAccess, isWithoutHomes } from "./homes.ts";
+import type { RequestOptions } from "./access.ts";
+import {
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "./coordinators.ts";
 
-/** How a method about many groups is asked for. */
-interface Division<Request, Answer> {
-  /** The part for one home; null: there is none. */
-  partFor(request: Request, home: number): Request | null;
-  whole(answers: readonly Answer[], request: Request): Answer;
+/** Describes how to split a request about many groups and merge the responses. */
+interface RequestSplitter<Request, Result> {
+  /** Returns the part of the request for one coordinator partition, or null if there is none. */
+  partFor(request: Request, coordinatorPartition: number): Request | null;
+  merge(responses: readonly Result[], request: Request): Result;
 }
 
-const divisions = new Map<string, Division<unknown, unknown>>();
+const splitters = new Map<string, RequestSplitter<unknown, unknown>>();
 
-function divide<Request, Answer>(
-  { name }: Method<Request, Answer>,
-  division: Division<Request, Answer>,
+function registerSplitter<Request, Result>(
+  { name }: Method<Request, Result>,
+  splitter: RequestSplitter<Request, Result>,
 ): void {
-  divisions.set(name, division as Division<unknown, unknown>);
+  splitters.set(name, splitter as RequestSplitter<unknown, unknown>);
 }
 
 function byName(left: { readonly name: string }, right: { readonly name: string }): number {
   return left.name < right.name ? -1 : 1;
 }
 
-divide(listGroupsMethod, {
+registerSplitter(listGroupsMethod, {
   partFor: (request) => request,
-  whole: (answers) => ({ groups: answers.flatMap(({ groups }) => groups).sort(byName) }),
+  merge: (responses) => ({ groups: responses.flatMap(({ groups }) => groups).sort(byName) }),
 });
-divide(kafkaGroupsMethod, {
-  partFor({ groups }, home) {
-    const own = groups?.filter((group) => homeOf(group) === home) ?? null;
-    return own?.length === 0 ? null : { groups: own };
+registerSplitter(kafkaGroupsMethod, {
+  partFor({ groups }, coordinatorPartition) {
+    const selected = groups?.filter((group) =>
+      coordinatorPartitionOf(group) === coordinatorPartition
+    ) ?? null;
+    return selected?.length === 0 ? null : { groups: selected };
   },
-  whole(answers, { groups: wanted }) {
-    const groups = answers.flatMap(({ groups }) => groups);
-    if (wanted === null) return { groups: groups.sort(byName) };
-    const named = new Map(groups.map((group) => [group.name, group]));
-    return { groups: wanted.map((name) => named.get(name)!) };
+  merge(responses, { groups: requested }) {
+    const groups = responses.flatMap(({ groups }) => groups);
+    if (requested === null) return { groups: groups.sort(byName) };
+    const groupsByName = new Map(groups.map((group) => [group.name, group]));
+    return { groups: requested.map((name) => groupsByName.get(name)!) };
   },
 });
-divide(deletedGroupsMethod, {
-  partFor({ groups }, home) {
-    const own = groups.filter(({ group }) => homeOf(group) === home);
-    return own.length === 0 ? null : { groups: own };
+registerSplitter(deletedGroupsMethod, {
+  partFor({ groups }, coordinatorPartition) {
+    const selected = groups.filter(({ group }) =>
+      coordinatorPartitionOf(group) === coordinatorPartition
+    );
+    return selected.length === 0 ? null : { groups: selected };
   },
-  whole: (answers) => ({
-    invented: answers.flatMap(({ invented }) => invented),
-    groups: answers.flatMap(({ groups }) => groups),
+  merge: (responses) => ({
+    neverIssued: responses.flatMap(({ neverIssued }) => neverIssued),
+    groups: responses.flatMap(({ groups }) => groups),
   }),
 });
 
-/** Where homes are missing, managers are asked for so long. */
-const ABSENCE_MS = 10_000;
+/**
+ * How long requests go to the managers after the coordinator partitions were found not to exist.
+ */
+const FALLBACK_MS = 10_000;
 
-/** Who coordinates groups, as a client reaches them: their homes, or where there are none the managers. */
+/**
+ * Sends requests to the coordinators of groups, or to the managers if the cluster has no
+ * coordinator partitions.
+ */
 export class GroupRequests {
-  private absentUntilMs = -Infinity;
+  private fallbackUntilMs = -Infinity;
 
-  constructor(private readonly clock: Clock, private readonly access: HomesAccess) {}
+  constructor(private readonly clock: Clock, private readonly access: CoordinatorAccess) {}
 
-  /** The same as a client has them for which a server asks: its rights count. */
-  of(asker: Asker): Pick<GroupRequests, "request"> {
+  /**
+   * Returns a sender that acts on behalf of a server's client, so that the client's permissions
+   * apply.
+   */
+  onBehalfOf(requester: Requester): Pick<GroupRequests, "request"> {
     return {
       request: (method, request, deadlineMs) =>
-        askHomes(this.access, method, request, { deadlineMs }, asker),
+        callCoordinators(this.access, method, request, { deadlineMs }, requester),
     };
   }
 
-  /** See `Managers.request`; not for what is noted in the audit log. */
-  async request<Request, Answer>(
-    method: Method<Request, Answer>,
+  /**
+   * Sends a request like `Managers.request`. Do not use it for operations that the audit log
+   * records.
+   */
+  async request<Request, Result>(
+    method: Method<Request, Result>,
     request: Request,
     deadlineMs: number,
-    heldMs?: number,
-  ): Promise<Answer> {
-    if (this.clock.monotonicMs() >= this.absentUntilMs) {
+    longPollMs?: number,
+  ): Promise<Result> {
+    if (this.clock.monotonicMs() >= this.fallbackUntilMs) {
       try {
-        return await askHomes(this.access, method, request, { deadlineMs }, null);
+        return await callCoordinators(this.access, method, request, { deadlineMs }, null);
       } catch (thrown) {
-        if (!isWithoutHomes(thrown)) throw thrown;
-        this.absentUntilMs = this.clock.monotonicMs() + ABSENCE_MS;
+        if (!isCoordinatorTopicMissing(thrown)) throw thrown;
+        this.fallbackUntilMs = this.clock.monotonicMs() + FALLBACK_MS;
       }
     }
-    return await this.access.managers.request(method, request, deadlineMs, heldMs);
+    return await this.access.managers.request(method, request, deadlineMs, longPollMs);
   }
 }
 
 /**
- * The answer of the homes to a method of the managers about groups, which may be repeated without harm.
- * `asker`: for whom a manager asks, which has homes made where there are none; null: the caller asks
- * for itself.
+ * Sends an idempotent group request of the managers' protocol to the coordinators and returns the
+ * response. `requester` is the client on whose behalf a manager forwards the request, or null if
+ * the caller acts for itself. Missing coordinator partitions are created only for a forwarded
+ * request.
  */
-export async function askHomes<Request, Answer>(
-  access: HomesAccess,
-  method: Method<Request, Answer>,
+export async function callCoordinators<Request, Result>(
+  access: CoordinatorAccess,
+  method: Method<Request, Result>,
   request: Request,
-  bounds: RequestBounds,
-  asker: Asker | null,
-): Promise<Answer> {
+  requestOptions: RequestOptions,
+  requester: Requester | null,
+): Promise<Result> {
   const { name, isRead } = method;
-  const ask = async (part: Request, home: number) => {
+  const sendPart = async (part: Request, coordinatorPartition: number) => {
     const { maxWaitMs = 0 } = part as { readonly maxWaitMs?: number };
-    const passed = { method: name, request: method.request.encode(part), asker, maxWaitMs };
-    const passing = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
-    const found = asker === null
-      ? access.partitionRequest(HOMES_TOPIC, home, passing, passed, bounds)
-      : askHome(access, home, passing, passed, bounds);
-    return method.answer.decode(await found, name);
+    const wrapped = {
+      method: name,
+      request: method.request.encode(part),
+      asker: requester,
+      maxWaitMs,
+    };
+    const wrapperMethod = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
+    const response = requester === null
+      ? access.partitionRequest(
+        COORDINATOR_TOPIC,
+        coordinatorPartition,
+        wrapperMethod,
+        wrapped,
+        requestOptions,
+      )
+      : callCoordinatorPartition(
+        access,
+        coordinatorPartition,
+        wrapperMethod,
+        wrapped,
+        requestOptions,
+      );
+    return method.answer.decode(await response, name);
   };
-  const division = divisions.get(name) as Division<Request, Answer> | undefined;
-  if (division === undefined) {
-    return await ask(request, homeOf((request as { readonly group: string }).group));
+  const splitter = splitters.get(name) as RequestSplitter<Request, Result> | undefined;
+  if (splitter === undefined) {
+    return await sendPart(
+      request,
+      coordinatorPartitionOf((request as { readonly group: string }).group),
+    );
   }
-  const answers = Array.from({ length: HOMES }, (_, home) => {
-    const part = division.partFor(request, home);
-    return part === null ? [] : [ask(part, home)];
+  const responses = Array.from({ length: COORDINATOR_PARTITIONS }, (_, coordinatorPartition) => {
+    const part = splitter.partFor(request, coordinatorPartition);
+    return part === null ? [] : [sendPart(part, coordinatorPartition)];
   }).flat();
-  return division.whole(await Promise.all(answers), request);
+  return splitter.merge(await Promise.all(responses), request);
 }

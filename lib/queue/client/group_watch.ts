@@ -1,6 +1,7 @@
 /**
- * What a member sees of the others. One that was killed keeps its partitions until its session ends:
- * a member that has finished its own must wait for them.
+ * This module lets a consumer that stops at a given offset (`until`) check on the other members of
+ * its group. A killed member keeps its partitions until its session expires, so a member that has
+ * finished its own partitions must wait to take over the killed member's partitions.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -13,24 +14,26 @@ import {
   type GroupDescription,
 } from "../protocol/mod.ts";
 
-/** Time for one request, in milliseconds. */
-const REQUEST_MS = 5_000;
-const LOOK_EVERY_MS = 250;
+/** The timeout of one request, in milliseconds. */
+const REQUEST_TIMEOUT_MS = 5_000;
+const CHECK_INTERVAL_MS = 250;
 
 type MemberDescription = GroupDescription["members"][number];
 
 export interface WatchOptions {
   readonly group: string;
   readonly topics: readonly string[];
-  /** Messages from this offset on are of no interest. */
+  /** Returns the offset at which consuming stops. */
   readonly until: (topic: string, partition: number) => number;
-  /** Whether this member has the partition. */
-  readonly has: (topic: string, partition: number) => boolean;
+  /** Returns whether this member owns the partition. */
+  readonly ownsPartition: (topic: string, partition: number) => boolean;
 }
 
 export class GroupWatch {
-  /** Display name of the awaited member; null: none. */
-  awaited: string | null = null;
+  /**
+   * A human-readable description of the member that is being waited for, or null if there is none.
+   */
+  waitReason: string | null = null;
 
   constructor(
     private readonly access: PartitionRequests & GroupAccess,
@@ -38,45 +41,54 @@ export class GroupWatch {
   ) {}
 
   /**
-   * Whether messages may still come to this member, which has none: its newest partitions are on
-   * their way, or another member has some with messages left and was not heard since `sinceMs` on
-   * this process's clock. It is to be asked again then. A member that lives is heard within a quarter
-   * of its session. Where the coordinator cannot tell, the last result stands.
+   * Returns whether this idle member may still receive messages, in which case the caller should
+   * call this method again. Messages may still arrive in two cases:
+   *
+   * - A partition is being assigned to this member.
+   * - Another member has unread messages and may be dead, because it has sent no heartbeat since
+   *   `sinceMs` on this process's clock. A live member sends four heartbeats per session timeout.
+   *
+   * If the coordinator is unavailable, the previous result is used.
    */
-  async mayGetMore(own: string, sinceMs: number): Promise<boolean> {
-    let mayCome: boolean;
+  async mayReceiveMessages(memberId: string, sinceMs: number): Promise<boolean> {
+    let mayReceiveMore: boolean;
     try {
-      const found = await this.look(own, sinceMs);
-      this.awaited = found === null || found === "news" ? null : this.describe(found);
-      mayCome = found !== null;
+      const result = await this.check(memberId, sinceMs);
+      this.waitReason = result === null || result === "assigning" ? null : this.describe(result);
+      mayReceiveMore = result !== null;
     } catch (thrown) {
-      if (!toTrilogError(thrown).retryable) this.awaited = null;
-      mayCome = this.awaited !== null;
+      if (!toTrilogError(thrown).retryable) this.waitReason = null;
+      mayReceiveMore = this.waitReason !== null;
     }
-    if (mayCome) await sleep(this.access.clock, LOOK_EVERY_MS);
-    return mayCome;
+    if (mayReceiveMore) await sleep(this.access.clock, CHECK_INTERVAL_MS);
+    return mayReceiveMore;
   }
 
-  private async look(own: string, sinceMs: number): Promise<MemberDescription | "news" | null> {
+  private async check(
+    memberId: string,
+    sinceMs: number,
+  ): Promise<MemberDescription | "assigning" | null> {
     const { clock, groups } = this.access;
-    const { group, has } = this.options;
-    const askedMs = clock.monotonicMs();
-    const description = await groups.request(describeGroupMethod, { group }, REQUEST_MS);
-    const isNews = description.partitions.some(({ topic, partition, target }) =>
-      target === own && !has(topic, partition)
+    const { group, ownsPartition } = this.options;
+    const sentMs = clock.monotonicMs();
+    const description = await groups.request(describeGroupMethod, { group }, REQUEST_TIMEOUT_MS);
+    const isAssigning = description.partitions.some(({ topic, partition, target }) =>
+      target === memberId && !ownsPartition(topic, partition)
     );
-    if (isNews) return "news";
+    if (isAssigning) return "assigning";
     for (const member of description.members) {
-      const { id, lastHeardMs } = member;
-      if (id === own || (lastHeardMs !== null && askedMs - lastHeardMs >= sinceMs)) continue;
+      const { id, lastHeardMs: lastContactMs } = member;
+      if (id === memberId || (lastContactMs !== null && sentMs - lastContactMs >= sinceMs)) {
+        continue;
+      }
       if (await this.hasMessagesLeft(id, description)) return member;
     }
     return null;
   }
 
   private describe({ id, sessionTimeoutMs }: MemberDescription): string {
-    return `member ${id} of group ${this.options.group} may be dead; its partitions are free ` +
-      `${Math.round(sessionTimeoutMs / 1_000)}s after it was last heard`;
+    return `member ${id} of group ${this.options.group} may be dead; its partitions are ` +
+      `reassigned ${Math.round(sessionTimeoutMs / 1_000)}s after its last heartbeat`;
   }
 
   private async hasMessagesLeft(
@@ -84,6 +96,7 @@ export class GroupWatch {
     { partitions, group }: GroupDescription,
   ): Promise<boolean> {
     const { topics, until } = this.options;
+    // `born` is the generation in which the group was created.
     const request = { group: group.name, born: group.born };
     for (const { topic, partition, owner } of partitions) {
       if (owner !== member || !topics.includes(topic)) continue;
@@ -92,7 +105,7 @@ export class GroupWatch {
         partition,
         committedOffsetMethod,
         request,
-        { deadlineMs: REQUEST_MS },
+        { deadlineMs: REQUEST_TIMEOUT_MS },
       );
       if (lag > 0 && (offset ?? startOffset) < until(topic, partition)) return true;
     }

@@ -1,46 +1,52 @@
-/** A message that a worker has to work on. */
+/** This module defines the job, which is a message that a work group has delivered to a worker. */
 
 import { textOf } from "../../base/bytes.ts";
 import type { RecordHeader } from "../batch/batch_writer.ts";
 import type { Message } from "./message.ts";
 import { durationOption } from "./options.ts";
 
-/** When a job is tried again. */
+/** Options that control when a job is delivered again. */
 export interface PauseOptions {
-  /** Pause in milliseconds; where it is left out, the group's. */
+  /** The delay in milliseconds. If it is omitted, the group's settings apply. */
   readonly in?: number;
 }
 
-/** What becomes of a job; written out, since the package's declarations name nothing of the protocol. */
+/**
+ * The outcome of a job. It is declared again here so that the package's type declarations do not
+ * refer to the protocol.
+ */
 type JobOutcome = "done" | "retry" | "release" | "reject";
 
-/** A job as its group hands it out. */
-type HandedOut = Omit<Message, "compression"> & { readonly attempt: number };
+/** A job in the form in which its group delivers it. */
+type DeliveredJob = Omit<Message, "compression"> & { readonly attempt: number };
 
-/** A message to work on. Without another outcome it is done when the next one is asked for. */
+/**
+ * A message to process. Unless you report another outcome, the job is marked as done when you
+ * request the next one.
+ */
 export class Job {
-  /** Name of its topic. */
+  /** The name of the topic. */
   readonly topic: string;
-  /** Number of its partition, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
-  /** Its place in the partition, counted from 0. */
+  /** The offset of the message in its partition, starting at 0. */
   readonly offset: number;
-  /** Milliseconds since 1970, the producer's. */
+  /** The producer's timestamp, in milliseconds since the Unix epoch. */
   readonly timestampMs: number;
-  /** Null where it has none. */
+  /** The key of the message, or null if it has none. */
   readonly key: Uint8Array | null;
-  /** What was sent. */
+  /** The value of the message. */
   readonly value: Uint8Array | null;
-  /** In the order in which they were sent. */
+  /** The headers of the message, in the order in which they were sent. */
   readonly headers: readonly RecordHeader[];
-  /** 1 for the first. */
+  /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
-  private said: Promise<void> | null = null;
+  private reported: Promise<void> | null = null;
 
   /** @internal */
   constructor(
-    job: HandedOut,
-    private readonly say: (outcome: JobOutcome, pauseMs: number | null) => Promise<void>,
+    job: DeliveredJob,
+    private readonly report: (outcome: JobOutcome, delayMs: number | null) => Promise<void>,
   ) {
     this.topic = job.topic;
     this.partition = job.partition;
@@ -52,34 +58,40 @@ export class Job {
     this.attempt = job.attempt;
   }
 
-  /** The value as text; throws where it is not UTF-8. */
+  /** Returns the value as text. Throws if it is not valid UTF-8. */
   text(): string {
     return this.value === null ? "" : textOf(this.value);
   }
 
-  /** The work is done; resolves when that is durable. Of several outcomes the first counts. */
+  /**
+   * Marks the job as done, and resolves when that is durable. Only the first outcome that you
+   * report for a job takes effect.
+   */
   done(): Promise<void> {
     return this.end("done", {});
   }
 
-  /** The work failed: it is tried again after a pause. */
+  /** Marks this attempt as failed, so that the job is retried after a delay. */
   retry(options: PauseOptions = {}): Promise<void> {
     return this.end("retry", options);
   }
 
-  /** Gives the job back as if it had never been handed out. */
+  /** Returns the job to its group without counting this attempt. */
   release(options: PauseOptions = {}): Promise<void> {
     return this.end("release", options);
   }
 
-  /** The job is given up: it is dead, and goes to the group's dead letters. */
+  /**
+   * Rejects the job permanently. It becomes a dead job and is sent to the group's dead-letter
+   * topic.
+   */
   reject(): Promise<void> {
     return this.end("reject", {});
   }
 
-  /** Says what became of it. */
-  private end(outcome: JobOutcome, { in: pauseMs }: PauseOptions): Promise<void> {
-    const pause = pauseMs === undefined ? null : durationOption("in", pauseMs, 0);
-    return this.said ??= this.say(outcome, pause);
+  /** Reports the outcome of the job, unless one was reported already. */
+  private end(outcome: JobOutcome, { in: delayMs }: PauseOptions): Promise<void> {
+    const validatedDelayMs = delayMs === undefined ? null : durationOption("in", delayMs, 0);
+    return this.reported ??= this.report(outcome, validatedDelayMs);
   }
 }

@@ -1,117 +1,130 @@
 /**
- * PURE. Which of several servers to ask, of which one leads: the one that was right last time, the
- * one that a refusal named, else one after the other. It remembers and advises, and sends nothing.
- * Used for the managers and, once per partition, for brokers.
+ * PURE. This module chooses which of several servers to try as the leader. It prefers the last one
+ * that succeeded or the one that a leader hint named, and otherwise tries each in order. It sends
+ * no requests itself. The client uses one tracker for the managers and one per partition.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { ErrorCode, TrilogError } from "../../base/errors.ts";
 import type { Random } from "../../base/prng.ts";
-import { Backoff, type PauseRange } from "../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../base/backoff.ts";
 
-/** Pauses before retries; the first ones are shorter (see {@link ELECTION}). */
-const PAUSES: PauseRange = { firstMs: 10, longestMs: 500 };
+/** The range of retry delays. The first delays are capped lower (see {@link ELECTION}). */
+const RETRY_BACKOFF: BackoffRange = { firstMs: 10, longestMs: 500 };
 
-export type Advice =
-  /** Not to be had by asking again: the error is the answer. */
+export type RetryDecision =
+  /** A retry would not help, so the error is final. */
   | { readonly kind: "give_up" }
-  /** Ask `current` after `delayMs`; with `refresh` the metadata may be out of date. */
+  /** Retry at `current` after `delayMs`. `refresh` is true if the metadata may be stale. */
   | { readonly kind: "retry"; readonly delayMs: number; readonly refresh: boolean };
 
 /**
- * An election takes some ten milliseconds, and as long again after a split vote: the first pauses
- * are no longer than this, since a leader may be there at any moment.
+ * The number and maximum length of the first retry delays. They are short because an election takes
+ * only tens of milliseconds, or twice that after a split vote.
  */
-const ELECTION = { pauses: 12, longestMs: 40 };
+const ELECTION = { retries: 12, longestMs: 40 };
 
-/** Hints followed at once, in a row; then the servers are disagreeing and get a pause. */
-const QUICK_HINTS = 2;
+/**
+ * The number of consecutive leader hints that are followed without delay. More hints mean that the
+ * servers disagree.
+ */
+const MAX_IMMEDIATE_HINTS = 2;
 
-/** Answers of the right server, which may pass later, but not by asking it for a while. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set(["not_enough_brokers"]);
+/**
+ * The errors that come from the correct server and are unlikely to clear up soon, so they are not
+ * retried.
+ */
+const NO_RETRY_CODES: ReadonlySet<ErrorCode> = new Set(["not_enough_brokers"]);
 
-/** The right server was asked, and can do nothing just now. */
-const STAY: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk_full"]);
+/** The errors that mean that the right server was reached but is temporarily unable to serve. */
+const SAME_SERVER_CODES: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk_full"]);
 
 export class LeaderTracker {
-  /** Address to ask. A hint may name one that is not among the candidates. */
+  /** The address to try next. A leader hint may set it to an address that is not a candidate. */
   current: string;
-  /** Position of the candidate that was asked last: the next one follows it. */
-  private at = 0;
-  private readonly electionPauses: Backoff;
-  /** How many of {@link electionPauses} there were since the last success. */
-  private elections = 0;
+  /** The index of the candidate that was tried last. */
+  private candidateIndex = 0;
+  private readonly electionBackoff: Backoff;
+  /** The number of delays taken from {@link electionBackoff} since the last success. */
+  private electionRetries = 0;
   private readonly backoff: Backoff;
   private hintsInARow = 0;
 
   /**
-   * `candidates`: addresses, the likeliest leader first; at least one. `anyServes`: the others do
-   * what the leader does, and pass on to it what only it can do.
+   * `candidates` lists at least one address, with the most likely leader first. `followersServe` is true
+   * if followers also serve requests and forward those that need the leader.
    */
   constructor(
     public candidates: readonly string[],
     random: Random,
-    private readonly anyServes: boolean = false,
-    pauses: PauseRange = PAUSES,
+    private readonly followersServe: boolean = false,
+    retryDelays: BackoffRange = RETRY_BACKOFF,
   ) {
     assert(candidates.length > 0, "there is a candidate");
-    this.electionPauses = new Backoff(random, { ...pauses, longestMs: ELECTION.longestMs });
-    this.backoff = new Backoff(random, pauses);
+    this.electionBackoff = new Backoff(random, { ...retryDelays, longestMs: ELECTION.longestMs });
+    this.backoff = new Backoff(random, retryDelays);
     this.current = candidates[0];
   }
 
-  /** The candidate that would be asked after `current`; the same where there is no other. */
+  /** The candidate to try after `current`, or the same one if there is no other. */
   get next(): string {
-    const place = this.candidates.indexOf(this.current);
-    return this.candidates[((place < 0 ? this.at : place) + 1) % this.candidates.length];
+    const index = this.candidates.indexOf(this.current);
+    return this
+      .candidates[((index < 0 ? this.candidateIndex : index) + 1) % this.candidates.length];
   }
 
-  /** The servers have changed; `leader` is their leader where that is news, else null. */
+  /**
+   * Replaces the candidates. `leader` is the new leader if that is known to have changed, and null
+   * otherwise.
+   */
   update(candidates: readonly string[], leader: string | null): void {
     assert(candidates.length > 0, "there is a candidate");
     this.candidates = candidates;
     if (leader !== null) this.current = leader;
     else if (!candidates.includes(this.current)) this.current = candidates[0];
-    this.at = Math.max(0, candidates.indexOf(this.current));
+    this.candidateIndex = Math.max(0, candidates.indexOf(this.current));
   }
 
   succeeded(address: string): void {
     this.current = address;
     this.hintsInARow = 0;
-    this.elections = 0;
-    this.electionPauses.reset();
+    this.electionRetries = 0;
+    this.electionBackoff.reset();
     this.backoff.reset();
   }
 
-  /** The request to `address` failed: which server to ask next, and when. */
-  failed(address: string, error: TrilogError): Advice {
-    if (!error.retryable || REFUSALS.has(error.code)) return { kind: "give_up" };
-    // Of many requests under way, the first failure moves the choice; the others just follow.
+  /** Records that a request to `address` failed, and returns whether and when to retry. */
+  failed(address: string, error: TrilogError): RetryDecision {
+    if (!error.retryable || NO_RETRY_CODES.has(error.code)) return { kind: "give_up" };
+    // If many requests are in flight, only the first failure changes the current server.
     if (address !== this.current) return { kind: "retry", delayMs: 0, refresh: false };
-    this.current = this.successor(address, error);
+    this.current = this.nextAddressAfter(address, error);
     const hinted = error.leader !== undefined && error.leader !== address;
     this.hintsInARow = hinted ? this.hintsInARow + 1 : 0;
-    const quick = hinted && this.hintsInARow <= QUICK_HINTS;
+    const retriesImmediately = hinted && this.hintsInARow <= MAX_IMMEDIATE_HINTS;
     return {
       kind: "retry",
-      delayMs: quick ? 0 : this.nextPauseMs(error),
-      refresh: !quick && !STAY.has(error.code),
+      delayMs: retriesImmediately ? 0 : this.nextDelayMs(error),
+      refresh: !retriesImmediately && !SAME_SERVER_CODES.has(error.code),
     };
   }
 
-  private nextPauseMs({ code }: TrilogError): number {
-    if (STAY.has(code) || this.elections === ELECTION.pauses) return this.backoff.next();
-    this.elections += 1;
-    return this.electionPauses.next();
+  private nextDelayMs({ code }: TrilogError): number {
+    if (SAME_SERVER_CODES.has(code) || this.electionRetries === ELECTION.retries) {
+      return this.backoff.next();
+    }
+    this.electionRetries += 1;
+    return this.electionBackoff.next();
   }
 
-  private successor(address: string, error: TrilogError): string {
-    const at = this.candidates.indexOf(address);
-    if (at >= 0) this.at = at;
+  private nextAddressAfter(address: string, error: TrilogError): string {
+    const candidateIndex = this.candidates.indexOf(address);
+    if (candidateIndex >= 0) this.candidateIndex = candidateIndex;
     if (error.leader !== undefined) return error.leader;
-    if (STAY.has(error.code) && !this.anyServes) return address;
-    // A hint that led nowhere is no candidate: go on behind the one that gave it.
-    this.at = (this.at + 1) % this.candidates.length;
-    return this.candidates[this.at];
+    if (SAME_SERVER_CODES.has(error.code) && !this.followersServe) return address;
+    // If a hinted address that is not a candidate fails, continue after the candidate that gave the
+    // hint.
+    this.candidateIndex = (this.candidateIndex + 1) % this.candidates.length;
+    return this.candidates[this.candidateIndex];
   }
 }

@@ -1,54 +1,66 @@
 /**
- * Notices that a partition's leader has moved while a request to the old one still waits: a process
- * that hangs (SIGSTOP, lost power, a black hole) closes no connection. A request that takes several
- * times the usual has the other replicas asked for the leader; they have its address as soon as it is elected.
- * Then the waiting request fails and is repeated at the new leader, which recognises the repeat.
+ * This module detects that a partition's leader has changed while a request to the old leader is
+ * still pending. It is needed because a hung server (SIGSTOP, power loss, dropped packets) does not
+ * close its connections. When a request takes several times longer than average, the client asks
+ * the other replicas for the current leader. If that has changed, the pending request fails and is
+ * retried at the new leader, which detects duplicates.
  */
 
-import type { PauseRange } from "../../base/backoff.ts";
+import type { BackoffRange } from "../../base/backoff.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import { askMethod } from "../protocol/calls.ts";
+import { callMethod } from "../protocol/calls.ts";
 import { leadersMethod } from "../protocol/mod.ts";
 import type { Route, Routing } from "./routing.ts";
 
-/** A request that takes this long beyond the usual is one to look after. */
+/**
+ * A request becomes suspect (its leader may be hung) when it exceeds its expected time by this
+ * much.
+ */
 const SUSPECT_MS = 150;
-/** So many times the usual time of an answer is added. */
-const USUAL_TIMES = 4;
-/** An answer's time counts no more than this in the average. */
-const LONGEST_USUAL_MS = 250;
-const LATEST_WEIGHT = 0.1;
+/** The expected time of a request, as a multiple of the average latency. */
+const LATENCY_FACTOR = 4;
+/** The upper limit for one latency sample in the average. */
+const MAX_LATENCY_SAMPLE_MS = 250;
+const LATEST_SAMPLE_WEIGHT = 0.1;
 
-/** A request that waits. */
-interface Waiting {
+/** A pending request. */
+interface PendingRequest {
   readonly route: Route;
   readonly suspectAtMs: number;
   readonly fail: (error: TrilogError) => void;
 }
 
-/** Time between two looks, and for one question. */
-const LOOK_EVERY_MS = 50;
-const QUESTION_MS = 500;
-/** After questions for this long without news, elections are over: the leader is only slow. */
-const EAGER_MS = 1_000;
-/** Then there are pauses between questions: they must not feed on the load. */
-const PAUSES: PauseRange = { firstMs: 100, longestMs: 2_000 };
-/** A look that comes so late finds answers that wait unread: it judges nothing. */
-const LATE_MS = 50;
+/** The interval between checks. */
+const CHECK_INTERVAL_MS = 50;
+/** The timeout of one query for the current leader. */
+const QUERY_TIMEOUT_MS = 500;
+/**
+ * If queries find no new leader for this long, any election would have finished, so the leader is
+ * only slow.
+ */
+const FREQUENT_QUERY_PERIOD_MS = 1_000;
+/**
+ * The delays between queries after that time, which keep the queries from adding to an overload.
+ */
+const QUERY_BACKOFF: BackoffRange = { firstMs: 100, longestMs: 2_000 };
+/**
+ * A check that runs this late is skipped, because responses may be waiting unread in the socket.
+ */
+const MAX_CHECK_DELAY_MS = 50;
 
 export class LeaderWatch {
-  private readonly waiting = new Set<Waiting>();
+  private readonly pending = new Set<PendingRequest>();
   private timer: Timer | null = null;
-  private usualMs = 0;
+  private averageLatencyMs = 0;
   private round = 0;
-  /** Since when something is suspect, when it was last asked about, and the pause after that. */
+  /** The time since which at least one request has been suspect, or null if none is. */
   private suspectSinceMs: number | null = null;
-  private askedMs = -Infinity;
-  private pauseMs = 0;
-  /** Brokers that a question is under way to. */
-  private readonly asked = new Set<string>();
+  private lastQueryMs = -Infinity;
+  private queryDelayMs = 0;
+  /** The brokers to which a query is in flight. */
+  private readonly queriedBrokers = new Set<string>();
 
   constructor(
     private readonly clock: Clock,
@@ -57,96 +69,113 @@ export class LeaderWatch {
   ) {}
 
   /**
-   * The answer of `call`, or a rejection when the partition is led elsewhere meanwhile. `heldMs`:
-   * how long the leader may hold the answer back.
+   * Returns the result of `call`, or rejects if the partition gets a new leader first. `longPollMs` is
+   * the long-poll time of the request.
    */
-  watch<T>(route: Route, heldMs: number, call: Promise<T>): Promise<T> {
+  watch<T>(route: Route, longPollMs: number, call: Promise<T>): Promise<T> {
     const startMs = this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
-      const suspectAtMs = startMs + heldMs + SUSPECT_MS + USUAL_TIMES * this.usualMs;
-      const waiting = { route, suspectAtMs, fail: reject };
-      this.waiting.add(waiting);
-      this.lookLater();
-      call.then((answer) => {
+      const suspectAtMs = startMs + longPollMs + SUSPECT_MS +
+        LATENCY_FACTOR * this.averageLatencyMs;
+      const pending = { route, suspectAtMs, fail: reject };
+      this.pending.add(pending);
+      this.scheduleCheck();
+      call.then((response) => {
         const tookMs = this.clock.monotonicMs() - startMs;
-        const countedMs = Math.min(tookMs - heldMs, LONGEST_USUAL_MS);
-        if (countedMs >= 0) this.usualMs += (countedMs - this.usualMs) * LATEST_WEIGHT;
-        resolve(answer);
-      }, reject).finally(() => this.waiting.delete(waiting));
+        const countedMs = Math.min(tookMs - longPollMs, MAX_LATENCY_SAMPLE_MS);
+        if (countedMs >= 0) {
+          this.averageLatencyMs += (countedMs - this.averageLatencyMs) * LATEST_SAMPLE_WEIGHT;
+        }
+        resolve(response);
+      }, reject).finally(() => this.pending.delete(pending));
     });
   }
 
   close(): void {
     this.timer?.cancel();
     this.timer = null;
-    this.waiting.clear();
+    this.pending.clear();
   }
 
-  private lookLater(): void {
+  private scheduleCheck(): void {
     if (this.timer !== null) return;
-    const dueMs = this.clock.monotonicMs() + LOOK_EVERY_MS;
-    this.timer = this.clock.after(LOOK_EVERY_MS, () => {
+    const dueMs = this.clock.monotonicMs() + CHECK_INTERVAL_MS;
+    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => {
       this.timer = null;
-      if (this.clock.monotonicMs() - dueMs < LATE_MS) this.look();
-      if (this.waiting.size > 0) this.lookLater();
+      if (this.clock.monotonicMs() - dueMs < MAX_CHECK_DELAY_MS) this.check();
+      if (this.pending.size > 0) this.scheduleCheck();
     });
   }
 
-  /** Asks one other replica of each partition whose leader is suspect; another one each time. */
-  private look(): void {
+  /**
+   * Queries one other replica of each partition whose leader is suspect, and rotates through the
+   * replicas.
+   */
+  private check(): void {
     const nowMs = this.clock.monotonicMs();
     if (!this.isDue(nowMs)) return;
-    const questions = new Map<string, Waiting[]>();
-    for (const waiting of this.waiting) {
-      if (nowMs < waiting.suspectAtMs) continue;
-      const others = this.routing.othersOf(waiting.route);
+    const queries = new Map<string, PendingRequest[]>();
+    for (const pending of this.pending) {
+      if (nowMs < pending.suspectAtMs) continue;
+      const others = this.routing.otherReplicaAddresses(pending.route);
       if (others.length === 0) continue;
       const broker = others[this.round % others.length];
-      if (this.asked.has(broker)) continue;
-      const together = questions.get(broker) ?? [];
-      together.push(waiting);
-      questions.set(broker, together);
+      if (this.queriedBrokers.has(broker)) continue;
+      const batch = queries.get(broker) ?? [];
+      batch.push(pending);
+      queries.set(broker, batch);
     }
     this.round += 1;
-    for (const [broker, together] of questions) void this.ask(broker, together);
+    for (const [broker, batch] of queries) void this.queryLeaders(broker, batch);
   }
 
-  /** Whether there is something to ask about, and time to ask. */
+  /** Returns whether a request is suspect and the next query is due. */
   private isDue(nowMs: number): boolean {
-    if (![...this.waiting].some(({ suspectAtMs }) => nowMs >= suspectAtMs)) {
+    if (![...this.pending].some(({ suspectAtMs }) => nowMs >= suspectAtMs)) {
       this.suspectSinceMs = null;
-      this.pauseMs = 0;
+      this.queryDelayMs = 0;
       return false;
     }
     this.suspectSinceMs ??= nowMs;
-    if (nowMs - this.askedMs < this.pauseMs) return false;
-    this.askedMs = nowMs;
-    const eager = nowMs - this.suspectSinceMs < EAGER_MS;
-    this.pauseMs = eager ? 0 : Math.min(PAUSES.longestMs, 2 * this.pauseMs || PAUSES.firstMs);
+    if (nowMs - this.lastQueryMs < this.queryDelayMs) return false;
+    this.lastQueryMs = nowMs;
+    const queriesFrequently = nowMs - this.suspectSinceMs < FREQUENT_QUERY_PERIOD_MS;
+    this.queryDelayMs = queriesFrequently
+      ? 0
+      : Math.min(QUERY_BACKOFF.longestMs, 2 * this.queryDelayMs || QUERY_BACKOFF.firstMs);
     return true;
   }
 
-  private async ask(broker: string, suspects: readonly Waiting[]): Promise<void> {
-    const routes = new Map(suspects.map(({ route }) => [route.groupId, route]));
+  private async queryLeaders(broker: string, suspects: readonly PendingRequest[]): Promise<void> {
+    const routes = new Map(suspects.map(({ route }) => [route.raftGroupId, route]));
     const request = { groups: [...routes.values()] };
-    this.asked.add(broker);
+    this.queriedBrokers.add(broker);
     try {
-      const { leaders } = await askMethod(this.caller, broker, leadersMethod, request, QUESTION_MS);
-      const byGroup = new Map(leaders.map((leader) => [leader.groupId, leader]));
+      const { leaders } = await callMethod(
+        this.caller,
+        broker,
+        leadersMethod,
+        request,
+        QUERY_TIMEOUT_MS,
+      );
+      const byGroup = new Map(leaders.map((leader) => [leader.raftGroupId, leader]));
       for (const { route, fail } of suspects) {
-        const known = byGroup.get(route.groupId);
-        if (known === undefined || known.address === route.address) continue;
-        if (this.routing.moved(route.groupId, known.address, known.term)) fail(moved(route));
+        const reported = byGroup.get(route.raftGroupId);
+        if (reported === undefined || reported.address === route.address) continue;
+        if (this.routing.recordLeader(route.raftGroupId, reported.address, reported.term)) {
+          fail(leaderMovedError(route));
+        }
       }
     } catch {
-      // Another replica is asked at the next look.
+      // The next check queries another replica.
     } finally {
-      this.asked.delete(broker);
+      this.queriedBrokers.delete(broker);
     }
   }
 }
 
-function moved({ address }: Route): TrilogError {
-  const message = `Cannot reach ${address}: it does not answer, and another broker leads by now`;
+function leaderMovedError({ address }: Route): TrilogError {
+  const message =
+    `Cannot reach ${address}: it does not answer, and another broker is now the leader`;
   return new TrilogError("deadline_exceeded", message);
 }

@@ -1,24 +1,29 @@
-/** Requests to the managers: to whichever of them answers, repeated until a deadline. */
+/**
+ * This module sends requests to the managers. It tries one manager after another until a deadline.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import { Failures, stateOf } from "../../base/failures.ts";
-import { gaveUp, refusal, resolvesWithin, Retry } from "../../base/retry.ts";
+import { errorReason, ServerFailures } from "../../base/failures.ts";
+import { refusal, resolvesWithin, retriesExhaustedError, Retry } from "../../base/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
-import { judgeFor, type ServerJudge } from "../protocol/calls.ts";
+import { type LevelCheck, levelCheckFor } from "../protocol/calls.ts";
 import type { Method } from "../protocol/method.ts";
 
-/** Time for one attempt, in milliseconds: a manager that does not answer is left for another. */
-const ATTEMPT_MS = 3_000;
-/** A manager that has not answered for this long is not waited for alone: another is asked too. */
+/** The timeout of one attempt, in milliseconds, after which another manager is tried. */
+const ATTEMPT_TIMEOUT_MS = 3_000;
+/** If a manager has not responded after this time, the request is also sent to a second manager. */
 const HEDGE_MS = 300;
 
-/** Refusals of a repeat that a change of users may have caused by itself. */
-const LACKS_RIGHT: ReadonlySet<ErrorCode> = new Set(["unauthorized", "not_authorized"]);
+/**
+ * The errors with which a retry may be refused because the first attempt succeeded. This can happen
+ * if the request changes users and removes the caller's own permissions.
+ */
+const PERMISSION_ERRORS: ReadonlySet<ErrorCode> = new Set(["unauthorized", "not_authorized"]);
 
 /** A manager's name and address. */
 export interface ManagerAddress {
@@ -26,14 +31,14 @@ export interface ManagerAddress {
   readonly address: string;
 }
 
-/** A request as it travels. */
-interface Sent {
+/** An encoded request. */
+interface EncodedRequest {
   readonly name: string;
   readonly params: Packable;
-  readonly judge: ServerJudge;
+  readonly check: LevelCheck;
 }
 
-/** The end of one call. */
+/** The result of one call. */
 type Outcome =
   | { readonly address: string; readonly answer: Packable }
   | { readonly address: string; readonly error: TrilogError };
@@ -44,8 +49,9 @@ export class Managers {
   private readonly names = new Map<string, string>();
 
   /**
-   * `bootstrap`: addresses of some managers; the others are learnt with the metadata. These stay
-   * candidates for good: the metadata may be older than the addresses that the user gave.
+   * `bootstrap` lists the addresses of some managers, and the other managers are discovered from
+   * metadata. The bootstrap addresses always remain candidates, because the metadata may be older
+   * than the bootstrap list.
    */
   constructor(
     private readonly caller: Caller,
@@ -57,7 +63,7 @@ export class Managers {
     this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
   }
 
-  /** The managers are these now; the leading one first. */
+  /** Replaces the list of managers. The leader comes first. */
   update(managers: readonly ManagerAddress[]): void {
     if (managers.length === 0) return;
     this.names.clear();
@@ -67,78 +73,85 @@ export class Managers {
   }
 
   /**
-   * The answer to a request that may be repeated without harm (a read, or a change that carries a
-   * request id). Rejects with a refusal, or after `deadlineMs` with `unavailable` or, where an
-   * attempt may have changed something, `outcome_unknown`. `heldMs`: time for one attempt at a request
-   * that a manager holds back; only a request that is answered at once is sent to a second manager
-   * when the first takes long.
+   * Sends an idempotent request (a read, or a change with a request id) and returns the response.
+   * Rejects if the request is refused. After `deadlineMs` it rejects with `unavailable`, or with
+   * `outcome_unknown` if an attempt may have taken effect. `longPollMs` is the timeout of one attempt
+   * at a long-poll request. Long polls are never hedged to a second manager.
    */
-  async request<Request, Answer>(
-    method: Method<Request, Answer>,
+  async request<Request, Result>(
+    method: Method<Request, Result>,
     request: Request,
     deadlineMs: number,
-    heldMs?: number,
-  ): Promise<Answer> {
+    longPollMs?: number,
+  ): Promise<Result> {
     const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
-    const sent = {
+    const encoded = {
       name: method.name,
       params: method.request.encode(request),
-      judge: judgeFor(method, request),
+      check: levelCheckFor(method, request),
     };
-    const failures = new Failures();
-    const otherServers = new Set<string>();
-    let pauseMs: number | null = null;
-    const ending = await retry.run(async (leftMs) => {
-      const attemptMs = Math.ceil(Math.min(Math.max(1, leftMs), heldMs ?? ATTEMPT_MS));
-      const outcomes = await this.attempt(sent, attemptMs, heldMs === undefined);
-      for (const one of outcomes) this.loss.note(one.address, "error" in one ? one.error : null);
+    const failures = new ServerFailures();
+    const unusableAddresses = new Set<string>();
+    let delayMs: number | null = null;
+    const result = await retry.run(async (remainingMs) => {
+      const attemptMs = Math.ceil(
+        Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
+      );
+      const outcomes = await this.attempt(encoded, attemptMs, longPollMs === undefined);
+      for (const outcome of outcomes) {
+        this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
+      }
       const last = outcomes[outcomes.length - 1];
       if ("answer" in last) {
         this.tracker.succeeded(last.address);
         return last.answer;
       }
-      let shortestMs = Infinity;
-      pauseMs = null;
+      let shortestDelayMs = Infinity;
+      delayMs = null;
       for (const outcome of outcomes) {
         if ("answer" in outcome) continue;
         const { address } = outcome;
-        const error = noManager(address, outcome.error);
-        if (error !== outcome.error) otherServers.add(address);
-        failures.note(address, this.names.get(address), error);
-        retry.note(error);
-        const advice = this.tracker.failed(address, error);
-        if (advice.kind === "give_up") throw error;
-        shortestMs = Math.min(shortestMs, advice.delayMs);
-        if (otherServers.size === this.tracker.candidates.length) {
+        const error = retryableIfNotManager(address, outcome.error);
+        if (error !== outcome.error) unusableAddresses.add(address);
+        failures.record(address, this.names.get(address), error);
+        retry.recordFailure(error);
+        const decision = this.tracker.failed(address, error);
+        if (decision.kind === "give_up") throw error;
+        shortestDelayMs = Math.min(shortestDelayMs, decision.delayMs);
+        if (unusableAddresses.size === this.tracker.candidates.length) {
           const code = error.code === "unknown_method" ? "invalid_argument" : error.code;
           throw new TrilogError(code, error.message, { cause: error });
         }
       }
-      pauseMs = shortestMs;
+      delayMs = shortestDelayMs;
       throw last.error;
-    }, () => pauseMs);
-    if (ending.kind === "answered") return method.answer.decode(ending.answer, method.name);
+    }, () => delayMs);
+    if (result.kind === "answered") return method.answer.decode(result.response, method.name);
     const inDoubt = retry.mayHaveHappened && !method.isRead;
-    if (ending.kind === "refused") {
-      const { error } = ending;
-      const mayBeOwnDoing = inDoubt && method.changesUsers === true && LACKS_RIGHT.has(error.code);
-      throw mayBeOwnDoing ? gaveUp(error, true) : refusal(error, inDoubt);
+    if (result.kind === "refused") {
+      const { error } = result;
+      const mayBeCausedByEarlierAttempt = inDoubt && method.changesUsers === true &&
+        PERMISSION_ERRORS.has(error.code);
+      throw mayBeCausedByEarlierAttempt
+        ? retriesExhaustedError(error, true)
+        : refusal(error, inDoubt);
     }
-    throw gaveUp(unreached(failures, ending.error!), inDoubt);
+    throw retriesExhaustedError(unreachableError(failures, result.error!), inDoubt);
   }
 
   /**
-   * One attempt at the present manager and, where that takes long and `hedged` allows it, one at
-   * the next. The last outcome decides; those before it are failures or did not come.
+   * Sends the request to the current manager. If `hedged` is true and that manager is slow, the
+   * request is also sent to the next manager. The last outcome in the returned list is the result
+   * of the attempt. Any earlier one is a failure or a timeout.
    */
   private async attempt(
-    { name, params, judge }: Sent,
+    { name, params, check: checkLevel }: EncodedRequest,
     attemptMs: number,
     hedged: boolean,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
-    const ask = async (address: string, deadlineMs: number): Promise<Outcome> => {
-      const options = { deadlineMs, signal: aborted.signal, judge };
+    const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
+      const options = { deadlineMs, signal: aborted.signal, checkLevel };
       try {
         return { address, answer: await this.caller.call(address, name, params, options) };
       } catch (thrown) {
@@ -146,57 +159,63 @@ export class Managers {
       }
     };
     const { current, next } = this.tracker;
-    const first = ask(current, attemptMs);
+    const first = callManager(current, attemptMs);
     if (!hedged || next === current || attemptMs <= HEDGE_MS) return [await first];
     if (await resolvesWithin(this.clock, HEDGE_MS, first)) return [await first];
-    const second = ask(next, attemptMs - HEDGE_MS);
-    const quicker = await Promise.race([first, second]);
-    const decided = "answer" in quicker || !quicker.error.retryable ||
-      (quicker.error.leader !== undefined && quicker.error.leader !== current);
-    const outcomes = decided && quicker.address === next
-      ? [late(current, name), quicker]
-      : decided
-      ? [quicker]
-      : [quicker, await (quicker.address === next ? first : second)];
+    const second = callManager(next, attemptMs - HEDGE_MS);
+    const firstOutcome = await Promise.race([first, second]);
+    const isDecisive = "answer" in firstOutcome || !firstOutcome.error.retryable ||
+      (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
+    const outcomes = isDecisive && firstOutcome.address === next
+      ? [abandonedOutcome(current, name), firstOutcome]
+      : isDecisive
+      ? [firstOutcome]
+      : [firstOutcome, await (firstOutcome.address === next ? first : second)];
     aborted.abort();
     return outcomes;
   }
 }
 
-/** The outcome of a call that another manager's answer made superfluous. */
-function late(address: string, name: string): Outcome {
+/** Returns the outcome for a call that was abandoned because another manager responded first. */
+function abandonedOutcome(address: string, name: string): Outcome {
   const message = `Cannot call ${name} at ${address}: no answer`;
   return { address, error: new TrilogError("deadline_exceeded", message) };
 }
 
-/** A server of another cluster may have taken one server's address: the others are still right. */
-export function ofOneServer(address: string, error: TrilogError): TrilogError {
+/**
+ * Makes a `wrong_cluster` error retryable, because another cluster may have taken over only this
+ * one address.
+ */
+export function retryableIfWrongCluster(address: string, error: TrilogError): TrilogError {
   if (error.code !== "wrong_cluster") return error;
-  return passedOver(address, error, "it belongs to another cluster");
+  return skipServerError(address, error, "it belongs to another cluster");
 }
 
-/** A server without the managers' methods is another kind of server. */
-function noManager(address: string, error: TrilogError): TrilogError {
-  if (error.code !== "unknown_method") return ofOneServer(address, error);
-  return passedOver(address, error, `${stateOf(error)}, a manager is needed`);
+/** Makes an `unknown_method` error retryable, because it means that the server is not a manager. */
+function retryableIfNotManager(address: string, error: TrilogError): TrilogError {
+  if (error.code !== "unknown_method") return retryableIfWrongCluster(address, error);
+  return skipServerError(address, error, `${errorReason(error)}, a manager is needed`);
 }
 
-function passedOver(address: string, error: TrilogError, state: string): TrilogError {
+function skipServerError(address: string, error: TrilogError, reason: string): TrilogError {
   const details = { retryable: true, answered: true, cause: error };
-  return new TrilogError(error.code, `Cannot use ${address}: ${state}`, details);
+  return new TrilogError(error.code, `Cannot use ${address}: ${reason}`, details);
 }
 
-/** A failure that says which managers are missing. */
-function unreached(failures: Failures, last: TrilogError): TrilogError {
-  const { silent, silentCount, answer, reason } = failures;
-  if (silent === null && last.answered) return last;
-  const verb = silentCount === 1 ? "does" : "do";
-  const state = answer === null
-    ? `no manager answers at ${silent} (${reason})`
-    : answer.includes("not heard")
-    ? `no manager quorum: ${answer}`
-    : silent === null
-    ? answer
-    : `no manager quorum: ${silent} ${verb} not answer`;
+/**
+ * Returns an error that lists the unreachable managers. A response that contains "not heard" comes
+ * from a manager that has lost contact with the other managers.
+ */
+function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
+  const { unresponsive, unresponsiveCount, lastResponse, reason } = failures;
+  if (unresponsive === null && last.answered) return last;
+  const verb = unresponsiveCount === 1 ? "does" : "do";
+  const state = lastResponse === null
+    ? `no manager answers at ${unresponsive} (${reason})`
+    : lastResponse.includes("not heard")
+    ? `no manager quorum: ${lastResponse}`
+    : unresponsive === null
+    ? lastResponse
+    : `no manager quorum: ${unresponsive} ${verb} not answer`;
   return new TrilogError(last.code, `Cannot reach the managers: ${state}`, { cause: last });
 }

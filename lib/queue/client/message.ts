@@ -1,26 +1,29 @@
-/** PURE. A message as consumers see it. */
+/** PURE. This module defines messages in the form in which consumers receive them. */
 
 import type { BatchRecord } from "../batch/batch_reader.ts";
 
-/** A message and its position. Key and value are views: copy what is to be kept for long. */
+/**
+ * A message and its position. The key and value are views into a larger buffer, so copy them if you
+ * keep them for long.
+ */
 export interface Message extends BatchRecord {
-  /** Name of its topic. */
+  /** The name of the topic. */
   readonly topic: string;
-  /** Number of its partition, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
 }
 
-/** Messages of one partition that follow each other; at least one. */
+/** One or more consecutive messages of one partition. */
 export interface MessageBatch {
-  /** Name of their topic. */
+  /** The name of the topic. */
   readonly topic: string;
-  /** Number of their partition, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
-  /** In order of offset. */
+  /** The messages, in offset order. */
   readonly messages: readonly Message[];
 }
 
-/** A stored record with its partition. */
+/** Returns the message for a stored record of the given partition. */
 export function messageOf(topic: string, partition: number, record: BatchRecord): Message {
   const { offset, timestampMs, key, value, headers, compression } = record;
   return { topic, partition, offset, timestampMs, key, value, headers, compression };

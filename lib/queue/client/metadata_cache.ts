@@ -1,11 +1,11 @@
 /**
- * Keeps the client's picture of the cluster fresh: only the topics in use, only what is newer, and
- * many callers share a request. While everything works, it asks any manager every two seconds. After
- * failures it asks sooner, with growing pauses while there is no news, so that a crowd of clients
- * whose requests fail does not become a load of its own.
+ * This module keeps the client's cluster metadata up to date. It fetches only the topics in use and
+ * only newer versions, and concurrent callers share one request. Normally it polls any manager
+ * every two seconds. After a failure it polls sooner, but backs off while nothing changes, so that
+ * many failing clients do not overload the managers.
  */
 
-import { Backoff, type PauseRange } from "../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../base/backoff.ts";
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
@@ -18,36 +18,39 @@ import {
   metadataUpdateMethod,
   type TopicMetadata,
 } from "../protocol/mod.ts";
-import { leadingFirst, type Routing } from "./routing.ts";
+import { leaderFirst, type Routing } from "./routing.ts";
 
-/** Time in which managers with a majority answer, however busy they are. */
-const LATEST_MS = 1_000;
+/** The time within which managers that have a quorum respond, even under load. */
+const LINEARIZABLE_TIMEOUT_MS = 1_000;
 
-/** Metadata of this age is asked for again when it is used. */
-const FRESH_MS = 2_000;
-/** Pauses between updates after failures, while these bring no news. */
-const PAUSES: PauseRange = { firstMs: 20, longestMs: 1_000 };
-/** Updates in a row without news from whichever manager, before the leading one is asked. */
-const STALE_TRIES = 2;
-const UPDATE_MS = 3_000;
-/** Time from one look at which managers there are to the next. */
-const MANAGERS_MS = 5_000;
+/** Metadata that is older than this is refreshed when it is used. */
+const MAX_AGE_MS = 2_000;
+/** The delays between refreshes after failures, while the metadata does not change. */
+const REFRESH_BACKOFF: BackoffRange = { firstMs: 20, longestMs: 1_000 };
+/**
+ * The number of consecutive stale reads that return no change before the leading manager is asked.
+ */
+const MAX_STALE_READS = 2;
+const UPDATE_TIMEOUT_MS = 3_000;
+/** The interval between refreshes of the list of managers. */
+const MANAGERS_REFRESH_INTERVAL_MS = 5_000;
 
 export class MetadataCache {
-  /** Topics in use. */
-  private readonly interest = new Set<string>();
-  /** How many callers look for a topic that was not in use before. */
+  /** The topics in use, which are the topics that this client has looked up. */
+  private readonly topicsInUse = new Set<string>();
+  /** The number of pending lookups for each topic that is not cached yet. */
   private readonly lookups = new Map<string, number>();
-  /** Whether the picture is of all topics in use, as of one version. */
-  private covered = true;
-  /** The newest request that is under way, and what it asks for. */
+  /** Whether the cache holds all topics in use at the same version. */
+  private isComplete = true;
+  /** The latest refresh in flight. */
   private updating: Promise<void> | null = null;
-  private updatingTo: Consistency = "stale";
+  /** The consistency of the refresh in flight. */
+  private updatingConsistency: Consistency = "stale";
   private updatedAtMs = -Infinity;
   private pausedUntilMs = -Infinity;
-  private readonly pauses: Backoff;
-  private withoutNews = 0;
-  private managersAtMs = -Infinity;
+  private readonly backoff: Backoff;
+  private unchangedRefreshes = 0;
+  private managersRefreshedAtMs = -Infinity;
 
   constructor(
     private readonly clock: Clock,
@@ -55,163 +58,171 @@ export class MetadataCache {
     private readonly managers: Pick<Managers, "request" | "update">,
     private readonly routing: Routing,
   ) {
-    this.pauses = new Backoff(random, PAUSES);
+    this.backoff = new Backoff(random, REFRESH_BACKOFF);
   }
 
-  /** Fresh, linearizable metadata of all topics, brokers and managers. */
+  /** Fetches linearizable metadata of all topics, brokers and managers. */
   async all(deadlineMs: number): Promise<ClusterMetadata> {
     const request = { topics: null, consistency: "linearizable" } as const;
     const metadata = await this.managers.request(metadataMethod, request, deadlineMs);
-    this.takeIn(metadata, null);
+    this.applyMetadata(metadata, null);
     return metadata;
   }
 
   /**
-   * Metadata of a topic that is in use from now on; rejects with `no_such_topic`, or `invalid_topic`
-   * for a name that none can have: the managers would refuse all requests that contain it.
+   * Returns the metadata of a topic and marks the topic as in use. Rejects with `no_such_topic`.
+   * The client itself rejects an invalid name with `invalid_topic`, because the managers would
+   * refuse every refresh that contained that name.
    */
   async topic(name: string, deadlineMs: number): Promise<TopicMetadata> {
-    const known = this.known(name);
-    if (known !== undefined) return known;
+    const cached = this.cached(name);
+    if (cached !== undefined) return cached;
     if (!isValidName(name)) {
       throw new TrilogError("invalid_topic", `Cannot use topic: ${NAME_RULE}`);
     }
-    this.interest.add(name);
-    this.covered = false;
+    this.topicsInUse.add(name);
+    this.isComplete = false;
     this.lookups.set(name, (this.lookups.get(name) ?? 0) + 1);
     try {
       return await this.lookUp(name, deadlineMs);
     } finally {
-      const others = this.lookups.get(name)! - 1;
-      if (others > 0) this.lookups.set(name, others);
+      const remainingLookups = this.lookups.get(name)! - 1;
+      if (remainingLookups > 0) this.lookups.set(name, remainingLookups);
       else this.lookups.delete(name);
-      // The requests of others that look for it must go on to name it.
-      if (others === 0 && this.known(name) === undefined) this.interest.delete(name);
+      // Keep the topic in use while other lookups of it are pending, so that their requests still
+      // include the topic.
+      if (remainingLookups === 0 && this.cached(name) === undefined) this.topicsInUse.delete(name);
     }
   }
 
-  /** Asks for a topic that has come into use. */
+  /** Fetches a topic that has just come into use. */
   private async lookUp(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const endMs = this.clock.monotonicMs() + deadlineMs;
-    // One that is under way may have begun before the topic was made, or before it was in use.
+    // A refresh in flight may have started before the topic was created or came into use.
     await this.updating?.catch(() => {});
-    const isLatest = this.known(name) !== undefined ||
-      await this.first(deadlineMs) === "linearizable";
-    // A manager that is behind cannot say that a topic is missing.
-    if (!isLatest && this.known(name) === undefined) {
+    const isLatest = this.cached(name) !== undefined ||
+      await this.fetchBestAvailable(deadlineMs) === "linearizable";
+    // A stale read cannot prove that a topic does not exist.
+    if (!isLatest && this.cached(name) === undefined) {
       await this.update("linearizable", Math.max(1, endMs - this.clock.monotonicMs()));
     }
-    const found = this.known(name);
-    if (found !== undefined) return found;
-    const state = `there is no such topic; trilog topic create ${name} makes it`;
-    throw new TrilogError("no_such_topic", `Cannot use topic ${name}: ${state}`);
+    const topic = this.cached(name);
+    if (topic !== undefined) return topic;
+    const reason = `there is no such topic. Create it with trilog topic create ${name}`;
+    throw new TrilogError("no_such_topic", `Cannot use topic ${name}: ${reason}`);
   }
 
   /**
-   * The latest metadata of the topics in use or, where these cannot be had soon, what any manager
-   * has: brokers work on without a majority of the managers, and new clients find them. Returns
-   * which it was.
+   * Fetches the latest metadata of the topics in use, and falls back to a stale read from any
+   * manager if that takes too long. Brokers keep working without a manager quorum, so new clients
+   * must be able to find them. Returns the consistency that was achieved.
    */
-  async first(deadlineMs: number): Promise<Consistency> {
+  async fetchBestAvailable(deadlineMs: number): Promise<Consistency> {
     try {
-      await this.update("linearizable", Math.min(deadlineMs, LATEST_MS));
+      await this.update("linearizable", Math.min(deadlineMs, LINEARIZABLE_TIMEOUT_MS));
       return "linearizable";
     } catch (thrown) {
-      if (!toTrilogError(thrown).retryable || deadlineMs <= LATEST_MS) throw thrown;
+      if (!toTrilogError(thrown).retryable || deadlineMs <= LINEARIZABLE_TIMEOUT_MS) throw thrown;
     }
-    await this.update("stale", deadlineMs - LATEST_MS);
+    await this.update("stale", deadlineMs - LINEARIZABLE_TIMEOUT_MS);
     return "stale";
   }
 
-  /** What is known of a topic in use; looks for news behind it when that is old. */
-  known(name: string): TopicMetadata | undefined {
-    if (!this.interest.has(name)) return undefined;
+  /**
+   * Returns the cached metadata of a topic in use, and starts a background refresh if it is old.
+   */
+  cached(name: string): TopicMetadata | undefined {
+    if (!this.topicsInUse.has(name)) return undefined;
     const topic = this.routing.topic(name);
-    if (topic !== undefined) this.freshen();
+    if (topic !== undefined) this.refreshIfOld();
     return topic;
   }
 
-  /** Partitions of a topic in use; costs little, for every message: routes look for news. */
+  /**
+   * Returns the number of partitions of a topic in use. It is called for every message, so it
+   * leaves refreshing to the route lookup.
+   */
   partitionCount(name: string): number | null {
-    return this.interest.has(name) ? this.routing.topic(name)?.partitions.length ?? null : null;
+    return this.topicsInUse.has(name) ? this.routing.topic(name)?.partitions.length ?? null : null;
   }
 
-  /** Metadata of the topics in use that are no older than this call. */
+  /** Refreshes the topics in use to a state that is at least as recent as this call. */
   async latest(deadlineMs: number): Promise<void> {
-    // One that is under way may have been answered before, though the answer has not arrived.
+    // A refresh in flight may have been answered before this call, so it cannot be shared.
     await this.updating?.catch(() => {});
     await this.update("linearizable", deadlineMs);
   }
 
-  /** Newer metadata of the topics in use; shares a request under way that asks for no less. */
+  /** Refreshes the topics in use. Shares a refresh in flight if its consistency is sufficient. */
   update(consistency: Consistency, deadlineMs: number): Promise<void> {
-    const isEnough = consistency === "stale" || this.updatingTo === "linearizable";
-    if (this.updating !== null && isEnough) return this.updating;
+    const isSufficient = consistency === "stale" || this.updatingConsistency === "linearizable";
+    if (this.updating !== null && isSufficient) return this.updating;
     const updating = this.fetchUpdate(consistency, deadlineMs).finally(() => {
       if (this.updating === updating) this.updating = null;
     });
     this.updating = updating;
-    this.updatingTo = consistency;
+    this.updatingConsistency = consistency;
     return updating;
   }
 
-  /** A request failed in a way that newer metadata may mend: asks for it, though not too often. */
-  failed(): void {
+  /** Starts a rate-limited refresh after a failure that newer metadata may fix. */
+  requestRefresh(): void {
     if (this.updating !== null || this.clock.monotonicMs() < this.pausedUntilMs) return;
-    const consistency = this.withoutNews < STALE_TRIES ? "stale" : "linearizable";
-    this.update(consistency, UPDATE_MS).catch(() => {});
+    const consistency = this.unchangedRefreshes < MAX_STALE_READS ? "stale" : "linearizable";
+    this.update(consistency, UPDATE_TIMEOUT_MS).catch(() => {});
   }
 
-  private freshen(): void {
-    if (this.clock.monotonicMs() - this.updatedAtMs >= FRESH_MS) this.failed();
+  private refreshIfOld(): void {
+    if (this.clock.monotonicMs() - this.updatedAtMs >= MAX_AGE_MS) this.requestRefresh();
   }
 
   private async fetchUpdate(consistency: Consistency, deadlineMs: number): Promise<void> {
-    const topics = [...this.interest];
-    const knownVersion = this.covered ? this.routing.version : 0;
+    const topics = [...this.topicsInUse];
+    const knownVersion = this.isComplete ? this.routing.version : 0;
     const request = { topics, consistency, knownVersion };
     try {
       const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
       this.updatedAtMs = this.clock.monotonicMs();
-      if (metadata === null) this.learnManagers().catch(() => {});
-      const news = metadata !== null && this.takeIn(metadata, topics);
-      if (news) this.forgetDeleted(topics);
-      // Others may have come into use meanwhile, and as many gone out of it.
-      const asked = new Set(topics);
-      if (news) this.covered = [...this.interest].every((name) => asked.has(name));
-      this.withoutNews = news ? 0 : this.withoutNews + 1;
-      if (news) this.pauses.reset();
+      if (metadata === null) this.refreshManagers().catch(() => {});
+      const changed = metadata !== null && this.applyMetadata(metadata, topics);
+      if (changed) this.forgetDeleted(topics);
+      // The set of topics in use may have changed in the meantime, even if its size has not.
+      const requested = new Set(topics);
+      if (changed) this.isComplete = [...this.topicsInUse].every((name) => requested.has(name));
+      this.unchangedRefreshes = changed ? 0 : this.unchangedRefreshes + 1;
+      if (changed) this.backoff.reset();
     } catch (thrown) {
-      // Without a majority none can say what is latest; any manager may still have news.
-      this.withoutNews = 0;
+      // Without a quorum linearizable reads fail, but a stale read may still return something
+      // newer.
+      this.unchangedRefreshes = 0;
       throw thrown;
     } finally {
-      this.pausedUntilMs = this.clock.monotonicMs() + this.pauses.next();
+      this.pausedUntilMs = this.clock.monotonicMs() + this.backoff.next();
     }
   }
 
-  /** Managers may be replaced one after the other while nothing else changes, nor the version. */
-  private async learnManagers(): Promise<void> {
+  /** Refreshes the list of managers, which can change without a change of the metadata version. */
+  private async refreshManagers(): Promise<void> {
     const nowMs = this.clock.monotonicMs();
-    if (nowMs - this.managersAtMs < MANAGERS_MS) return;
-    this.managersAtMs = nowMs;
+    if (nowMs - this.managersRefreshedAtMs < MANAGERS_REFRESH_INTERVAL_MS) return;
+    this.managersRefreshedAtMs = nowMs;
     const request = { topics: [], consistency: "stale" } as const;
-    const { managers } = await this.managers.request(metadataMethod, request, UPDATE_MS);
-    this.managers.update(leadingFirst(managers));
+    const { managers } = await this.managers.request(metadataMethod, request, UPDATE_TIMEOUT_MS);
+    this.managers.update(leaderFirst(managers));
   }
 
-  /** Topics that were asked for and do not exist come into use again when they are asked for. */
+  /** Removes topics that do not exist from the topics in use, until they are requested again. */
   private forgetDeleted(topics: readonly string[]): void {
     for (const name of topics) {
       const exists = this.routing.topic(name) !== undefined;
-      if (!exists && !this.lookups.has(name)) this.interest.delete(name);
+      if (!exists && !this.lookups.has(name)) this.topicsInUse.delete(name);
     }
   }
 
-  /** Whether it was as new as what was known. */
-  private takeIn(metadata: ClusterMetadata, topics: readonly string[] | null): boolean {
-    const taken = this.routing.update(metadata, topics);
-    if (taken) this.managers.update(this.routing.managers);
-    return taken;
+  /** Applies fetched metadata. Returns whether it was at least as new as the cached version. */
+  private applyMetadata(metadata: ClusterMetadata, topics: readonly string[] | null): boolean {
+    const applied = this.routing.update(metadata, topics);
+    if (applied) this.managers.update(this.routing.managers);
+    return applied;
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The client library of trilog's queue: send messages to topics, consume them alone or in groups.
- * It needs a cluster and a topic; these make both on this machine:
+ * This is the client library of trilog's queue. It sends messages to topics and consumes them,
+ * alone or in groups. The examples need a cluster and a topic, which these commands create locally:
  *
  * ```sh
  * trilog up
  * trilog topic create orders --partitions 3
  * ```
  *
- * Sending is exactly once: a message is in the log once, whatever had to be repeated.
+ * The producer is idempotent. It stores each message exactly once, even if it has to retry.
  *
  * ```ts
  * import { Client } from "trilog/client";
@@ -16,21 +16,21 @@
  * const client = await Client.connect({ bootstrap: bootstrap.split(",") });
  * const producer = client.producer({ compression: "gzip" });
  *
- * // One at a time, with its position; keys and values are bytes, or text as UTF-8:
+ * // Send one message and get its position. Keys and values are bytes, or text sent as UTF-8.
  * const { partition, offset } = await producer.send("orders", { value: "one apple" });
  * console.log(`it is message ${offset} of partition ${partition}`);
  *
- * // Many: they travel together in batches, those of one key in order.
+ * // Many messages are sent in batches. Messages with the same key stay in order.
  * for (let count = 1; count <= 1_000; count += 1) {
- *   await producer.ready(); // waits where more would be buffered than is good
+ *   await producer.ready(); // waits while the buffer is full
  *   producer.send("orders", { key: "alice", value: `${count} pears` }).catch(console.error);
  * }
- * await producer.stop(); // waits until all is delivered
+ * await producer.stop(); // waits until all messages are delivered
  * client.close();
  * ```
  *
- * The members of a group share a topic's partitions; each message goes to one of them, at least
- * once. What a member was handed out and had not committed when it died goes to another.
+ * The members of a consumer group share a topic's partitions. Each message goes to one member, at
+ * least once. If a member dies, another one receives the messages that it had not committed.
  *
  * ```ts
  * import { Client } from "trilog/client";
@@ -45,7 +45,7 @@
  *     count += 1;
  *     if (count === 10) break;
  *   }
- *   await consumer.stop(); // commits what was handed out, and leaves the group
+ *   await consumer.stop(); // commits the delivered messages and leaves the group
  * } catch (error) {
  *   await consumer.stop({ failed: true }); // the last message will be delivered again
  *   throw error;
@@ -54,10 +54,10 @@
  * }
  * ```
  *
- * By default what is done is committed about every second, and when a partition goes to another
- * member. A program that must not see a message again after a crash stores its result and commits
- * by itself. An `instanceId` gives a member that restarts its partitions back, and the listeners
- * say which partitions come and go:
+ * By default, processed messages are committed about once per second and when a partition is
+ * revoked. To control when that happens, store your results and then commit manually. With an
+ * `instanceId`, a member gets its partitions back after a restart. Listeners report changes of the
+ * assignment:
  *
  * ```ts
  * import { Client } from "trilog/client";
@@ -66,22 +66,22 @@
  * const client = await Client.connect({ bootstrap: bootstrap.split(",") });
  * const consumer = client.consumer("audit", ["orders"], {
  *   autoCommit: false,
- *   onBehind: "earliest", // where retention was faster, go on with what there is
+ *   onBehind: "earliest", // skip messages that retention has already deleted
  *   instanceId: "auditor-1",
  *   onAssigned: (partitions) => console.log("reading", partitions.length, "partitions"),
  * });
  * const stored = new Map<string, Uint8Array | null>();
  * for await (const { topic, partition, messages } of consumer.batches()) {
  *   for (const { offset, value } of messages) stored.set(`${topic}/${partition}/${offset}`, value);
- *   await consumer.commit(); // rejects where another member has the partition by now
+ *   await consumer.commit(); // rejects if the partition has moved to another member
  *   if (stored.size >= 10) break;
  * }
- * await consumer.stop({ leave: true }); // without it, its partitions wait for the next auditor-1
+ * await consumer.stop({ leave: true }); // otherwise its partitions stay reserved for auditor-1
  * client.close();
  * ```
  *
- * To consume, change and produce without doubles, each result and the message that it came from count
- * together:
+ * To consume, transform and produce without duplicates, use a transaction. It commits the output
+ * messages and the consumer's offsets atomically:
  *
  * ```ts
  * import { Client } from "trilog/client";
@@ -91,7 +91,7 @@
  * const consumer = client.consumer("pricing", ["orders"], { autoCommit: false });
  * let changed = 0;
  * for await (const { messages } of consumer.batches()) {
- *   // What it has handed out comes again where this fails.
+ *   // If the transaction fails, the consumer redelivers these messages.
  *   await client.transaction(async (transaction) => {
  *     for (const { key, value } of messages) {
  *       await transaction.produce("orders", { key, value, headers: [{ key: "priced", value: "1" }] });
@@ -104,7 +104,7 @@
  * client.close();
  * ```
  *
- * Without a group, a partition can be read from any offset, as often as one likes:
+ * Without a group, you can read a partition from any offset, any number of times:
  *
  * ```ts
  * import { Client } from "trilog/client";
@@ -122,8 +122,8 @@
  * client.close();
  * ```
  *
- * Failures are {@link TrilogError}s with a stable `code`; those of the cluster that pass are
- * repeated inside for as long as the options say.
+ * Errors are instances of {@link TrilogError} with a stable `code`. The library retries after
+ * transient errors until the timeout in the options has elapsed.
  *
  * @module
  */

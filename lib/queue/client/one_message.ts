@@ -1,7 +1,9 @@
-/** A single message under an identity of its own, for senders that keep no sequence. */
+/**
+ * This module sends a single message idempotently, for senders that do not keep sequence numbers.
+ */
 
 import { assert } from "../../base/assert.ts";
-import { ONE_BATCH_PRODUCERS_FROM } from "../batch/batch_header.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { BatchBuilder, type RecordHeader } from "../batch/batch_writer.ts";
 import type { PartitionPin } from "./access.ts";
 import type { Client } from "./client.ts";
@@ -15,11 +17,13 @@ export interface OneMessage {
 }
 
 /**
- * Sends one message; resolves when it is durable on a quorum. `identity` is a whole number below
- * 2^52, the same for each repeat of this message and for no other: within
- * `limits.requestLeastMemoryMs` a repeat gets the first one's offset. Rejects with `overloaded`
- * where the partition has no room to remember it, `message_too_large`, `no_such_topic`,
- * `no_such_partition`, `unavailable` or `outcome_unknown`; with `pin` also with `topic_replaced`.
+ * Sends one message and resolves when it is durable on a quorum. `identity` is a deduplication id:
+ * an integer below 2^52 that is unique to this message and the same in each retry. A retry within
+ * `limits.minRequestMemoryMs` returns the original offset.
+ *
+ * Rejects with `overloaded` if the partition's deduplication table is full, or with
+ * `message_too_large`, `no_such_topic`, `no_such_partition`, `unavailable` or `outcome_unknown`.
+ * With `pin`, which binds the request to one Raft group, it can also reject with `topic_replaced`.
  */
 export async function sendOneMessage(
   client: Pick<Client, "clock" | "partitionRequest">,
@@ -30,17 +34,23 @@ export async function sendOneMessage(
   deadlineMs: number,
   pin?: PartitionPin,
 ): Promise<Delivered> {
-  assert(identity >= 0 && identity < ONE_BATCH_PRODUCERS_FROM, "an identity has 52 bits");
+  assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
   const builder = new BatchBuilder();
   builder.add(key, value, client.clock.wallMs(), headers);
   const batch = builder.finish({
-    producerId: ONE_BATCH_PRODUCERS_FROM + identity,
+    producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
     producerEpoch: 0,
     baseSequence: 0,
   });
   const request = { batch, acks: "quorum" as const };
-  const bounds = { deadlineMs, pin };
-  const answer = await client.partitionRequest(topic, partition, produceMethod, request, bounds);
-  assert(answer.baseOffset !== null, "a quorum's acknowledgement has an offset");
-  return { partition, offset: answer.baseOffset };
+  const requestOptions = { deadlineMs, pin };
+  const response = await client.partitionRequest(
+    topic,
+    partition,
+    produceMethod,
+    request,
+    requestOptions,
+  );
+  assert(response.baseOffset !== null, "a quorum's acknowledgement has an offset");
+  return { partition, offset: response.baseOffset };
 }

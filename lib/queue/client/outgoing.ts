@@ -1,4 +1,7 @@
-/** PURE. Messages on their way out: what a caller may give, and the form in which it is sent. */
+/**
+ * PURE. This module defines the messages that applications pass to a producer, and validates and
+ * encodes them.
+ */
 
 import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -8,49 +11,63 @@ import { checkMessage, headersSize, type RecordHeader } from "../batch/batch_wri
 /** Bytes, or text that is sent as UTF-8. */
 export type BytesOrText = Uint8Array | string;
 
-/** A named value beside a message's key and value. */
+/** A message header, which is a named value in addition to the message's key and value. */
 export interface OutgoingHeader {
-  /** Need not be unique in a message. */
+  /** The name of the header. It need not be unique within a message. */
   readonly key: string;
-  /** Bytes, text that is sent as UTF-8, or nothing. */
+  /** The value of the header. Text is sent as UTF-8. */
   readonly value: BytesOrText | null;
 }
 
-/** A message to send; all but its value may be left out. */
+/** A message to send. Only `value` is required. */
 export interface OutgoingMessage {
-  /** Messages of one key go to one partition, in order. Text is sent as UTF-8. */
+  /**
+   * The key. Messages with the same key go to the same partition, in order. Text is sent as UTF-8.
+   */
   readonly key?: BytesOrText | null;
-  /** At most 1 MiB. Text is sent as UTF-8; null marks a deletion, by convention. */
+  /**
+   * The value, of at most 1 MiB. Text is sent as UTF-8. By convention, null marks a deletion (a
+   * tombstone).
+   */
   readonly value: BytesOrText | null;
-  /** By the key's hash, or spread evenly, where it is not given. */
+  /**
+   * The partition to send to. By default it is chosen by the hash of the key, and messages without
+   * a key are spread evenly.
+   */
   readonly partition?: number;
-  /** For the consumers' use; at most 32 KiB together with the key where the value is largest. */
+  /**
+   * Headers for consumers. If the value has the maximum size, the key and headers together may take
+   * 32 KiB.
+   */
   readonly headers?: readonly OutgoingHeader[];
-  /** Milliseconds since 1970, a whole number; now, where it is not given. */
+  /** The timestamp, in whole milliseconds since the Unix epoch. Defaults to the current time. */
   readonly timestampMs?: number;
 }
 
-/** A message that fits into a batch. */
+/** A validated message that is known to fit into a batch. */
 export interface EncodedMessage {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly RecordHeader[];
-  /** Undefined: the time at which it is put into a batch. */
+  /** If the timestamp is undefined, the time at which the message is added to a batch is used. */
   readonly timestampMs: number | undefined;
-  /** Its key, value and headers together. */
+  /** The total size of the key, value and headers. */
   readonly sizeBytes: number;
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 
-/** Throws `invalid_argument` or `message_too_large` for a message that cannot be sent. */
+/**
+ * Validates and encodes a message. Throws `invalid_argument` or `message_too_large` if it cannot be
+ * sent.
+ */
 export function encodeMessage(message: OutgoingMessage): EncodedMessage {
   if (typeof message !== "object" || message === null) throw invalid("it is not an object");
   const key = bytesOf(message.key ?? null, "key");
   const value = bytesOf(message.value, "value");
   const { timestampMs } = message;
   if (timestampMs !== undefined && !isTimestamp(timestampMs)) {
-    throw invalid(`its timestamp ${timestampMs} is no date in whole milliseconds`);
+    throw invalid(`its timestamp ${timestampMs} is not a valid date in whole milliseconds`);
   }
   const headers = encodeHeaders(message.headers);
   const sizeBytes = (key?.length ?? 0) + (value?.length ?? 0) + headersSize(headers);
@@ -58,11 +75,13 @@ export function encodeMessage(message: OutgoingMessage): EncodedMessage {
   return { key, value, headers, timestampMs, sizeBytes };
 }
 
-/** The same in memory of its own: the caller of `send` may use its buffers again at once. */
-export function withOwnBytes(message: EncodedMessage): EncodedMessage {
-  const copied = (part: Uint8Array | null) => part && new Uint8Array(part);
-  const headers = message.headers.map(({ key, value }) => ({ key, value: copied(value) }));
-  return { ...message, key: copied(message.key), value: copied(message.value), headers };
+/**
+ * Returns a deep copy of a message, so that the caller of `send` can reuse its buffers immediately.
+ */
+export function copyMessage(message: EncodedMessage): EncodedMessage {
+  const copyBytes = (part: Uint8Array | null) => part && new Uint8Array(part);
+  const headers = message.headers.map(({ key, value }) => ({ key, value: copyBytes(value) }));
+  return { ...message, key: copyBytes(message.key), value: copyBytes(message.value), headers };
 }
 
 function encodeHeaders(headers: readonly OutgoingHeader[] = NO_HEADERS): readonly RecordHeader[] {
@@ -77,18 +96,24 @@ function encodeHeader({ key, value }: OutgoingHeader): RecordHeader {
   return { key, value: bytesOf(value, "value of a header") };
 }
 
-/** Programs without types may give anything. */
-function bytesOf(part: BytesOrText | null, what: string): Uint8Array | null {
+/**
+ * Converts text to bytes. It checks the type at run time, because JavaScript callers can pass
+ * anything.
+ */
+function bytesOf(part: BytesOrText | null, fieldName: string): Uint8Array | null {
   if (part === null || part instanceof Uint8Array) return part;
   if (typeof part === "string") return utf8(part);
-  throw invalid(`its ${what} is ${typeof part}, not bytes, text or null`);
+  throw invalid(`its ${fieldName} is ${typeof part}, not bytes, text or null`);
 }
 
-/** Dates from 1970 on: a partition refuses a whole batch for one message with another time. */
+/**
+ * Returns whether a timestamp is a valid date from 1970 on. A partition refuses a whole batch if
+ * one timestamp is invalid.
+ */
 function isTimestamp(timestampMs: number): boolean {
   return Number.isSafeInteger(timestampMs) && timestampMs >= 0 && timestampMs <= limits.timestampMs;
 }
 
-function invalid(state: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot send message: ${state}`);
+function invalid(reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot send message: ${reason}`);
 }

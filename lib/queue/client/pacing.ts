@@ -1,74 +1,86 @@
 /**
- * How many batches of one producer are under way, over all its partitions. A batch of two messages
- * costs the servers nearly as much as one of a hundred. So where many are under way, partitions
- * take turns, and their batches grow meanwhile.
+ * This module limits how many batches one producer has in flight across all partitions. A batch of
+ * two messages costs the servers nearly as much as a batch of a hundred. When many batches are in
+ * flight, partitions therefore queue up to send, and their batches grow while they wait.
  */
 
 import type { Clock } from "../../base/clock.ts";
 
-/** Batches under way beside which others wait: enough to keep all brokers busy. */
-const MANY = 32;
-/** One more may be under way for so many that wait: servers share a sync among them. */
-const WAITING_FOR_ONE_MORE = 4;
-/** Batches under way from which on a partition's next one lingers until the last one is answered. */
-const SEVERAL = 4;
-/** A batch that takes longer than this is at a broker in trouble: the others do not wait for it. */
+/**
+ * The number of batches in flight at which further batches must wait. It is enough to keep all
+ * brokers busy.
+ */
+const BUSY_BATCHES = 32;
+/**
+ * If many partitions are waiting, the limit is raised to one batch in flight per this many waiting
+ * partitions. The extra batches are cheap, because a server shares one fsync among batches.
+ */
+const WAITERS_PER_BATCH = 4;
+/**
+ * With this many batches in flight, a partition's next batch lingers until its previous one is
+ * acknowledged.
+ */
+const LOADED_BATCHES = 4;
+/**
+ * A batch that takes longer than this no longer counts as in flight, so that one slow broker does
+ * not delay other partitions.
+ */
 const SLOW_MS = 200;
 
-/** A batch that is under way. */
-export interface UnderWay {
+/** A batch in flight. */
+export interface InFlightBatch {
   readonly sinceMs: number;
 }
 
 export class Pacing {
-  /** Oldest first; those that are slow are left out. */
-  private readonly underWay = new Set<UnderWay>();
-  /** What to call when it is their turn; those that wait longest first. */
+  /** The batches in flight, oldest first, without the slow ones. */
+  private readonly inFlight = new Set<InFlightBatch>();
+  /** The callbacks of the waiting partitions, oldest first. */
   private readonly waiting = new Set<() => void>();
 
   constructor(private readonly clock: Clock) {}
 
-  /** Whether a batch is to wait for its turn. */
+  /** Whether a new batch must wait until it is allowed to be sent. */
   get isBusy(): boolean {
-    return this.count >= MANY;
+    return this.count >= BUSY_BATCHES;
   }
 
-  /** Whether a batch is to linger for longer than usual. */
+  /** Whether a new batch should linger longer than normal. */
   get isLoaded(): boolean {
-    return this.count >= SEVERAL;
+    return this.count >= LOADED_BATCHES;
   }
 
   private get count(): number {
     const slowSinceMs = this.clock.monotonicMs() - SLOW_MS;
-    for (const batch of this.underWay) {
+    for (const batch of this.inFlight) {
       if (batch.sinceMs > slowSinceMs) break;
-      this.underWay.delete(batch);
+      this.inFlight.delete(batch);
     }
-    return this.underWay.size;
+    return this.inFlight.size;
   }
 
-  /** Calls `turn` once, when fewer batches are under way; again only after another `wait`. */
-  wait(turn: () => void): void {
-    this.waiting.add(turn);
+  /** Registers a callback that is called once, when fewer batches are in flight. */
+  wait(send: () => void): void {
+    this.waiting.add(send);
   }
 
-  /** The caller of {@link wait} does not wait any more. */
-  leave(turn: () => void): void {
-    this.waiting.delete(turn);
+  /** Cancels a {@link wait}. */
+  cancelWait(send: () => void): void {
+    this.waiting.delete(send);
   }
 
-  started(): UnderWay {
+  started(): InFlightBatch {
     const batch = { sinceMs: this.clock.monotonicMs() };
-    this.underWay.add(batch);
+    this.inFlight.add(batch);
     return batch;
   }
 
-  ended(batch: UnderWay): void {
-    this.underWay.delete(batch);
-    for (const turn of this.waiting) {
-      if (this.isBusy && this.underWay.size >= this.waiting.size / WAITING_FOR_ONE_MORE) return;
-      this.waiting.delete(turn);
-      turn();
+  ended(batch: InFlightBatch): void {
+    this.inFlight.delete(batch);
+    for (const send of this.waiting) {
+      if (this.isBusy && this.inFlight.size >= this.waiting.size / WAITERS_PER_BATCH) return;
+      this.waiting.delete(send);
+      send();
     }
   }
 }

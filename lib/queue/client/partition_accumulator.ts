@@ -1,81 +1,112 @@
 /**
- * One producer's way to one partition. Batches leave in order, at most five beyond the oldest that
- * is not acknowledged (`limits.producerInflight`: of so many the partition recognises repeats). When
- * one fails, nothing new leaves until all that are out are settled; then what is left goes again in
- * the same order, with the same sequence numbers.
+ * This module batches and sends one producer's messages for one partition. Batches are sent in
+ * order. Only the five oldest unacknowledged batches (`limits.producerInflight`) may be in flight,
+ * because the partition detects duplicates only among that many. After a failure, nothing new is
+ * sent until all batches in flight have completed. The remaining batches are then resent in the
+ * same order, with the same sequence numbers.
  *
- * A partition forgets a producer that was idle for long, or after a recovery with loss. It then
- * refuses the oldest open batch as out of order. Where no attempt at that batch is in doubt, all
- * that is open goes again under a new producer id; a batch in doubt ends as `outcome_unknown`.
+ * A partition forgets a producer after a long idle time or an unclean recovery. It then refuses the
+ * oldest pending batch as out of order. If no earlier attempt can have stored that batch, all
+ * pending batches are resent under a new producer id. Otherwise the batch fails with
+ * `outcome_unknown`.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
 import { oncePerTurn } from "../../base/periodic.ts";
 import type { Random } from "../../base/prng.ts";
-import { gaveUp } from "../../base/retry.ts";
+import { retriesExhaustedError } from "../../base/retry.ts";
 import { renumberBatch } from "../batch/batch_header.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import type { PartitionAccess } from "./access.ts";
 import type { EncodedMessage } from "./outgoing.ts";
 import type { Pacing } from "./pacing.ts";
 import type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
-import { type ProduceAnswer, produceMethod } from "../protocol/mod.ts";
-import { type Route, ROUTE_PAUSE_MS } from "./routing.ts";
+import { produceMethod, type ProduceResponse } from "../protocol/mod.ts";
+import { type Route, ROUTE_RETRY_DELAY_MS } from "./routing.ts";
 
 interface AccumulatorEvents {
-  /** Bytes taken (above zero) or settled (below). */
+  /**
+   * Called with the change in buffered bytes, which is positive for new messages and negative for
+   * completed ones.
+   */
   buffered(bytes: number): void;
   batchClosed(): void;
 }
 
 interface Batch {
-  /** Position in the order of this accumulator. */
+  /** The position of this batch among all batches of the accumulator. */
   readonly ordinal: number;
   readonly bytes: Uint8Array;
-  /** One for each message. */
+  /** One callback per message. */
   readonly callbacks: readonly DeliveryCallback[];
   readonly bufferedBytes: number;
-  /** Monotonic time at which it fails if it is not acknowledged. */
+  /** The monotonic time at which the batch fails unless it has been acknowledged. */
   readonly deadlineMs: number;
-  /** Monotonic time of its first attempt; null before that. */
+  /** The monotonic time of the first attempt, or null before that. */
   firstSentMs: number | null;
-  /** An attempt at it may have had an effect. */
-  mayHaveHappened: boolean;
-  /** Acknowledged, and waiting for those before it: callbacks are called in order. */
-  answer: ProduceAnswer | null;
-  /** Sequence number that its bytes get before it is sent; null: they have it. */
+  /** Whether an earlier attempt may have stored the batch. */
+  mayBeStored: boolean;
+  /**
+   * The acknowledgement. It is kept until all earlier batches have completed, so that callbacks run
+   * in order.
+   */
+  response: ProduceResponse | null;
+  /**
+   * The sequence number to write into the batch before it is sent, or null if it already has the
+   * right one.
+   */
   newSequence: number | null;
 }
 
-/** A caller that waits until all batches up to one are settled. */
+/** A caller that waits until all batches up to a given one have completed. */
 interface Flush {
-  /** Ordinal of that batch. */
-  readonly through: number;
+  /** The ordinal of the last batch to wait for. */
+  readonly lastOrdinal: number;
   readonly resolve: () => void;
 }
 
-/** One attempt must not outlast a leader that died without closing its connections. */
-const ATTEMPT_MS = 3_000;
-/** A batch of this part of the usual size may leave beside one that is under way. */
-const WORTHY_PART = 1 / 4;
-/** A batch that cannot leave grows to so many times the usual size. */
-const GROWN_TIMES = 4;
-/** A batch gets so much more room than the last one had: it need not be moved when it is larger. */
-const ROOM = 1.25;
-/** A batch lingers so many times longer beside several others: they are soon answered. */
-const LOADED_TIMES = 10;
-/** The same beside so many that partitions take turns. */
-const BUSY_TIMES = 20;
-/** Messages share a batch while their deadlines differ by at most this part of the delivery time. */
-const SHARED_PART = 1 / 10;
+/**
+ * The timeout of one attempt. It limits the wait for a leader that died without closing its
+ * connections.
+ */
+const ATTEMPT_TIMEOUT_MS = 3_000;
+/**
+ * A batch that has reached this fraction of `batchBytes` may be sent while another one is in
+ * flight.
+ */
+const MIN_PIPELINED_FRACTION = 1 / 4;
+/** A batch that cannot be sent yet may grow to this multiple of `batchBytes`. */
+const MAX_GROWTH_FACTOR = 4;
+/**
+ * A new buffer is this much larger than the previous batch, so that it rarely has to be
+ * reallocated.
+ */
+const BUFFER_HEADROOM = 1.25;
+/**
+ * The factor by which the linger time grows when several batches are in flight, because their
+ * responses will arrive soon.
+ */
+const LOADED_LINGER_FACTOR = 10;
+/**
+ * The factor by which the linger time grows when so many batches are in flight that partitions must
+ * queue.
+ */
+const BUSY_LINGER_FACTOR = 20;
+/**
+ * Messages share a batch only if their deadlines differ by at most this fraction of `deliveryMs`.
+ */
+const MAX_DEADLINE_SPREAD = 1 / 10;
 /** Sequence numbers wrap as in the batch format. */
 const SEQUENCE_MODULUS = 2 ** 31;
 
-/** The offset of a message that only the leader has acknowledged: it is decided later. */
+/**
+ * The offset that is reported for a message that only the leader has acknowledged, because its real
+ * offset is decided later.
+ */
 export const UNKNOWN_OFFSET = -1;
 
 export class PartitionAccumulator {
@@ -84,34 +115,49 @@ export class PartitionAccumulator {
   private builder: BatchBuilder | null = null;
   private callbacks: DeliveryCallback[] = [];
   private openedAtMs = 0;
-  /** Since when its oldest message has waited: the time to deliver it counts from there. */
-  private takenAtMs = 0;
-  /** Bytes to set aside for the next batch: about what the last one had. */
-  private usualBytes: number | undefined;
+  /**
+   * The time at which the oldest message of the open batch was accepted. The delivery timeout
+   * starts then.
+   */
+  private acceptedAtMs = 0;
+  /** The buffer size for the next batch, based on the size of the previous one. */
+  private nextBufferBytes: number | undefined;
   private lastOrdinal = 0;
-  /** Closed batches in order, until their callers have heard. */
+  /** The closed batches whose callbacks have not run yet, in order. */
   private readonly queue: Batch[] = [];
-  /** How many at the head of the queue were sent since the last recovery. */
-  private sent = 0;
-  /** Attempts under way. */
+  /**
+   * The number of batches at the head of the queue that were sent since sending last restarted
+   * after a failure.
+   */
+  private sentCount = 0;
+  /** The number of attempts in flight. */
   private inFlight = 0;
-  /** A batch failed: wait until nothing is out, then for this long, then go again. */
-  private recoveryPauseMs: number | null = null;
-  /** Why the last attempt failed; null where it did not. */
-  private trouble: TrilogError | null = null;
-  /** A batch was given up, which leaves a gap in the sequence. */
-  private identityBroken = false;
-  /** The group that batches of this producer id go to: another one is another topic's. */
-  private groupId: string | null = null;
-  /** The partition has forgotten the producer id, and no batch before the refused one is open. */
-  private identityForgotten = false;
+  /**
+   * After a failure, the delay between the end of all attempts in flight and the retry. It is null
+   * otherwise.
+   */
+  private retryDelayMs: number | null = null;
+  /** The error of the last attempt, or null if it succeeded. */
+  private lastError: TrilogError | null = null;
+  /** Whether a batch was abandoned, which leaves a gap in the sequence numbers. */
+  private hasSequenceGap = false;
+  /**
+   * The id of the Raft group to which batches with this producer id go. If the route names another
+   * Raft group, the topic was deleted and created again.
+   */
+  private raftGroupId: string | null = null;
+  /**
+   * Whether the partition has forgotten the producer id and therefore refused a batch, and no
+   * earlier batch is pending.
+   */
+  private isProducerForgotten = false;
   private lingerTimer: Timer | null = null;
   private readonly sendAfterTurn: () => void;
   private readonly sendBatch = () => {
     this.closeBatch();
     this.sendMore();
   };
-  /** In the order of their batches. */
+  /** The pending flushes, in the order of their batches. */
   private readonly flushing: Flush[] = [];
 
   constructor(
@@ -123,22 +169,26 @@ export class PartitionAccumulator {
     private readonly pacing: Pacing,
   ) {
     this.producerId = newProducerId(client.random);
-    this.sendAfterTurn = oncePerTurn(client.clock, () => this.sendWhatIsDue());
+    this.sendAfterTurn = oncePerTurn(client.clock, () => this.sendIfReady());
   }
 
   /**
-   * Takes a message, which always fits into an empty batch. `takenAtMs`: monotonic time since which
-   * it has waited for its partition to be known; null: it has not.
+   * Adds a message, which must fit into an empty batch. `acceptedAtMs` is the monotonic time since
+   * which the message has been waiting for metadata, or null if it has not waited.
    */
-  add(message: EncodedMessage, delivered: DeliveryCallback, takenAtMs: number | null = null): void {
-    const apartMs = Math.abs((takenAtMs ?? this.openedAtMs) - this.takenAtMs);
-    const fits = this.builder?.hasRoomFor(message.sizeBytes) &&
-      apartMs <= this.settings.deliveryMs * SHARED_PART;
+  add(
+    message: EncodedMessage,
+    delivered: DeliveryCallback,
+    acceptedAtMs: number | null = null,
+  ): void {
+    const deadlineSpreadMs = Math.abs((acceptedAtMs ?? this.openedAtMs) - this.acceptedAtMs);
+    const fits = this.builder?.hasCapacityFor(message.sizeBytes) &&
+      deadlineSpreadMs <= this.settings.deliveryMs * MAX_DEADLINE_SPREAD;
     if (this.builder !== null && !fits) this.sendBatch();
-    // All that the batch gives back when it is settled, its header included.
+    // Count the batch header too, because the whole batch is subtracted when it completes.
     const before = this.builder?.sizeBytes ?? 0;
     const builder = this.builder ?? this.openBatch();
-    if (takenAtMs !== null) this.takenAtMs = Math.min(this.takenAtMs, takenAtMs);
+    if (acceptedAtMs !== null) this.acceptedAtMs = Math.min(this.acceptedAtMs, acceptedAtMs);
     const timestampMs = message.timestampMs ?? this.client.clock.wallMs();
     builder.add(message.key, message.value, timestampMs, message.headers);
     this.builder = builder;
@@ -148,59 +198,66 @@ export class PartitionAccumulator {
     else if (this.callbacks.length === 1) this.sendAfterTurn();
   }
 
-  /** Sends everything now; resolves when all that was added before is settled. */
+  /**
+   * Sends all buffered messages now. Resolves when all messages that were added before the call
+   * have completed.
+   */
   flush(): Promise<void> {
     if (this.builder !== null) this.closeBatch();
     this.sendMore();
     if (this.queue.length === 0) return Promise.resolve();
-    const through = this.lastOrdinal;
-    return new Promise((resolve) => this.flushing.push({ through, resolve }));
+    const lastOrdinal = this.lastOrdinal;
+    return new Promise((resolve) => this.flushing.push({ lastOrdinal, resolve }));
   }
 
   private openBatch(): BatchBuilder {
-    this.openedAtMs = this.takenAtMs = this.client.clock.monotonicMs();
-    return new BatchBuilder(this.usualBytes);
+    this.openedAtMs = this.acceptedAtMs = this.client.clock.monotonicMs();
+    return new BatchBuilder(this.nextBufferBytes);
   }
 
   /**
-   * Size at which a batch is closed. While no more may be under way it grows on: fewer and larger
-   * batches cost less, and their messages do not wait for those of others.
+   * The size at which a batch is closed. It is larger while the limit of batches in flight has been
+   * reached, because the batch cannot be sent yet anyway, and a few large batches are cheaper than
+   * many small ones.
    */
   private get fullBytes(): number {
     const { batchBytes } = this.settings;
-    return this.queue.length < limits.producerInflight ? batchBytes : batchBytes * GROWN_TIMES;
+    return this.queue.length < limits.producerInflight
+      ? batchBytes
+      : batchBytes * MAX_GROWTH_FACTOR;
   }
 
   /**
-   * With nothing under way a batch leaves at the end of the turn, and with one under way if it is
-   * large enough to be worth its costs: one batch alone would leave the servers idle in between.
-   * Others leave when they are full, when the one before is answered, or when they have lingered.
-   * Where the producer has many batches under way, a partition that has none waits for its turn (see
-   * `Pacing`).
+   * Sends the open batch if it is ready. With nothing in flight, it is sent at the end of the
+   * event-loop turn. With one batch in flight, it is sent if it is large enough, so that the
+   * servers do not idle between batches. Otherwise it is sent when it is full, when the previous
+   * batch is acknowledged, or after the linger time. If the producer has many batches in flight, a
+   * partition that has none queues up (see `Pacing`).
    */
-  private sendWhatIsDue(): void {
+  private sendIfReady(): void {
     const { builder, queue, pacing } = this;
     if (builder === null || this.callbacks.length === 0) return;
     const { isBusy, isLoaded } = pacing;
-    const lingerMs = this.settings.lingerMs * (isBusy ? BUSY_TIMES : isLoaded ? LOADED_TIMES : 1);
+    const lingerMs = this.settings.lingerMs *
+      (isBusy ? BUSY_LINGER_FACTOR : isLoaded ? LOADED_LINGER_FACTOR : 1);
     const waitMs = this.openedAtMs + lingerMs - this.client.clock.monotonicMs();
-    const isWorthIt = queue.length === 1 &&
-      builder.sizeBytes >= this.settings.batchBytes * WORTHY_PART;
+    const isLargeEnough = queue.length === 1 &&
+      builder.sizeBytes >= this.settings.batchBytes * MIN_PIPELINED_FRACTION;
     const isFree = queue.length === 0 && !isBusy;
-    if (isFree || isWorthIt || waitMs <= 0 || builder.sizeBytes >= this.fullBytes) {
+    if (isFree || isLargeEnough || waitMs <= 0 || builder.sizeBytes >= this.fullBytes) {
       this.sendBatch();
       return;
     }
     if (isBusy && queue.length === 0) pacing.wait(this.sendBatch);
     this.lingerTimer?.cancel();
-    this.lingerTimer = this.client.clock.after(waitMs, () => this.sendWhatIsDue());
+    this.lingerTimer = this.client.clock.after(waitMs, () => this.sendIfReady());
   }
 
   /**
-   * A batch that only the leader has may be lost without an error; with sequence numbers, all that
-   * follow it would then be refused as out of order.
+   * Whether batches carry sequence numbers. With leader-only acknowledgements they do not, because
+   * a batch can then be lost silently, and all later ones would be refused as out of order.
    */
-  private get isNumbered(): boolean {
+  private get usesSequenceNumbers(): boolean {
     return this.settings.acks === "quorum";
   }
 
@@ -208,10 +265,10 @@ export class PartitionAccumulator {
     const builder = this.builder;
     assert(builder !== null, "there is a batch to close");
     const bufferedBytes = builder.sizeBytes;
-    this.usualBytes = Math.ceil(bufferedBytes * ROOM);
+    this.nextBufferBytes = Math.ceil(bufferedBytes * BUFFER_HEADROOM);
     const numbered = { producerId: this.producerId, baseSequence: this.nextSequence };
     const bytes = builder.finish({
-      ...(this.isNumbered ? { producerEpoch: 0, ...numbered } : {}),
+      ...(this.usesSequenceNumbers ? { producerEpoch: 0, ...numbered } : {}),
       compression: this.settings.compression,
     });
     this.nextSequence = (this.nextSequence + builder.count) % SEQUENCE_MODULUS;
@@ -220,34 +277,38 @@ export class PartitionAccumulator {
       bytes,
       callbacks: this.callbacks,
       bufferedBytes,
-      deadlineMs: this.takenAtMs + this.settings.deliveryMs,
+      deadlineMs: this.acceptedAtMs + this.settings.deliveryMs,
       firstSentMs: null,
-      mayHaveHappened: false,
-      answer: null,
+      mayBeStored: false,
+      response: null,
       newSequence: null,
     });
     this.builder = null;
     this.callbacks = [];
     this.lingerTimer?.cancel();
-    this.pacing.leave(this.sendBatch);
+    this.pacing.cancelWait(this.sendBatch);
     this.events.batchClosed();
   }
 
   private sendMore(): void {
-    if (this.recoveryPauseMs !== null) return;
-    while (this.sent < this.queue.length) {
-      const batch = this.queue[this.sent];
-      // The partition remembers only so many: the oldest one out must stay recognisable.
+    if (this.retryDelayMs !== null) return;
+    while (this.sentCount < this.queue.length) {
+      const batch = this.queue[this.sentCount];
+      // The partition remembers only a few batches, and must still detect a duplicate of the oldest
+      // one in flight.
       if (batch.ordinal >= this.queue[0].ordinal + limits.producerInflight) return;
-      this.sent += 1;
-      if (batch.answer !== null) continue;
+      this.sentCount += 1;
+      if (batch.response !== null) continue;
       this.renumber(batch);
       this.inFlight += 1;
       void this.attempt(batch);
     }
   }
 
-  /** Not earlier: a new identity would cost the checksums of all that wait, each time. */
+  /**
+   * Renumbers a batch just before it is sent. Doing so earlier would recompute the checksums of all
+   * queued batches for every new producer id.
+   */
   private renumber(batch: Batch): void {
     if (batch.newSequence === null) return;
     renumberBatch(batch.bytes, this.producerId, batch.newSequence);
@@ -256,47 +317,52 @@ export class PartitionAccumulator {
 
   private async attempt(batch: Batch): Promise<void> {
     let failure: TrilogError | null = null;
-    const underWay = this.pacing.started();
+    const pacedBatch = this.pacing.started();
     batch.firstSentMs ??= this.client.clock.monotonicMs();
     try {
-      batch.answer = await this.ask(batch);
-      this.trouble = null;
-      this.settleHead();
+      batch.response = await this.sendProduce(batch);
+      this.lastError = null;
+      this.completeAcknowledged();
     } catch (thrown) {
-      failure = this.trouble = toTrilogError(thrown);
-      batch.mayHaveHappened ||= failure.outcomeUnknown;
+      failure = this.lastError = toTrilogError(thrown);
+      batch.mayBeStored ||= failure.outcomeUnknown;
     }
     this.inFlight -= 1;
-    if (failure !== null) this.failed(batch, failure);
-    this.pacing.ended(underWay);
-    if (this.recoveryPauseMs !== null && this.inFlight === 0) this.recover();
+    if (failure !== null) this.handleFailure(batch, failure);
+    this.pacing.ended(pacedBatch);
+    if (this.retryDelayMs !== null && this.inFlight === 0) this.recover();
     else this.continueSending();
   }
 
-  private async ask(batch: Batch): Promise<ProduceAnswer> {
-    // Those behind a batch whose time is over may not wait for the managers in vain, one by one.
+  private async sendProduce(batch: Batch): Promise<ProduceResponse> {
+    // Fail an expired batch first, so that expired batches do not each wait for the managers.
     this.timeLeftMs(batch);
     const route = await this.findRoute();
-    this.noticeReplacement(route.groupId);
-    const leftMs = this.timeLeftMs(batch);
+    this.checkTopicReplaced(route.raftGroupId);
+    const remainingMs = this.timeLeftMs(batch);
     const request = { batch: batch.bytes, acks: this.settings.acks };
     try {
-      const attemptMs = Math.min(leftMs, ATTEMPT_MS);
+      const attemptMs = Math.min(remainingMs, ATTEMPT_TIMEOUT_MS);
       return await this.client.askLeader(route, produceMethod, request, attemptMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      const pauseMs = this.client.noteFailure(route, error);
-      if (pauseMs !== null) this.pause(pauseMs);
+      const delayMs = this.client.noteFailure(route, error);
+      if (delayMs !== null) this.delayRetry(delayMs);
       throw error;
     }
   }
 
-  /** Milliseconds for an attempt at a batch; throws where its time is over: it is not sent then. */
+  /**
+   * Returns the time that is left for sending a batch, in milliseconds. Throws if the batch has
+   * expired.
+   */
   private timeLeftMs(batch: Batch): number {
-    const leftMs = lastRetryMs(batch) - this.client.clock.monotonicMs();
-    if (leftMs > 0) return leftMs;
-    const state = this.trouble === null ? "others were sent before it" : stateOf(this.trouble);
-    const text = `Cannot send to ${this.topic}/${this.partition}: ${state}`;
+    const remainingMs = lastRetryMs(batch) - this.client.clock.monotonicMs();
+    if (remainingMs > 0) return remainingMs;
+    const reason = this.lastError === null
+      ? "the message timed out while earlier messages were being sent"
+      : errorReason(this.lastError);
+    const text = `Cannot send to ${this.topic}/${this.partition}: ${reason}`;
     throw new TrilogError("unavailable", text);
   }
 
@@ -304,116 +370,135 @@ export class PartitionAccumulator {
     try {
       return await this.client.route(this.topic, this.partition);
     } catch (thrown) {
-      if (toTrilogError(thrown).retryable) this.pause(ROUTE_PAUSE_MS);
+      if (toTrilogError(thrown).retryable) this.delayRetry(ROUTE_RETRY_DELAY_MS);
       throw thrown;
     }
   }
 
-  /** The next attempts are made no sooner than after this time. */
-  private pause(pauseMs: number): void {
-    this.recoveryPauseMs = Math.max(this.recoveryPauseMs ?? 0, pauseMs);
+  /** Delays the next attempts by at least the given time. */
+  private delayRetry(delayMs: number): void {
+    this.retryDelayMs = Math.max(this.retryDelayMs ?? 0, delayMs);
   }
 
   /**
-   * The topic was deleted and made again: the new one has never heard of this producer, and what
-   * the old one may have had is gone with it. So everything open goes under a new identity. Until
-   * then nothing goes to the new one, since a batch with the first sequence number would be taken.
+   * Throws if the topic was deleted and created again. The new topic does not know this producer,
+   * and anything that the old topic stored is gone, so all pending batches are resent under a new
+   * producer id. No batch may be sent until the id has changed, because the new topic would accept
+   * a batch of the old id that has sequence number 0.
    */
-  private noticeReplacement(groupId: string): void {
-    this.groupId ??= groupId;
-    if (this.groupId === groupId) return;
-    this.identityForgotten = true;
+  private checkTopicReplaced(raftGroupId: string): void {
+    this.raftGroupId ??= raftGroupId;
+    if (this.raftGroupId === raftGroupId) return;
+    this.isProducerForgotten = true;
     const label = `${this.topic}/${this.partition}`;
-    throw new TrilogError("unavailable", `Cannot send to ${label}: its topic was made again`);
+    throw new TrilogError(
+      "unavailable",
+      `Cannot send to ${label}: the topic was deleted and created again`,
+    );
   }
 
-  /** Calls back for the oldest batches, as far as all before them are acknowledged. */
-  private settleHead(): void {
-    for (let batch = this.queue[0]; batch?.answer; batch = this.queue[0]) {
-      const { baseOffset } = batch.answer;
+  /** Runs the callbacks of the acknowledged batches at the head of the queue. */
+  private completeAcknowledged(): void {
+    for (let batch = this.queue[0]; batch?.response; batch = this.queue[0]) {
+      const { baseOffset } = batch.response;
       this.remove(batch);
-      for (let at = 0; at < batch.callbacks.length; at += 1) {
-        const offset = baseOffset === null ? UNKNOWN_OFFSET : baseOffset + at;
-        this.report(batch.callbacks[at], null, { partition: this.partition, offset });
+      for (let index = 0; index < batch.callbacks.length; index += 1) {
+        const offset = baseOffset === null ? UNKNOWN_OFFSET : baseOffset + index;
+        this.report(batch.callbacks[index], null, { partition: this.partition, offset });
       }
     }
   }
 
-  private failed(batch: Batch, error: TrilogError): void {
+  private handleFailure(batch: Batch, error: TrilogError): void {
     const overdue = this.client.clock.monotonicMs() >= lastRetryMs(batch);
     const outOfOrder = error.code === "out_of_order_sequence";
-    // Refused only because one before it failed: that one decides.
+    // If the batch was refused only because an earlier one failed, the earlier batch determines
+    // what happens.
     const followsFailure = outOfOrder &&
-      this.queue.some((other) => other.ordinal < batch.ordinal && other.answer === null);
-    const forgotten = outOfOrder && !followsFailure && !batch.mayHaveHappened;
+      this.queue.some((other) => other.ordinal < batch.ordinal && other.response === null);
+    const forgotten = outOfOrder && !followsFailure && !batch.mayBeStored;
     const isRefused = !error.retryable && !followsFailure && !forgotten;
     if (!isRefused && !overdue) {
-      this.recoveryPauseMs ??= 0;
-      this.identityForgotten ||= forgotten;
+      this.retryDelayMs ??= 0;
+      this.isProducerForgotten ||= forgotten;
       return;
     }
-    const isCertain = isRefused && !batch.mayHaveHappened;
-    this.giveUp(batch, isCertain ? error : gaveUp(error, batch.mayHaveHappened));
+    const isCertain = isRefused && !batch.mayBeStored;
+    this.abandonBatch(
+      batch,
+      isCertain ? error : retriesExhaustedError(error, batch.mayBeStored),
+    );
   }
 
-  /** A batch is lost: those behind it would leave a gap, so they go on under a new producer id. */
-  private giveUp(batch: Batch, error: TrilogError): void {
+  /**
+   * Fails a batch permanently. That leaves a gap in the sequence numbers, so later batches need a
+   * new producer id.
+   */
+  private abandonBatch(batch: Batch, error: TrilogError): void {
     this.remove(batch);
     for (const callback of batch.callbacks) this.report(callback, error, null);
-    this.settleHead();
-    this.recoveryPauseMs ??= 0;
-    this.identityBroken = true;
+    this.completeAcknowledged();
+    this.retryDelayMs ??= 0;
+    this.hasSequenceGap = true;
   }
 
   private recover(): void {
-    this.client.clock.after(this.recoveryPauseMs ?? 0, () => {
-      if (this.identityForgotten) this.clearDoubts();
-      if (this.identityBroken || this.identityForgotten) this.startNewIdentity();
-      this.sent = 0;
-      this.recoveryPauseMs = null;
+    this.client.clock.after(this.retryDelayMs ?? 0, () => {
+      if (this.isProducerForgotten) this.markNotStored();
+      if (this.hasSequenceGap || this.isProducerForgotten) this.switchProducerId();
+      this.sentCount = 0;
+      this.retryDelayMs = null;
       this.continueSending();
     });
   }
 
   /**
-   * The oldest open batch was refused as out of order and left no trace. Those behind it follow it
-   * in the sequence, so the partition can have accepted none of them, and it never will.
+   * Marks all unacknowledged batches as certainly not stored. The oldest batch was refused as out
+   * of order and was never stored. The other batches have later sequence numbers, so the partition
+   * cannot have accepted them and never will.
    */
-  private clearDoubts(): void {
-    for (const batch of this.queue) if (batch.answer === null) batch.mayHaveHappened = false;
+  private markNotStored(): void {
+    for (const batch of this.queue) if (batch.response === null) batch.mayBeStored = false;
   }
 
-  /** Only batches that certainly left no trace may be sent again under another identity. */
-  private startNewIdentity(): void {
-    const unanswered = this.queue.filter(({ answer }) => answer === null);
-    for (const batch of unanswered.filter(({ mayHaveHappened }) => mayHaveHappened)) {
-      const state = "one before it could not be delivered";
-      const text = `Cannot determine the outcome of message: ${state}`;
-      this.giveUp(batch, new TrilogError("outcome_unknown", text));
+  /**
+   * Switches to a new producer id. Only batches that were certainly not stored may be resent under
+   * it.
+   */
+  private switchProducerId(): void {
+    const unanswered = this.queue.filter(({ response }) => response === null);
+    for (const batch of unanswered.filter(({ mayBeStored }) => mayBeStored)) {
+      const reason =
+        "the message was sent, but cannot be retried because an earlier message failed";
+      const text = `Cannot determine the outcome of message: ${reason}`;
+      this.abandonBatch(batch, new TrilogError("outcome_unknown", text));
     }
-    this.identityBroken = false;
-    this.identityForgotten = false;
+    this.hasSequenceGap = false;
+    this.isProducerForgotten = false;
     this.producerId = newProducerId(this.client.random);
-    this.groupId = null;
+    this.raftGroupId = null;
     this.nextSequence = 0;
-    for (const batch of this.queue.filter(({ answer }) => answer === null)) {
-      if (this.isNumbered) batch.newSequence = this.nextSequence;
+    for (const batch of this.queue.filter(({ response }) => response === null)) {
+      if (this.usesSequenceNumbers) batch.newSequence = this.nextSequence;
       this.nextSequence = (this.nextSequence + batch.callbacks.length) % SEQUENCE_MODULUS;
     }
   }
 
   private remove(batch: Batch): void {
-    const at = this.queue.indexOf(batch);
-    this.queue.splice(at, 1);
-    if (at < this.sent) this.sent -= 1;
+    const index = this.queue.indexOf(batch);
+    this.queue.splice(index, 1);
+    if (index < this.sentCount) this.sentCount -= 1;
     this.events.buffered(-batch.bufferedBytes);
     const oldest = this.queue[0]?.ordinal ?? Infinity;
-    while (this.flushing.length > 0 && this.flushing[0].through < oldest) {
+    while (this.flushing.length > 0 && this.flushing[0].lastOrdinal < oldest) {
       this.flushing.shift()!.resolve();
     }
   }
 
-  /** An error of a callback is its program's: it must not look like a failure to deliver. */
+  /**
+   * Runs a callback. An exception is rethrown later, so that it is not mistaken for a delivery
+   * failure.
+   */
   private report(
     callback: DeliveryCallback,
     error: TrilogError | null,
@@ -430,20 +515,24 @@ export class PartitionAccumulator {
 
   private continueSending(): void {
     this.sendMore();
-    this.sendWhatIsDue();
+    this.sendIfReady();
   }
 }
 
 /**
- * Until when a batch may be sent again: after the partition has forgotten the producer, a repeat of
- * its first batch would be stored twice.
+ * Returns the last time at which a batch may be resent. A batch that may have been stored must be
+ * resent while the partition still remembers the producer, because the partition could not detect
+ * the duplicate later.
  */
-function lastRetryMs({ deadlineMs, firstSentMs, mayHaveHappened }: Batch): number {
-  if (!mayHaveHappened || firstSentMs === null) return deadlineMs;
-  return Math.min(deadlineMs, firstSentMs + limits.producerLeastMemoryMs / 2);
+function lastRetryMs({ deadlineMs, firstSentMs, mayBeStored }: Batch): number {
+  if (!mayBeStored || firstSentMs === null) return deadlineMs;
+  return Math.min(deadlineMs, firstSentMs + limits.minProducerMemoryMs / 2);
 }
 
-/** Ids below `KAFKA_PRODUCERS_FROM` are drawn at random: two producers never meet in practice. */
+/**
+ * Returns a random producer id below `FIRST_KAFKA_PRODUCER_ID`. The range is so large that collisions
+ * do not occur in practice.
+ */
 function newProducerId(random: Random): number {
   return random.below(2 ** 25) * 2 ** 26 + random.below(2 ** 26);
 }

@@ -1,6 +1,6 @@
 /**
- * Reads one partition in order of offset. The next part is fetched while the caller works on the
- * one it has; a change of leader or a lost connection is not seen, only waited for.
+ * This module reads one partition in offset order. It prefetches the next messages while the caller
+ * processes the current ones. Leader changes and lost connections only cause a delay.
  */
 
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
@@ -8,66 +8,71 @@ import { readBatchHeader } from "../batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../batch/batch_reader.ts";
 import type { PartitionPin, PartitionRequests } from "./access.ts";
 import { type Message, messageOf } from "./message.ts";
-import { choiceOption, wholeOption } from "./options.ts";
-import type { FetchAnswer } from "../protocol/mod.ts";
+import { choiceOption, integerOption } from "./options.ts";
+import type { FetchResponse } from "../protocol/mod.ts";
 import { PartitionReads } from "./partition_reads.ts";
 
-/** Where and how to read; all but `from` have defaults. */
+/** The options of a partition reader. Only `from` is required. */
 export interface ReaderOptions {
-  /** Offset of the first message wanted. */
+  /** The offset of the first message to read. */
   readonly from: number;
   /**
-   * What to do where the next message is not there any more (retention dropped it, or it was lost
-   * in a recovery): reject with `offset_out_of_range` (`fail`, the default), or go on at the
-   * partition's `earliest` or `latest` message.
+   * What to do if the next message no longer exists, because retention deleted it or it was lost in
+   * an unclean recovery. `fail`, the default, rejects with `offset_out_of_range`. `earliest` and
+   * `latest` continue at the start or the end of the partition.
    */
   readonly onBehind?: "earliest" | "latest" | "fail";
-  /** Bytes asked for at once. Default 1 MiB. */
+  /** The number of bytes to fetch in one request. Defaults to 1 MiB. */
   readonly maxBytes?: number;
-  /** Longest time the broker may wait for a message, in milliseconds. Default 500. */
+  /** How long the broker may wait for a message to arrive, in milliseconds. Defaults to 500. */
   readonly maxWaitMs?: number;
-  /** Time without any answer after which `next` fails, in milliseconds. Default 30 s. */
+  /**
+   * How long `next` retries without any response before it fails, in milliseconds. Defaults to
+   * 30,000.
+   */
   readonly patienceMs?: number;
-  /** Once it is aborted, a failed attempt is the last. */
+  /** After this signal is aborted, failed attempts are not retried. */
   readonly signal?: AbortSignal;
   /**
-   * What to do where the topic was deleted and another of its name was made: `fail` with
-   * `topic_replaced` (the default), or `restart` at the new topic's first message.
+   * What to do if the topic was deleted and created again. `fail`, the default, rejects with
+   * `topic_replaced`. `restart` continues at the first message of the new topic.
    */
   readonly onReplaced?: "restart" | "fail";
   /**
-   * Called where no message has the offsets from `from` to before `to`: those that had them were lost
-   * in a recovery. Reading goes on behind them.
+   * Called when the messages from offset `from` up to but excluding `to` were lost in an unclean
+   * recovery. Reading continues after them.
    */
   readonly onLoss?: (from: number, to: number) => void;
   /**
-   * The group that the partition is, where the caller has it.
+   * The partition's Raft group id, if the caller knows it.
    *
    * @internal
    */
   readonly groupId?: string;
 }
 
-/** Messages that follow each other, and the ends of their partition when they were read. */
+/**
+ * Consecutive messages, and the start and end offsets of their partition at the time of the fetch.
+ */
 export interface Fetched {
-  /** Possibly none, when nothing came in time. */
+  /** The messages. The list is empty if none arrived in time. */
   readonly records: readonly BatchRecord[];
-  /** Number of the partition. */
+  /** The partition number. */
   readonly partition: number;
-  /** Offset of the first message that is kept. */
+  /** The offset of the oldest retained message. */
   readonly startOffset: number;
-  /** Offset that the next message will get. */
+  /** The offset that the next message will get. */
   readonly endOffset: number;
 }
 
 const MAX_BYTES = 1024 * 1024;
 const MAX_WAIT_MS = 500;
-const PATIENCE_MS = 30_000;
+const DEFAULT_TIMEOUT_MS = 30_000;
 
-/** One partition, front to back; made by `client.reader`. */
+/** Reads one partition in offset order. Use `client.reader` to create it. */
 export class PartitionReader implements AsyncIterable<Message> {
   private position: number;
-  private ahead: Promise<FetchAnswer> | null = null;
+  private prefetched: Promise<FetchResponse> | null = null;
   private readonly pin: PartitionPin;
 
   /** @internal */
@@ -77,86 +82,95 @@ export class PartitionReader implements AsyncIterable<Message> {
     readonly partition: number,
     private readonly options: ReaderOptions,
   ) {
-    this.position = wholeOption("from", options.from, 0);
+    this.position = integerOption("from", options.from, 0);
     choiceOption("onBehind", options.onBehind ?? "fail", ["earliest", "latest", "fail"]);
     choiceOption("onReplaced", options.onReplaced ?? "fail", ["restart", "fail"]);
-    this.pin = { groupId: options.groupId ?? null };
+    this.pin = { raftGroupId: options.groupId ?? null };
   }
 
-  /** Offset of the next message that {@link next} gives. */
+  /** The offset at which {@link next} continues. */
   get offset(): number {
     return this.position;
   }
 
-  /** Goes on at another offset. */
+  /** Continues at another offset. */
   seek(offset: number): void {
-    this.position = wholeOption("offset", offset, 0);
-    this.ahead = null;
+    this.position = integerOption("offset", offset, 0);
+    this.prefetched = null;
   }
 
   /**
-   * The next messages. Rejects with `offset_out_of_range` (see `onBehind`; `seek` goes on), with
-   * `no_such_topic`, with `topic_replaced` (see `onReplaced`), or with `unavailable` when no broker
-   * answered for the reader's patience; the next call asks again. One call at a time.
+   * Returns the next messages. Do not call it again before it has settled. Rejects with
+   * `offset_out_of_range` (see `onBehind`, or call `seek`), `no_such_topic`, `topic_replaced` (see
+   * `onReplaced`), or `unavailable` if no broker answered within `patienceMs`. After an error, the
+   * next call tries again.
    */
   async next(): Promise<Fetched> {
-    const asked = this.position;
-    const answer = await this.answerAt(asked);
-    const { startOffset, endOffset } = answer;
+    const requestedOffset = this.position;
+    const response = await this.responseAt(requestedOffset);
+    const { startOffset, endOffset } = response;
     const records: BatchRecord[] = [];
     const fetched = { records, partition: this.partition, startOffset, endOffset };
     const { onLoss = () => {} } = this.options;
-    // A seek came meanwhile: what was asked for is not wanted any more.
-    if (this.position !== asked) return fetched;
-    for (const batch of answer.batches) {
+    // A seek was made during the fetch, so the response is discarded.
+    if (this.position !== requestedOffset) return fetched;
+    for (const batch of response.batches) {
       const { baseOffset, offsets } = readBatchHeader(batch);
-      // What a compaction has left out belongs to a batch all the same.
+      // Offsets that compaction removed still belong to a batch, so a gap between batches means
+      // loss.
       if (baseOffset > this.position) onLoss(this.position, baseOffset);
       for (const record of recordsOf(batch)) {
-        if (record.offset >= asked) records.push(record);
+        if (record.offset >= requestedOffset) records.push(record);
       }
       this.position = Math.max(this.position, baseOffset + offsets);
     }
-    // The last offsets were lost, too: a reader with an end must come to it.
-    if (answer.batches.length === 0 && startOffset <= asked && asked < endOffset) {
-      onLoss(asked, endOffset);
+    // An empty response before the end offset means that the remaining offsets were lost. Skip
+    // them, so that a reader that waits for the end reaches it.
+    if (
+      response.batches.length === 0 && startOffset <= requestedOffset && requestedOffset < endOffset
+    ) {
+      onLoss(requestedOffset, endOffset);
       this.position = endOffset;
     }
     if (this.position < endOffset) {
-      this.ahead = this.fetch(this.position);
-      // The next call awaits it, if there is one.
-      this.ahead.catch(() => {});
+      this.prefetched = this.fetch(this.position);
+      // The next call, if there is one, handles the error.
+      this.prefetched.catch(() => {});
     }
     return fetched;
   }
 
-  /** What was fetched ahead or is fetched now; elsewhere where the option says so. */
-  private async answerAt(asked: number): Promise<FetchAnswer> {
-    const { ahead } = this;
-    this.ahead = null;
+  /**
+   * Returns the prefetched response or fetches one. Moves the position if `onBehind` or
+   * `onReplaced` applies.
+   */
+  private async responseAt(requestedOffset: number): Promise<FetchResponse> {
+    const { prefetched } = this;
+    this.prefetched = null;
     try {
-      return await (ahead ?? this.fetch(asked));
+      return await (prefetched ?? this.fetch(requestedOffset));
     } catch (thrown) {
       const { code } = toTrilogError(thrown);
-      const at = this.goesOnAt(code);
+      const at = this.resumePoint(code);
       if (at === null) throw thrown;
-      // Until the new topic has answered, this reads the old one: the next call tries again.
-      const pin = code === "topic_replaced" ? { groupId: null } : this.pin;
-      const offset = await this.reads(0, pin).offset(at);
-      this.pin.groupId = pin.groupId;
-      if (this.position === asked) this.position = offset;
+      // Keep the old topic's Raft group id until the new topic has responded, so that the next call
+      // can try again.
+      const pin = code === "topic_replaced" ? { raftGroupId: null } : this.pin;
+      const offset = await this.partitionReads(0, pin).offset(at);
+      this.pin.raftGroupId = pin.raftGroupId;
+      if (this.position === requestedOffset) this.position = offset;
       return { batches: [], startOffset: offset, endOffset: offset };
     }
   }
 
-  /** Where reading goes on after a failure; null: it does not. */
-  private goesOnAt(code: ErrorCode): "earliest" | "latest" | null {
+  /** Returns where reading resumes after an error, or null if it does not resume. */
+  private resumePoint(code: ErrorCode): "earliest" | "latest" | null {
     const { onBehind = "fail", onReplaced = "fail" } = this.options;
     if (code === "offset_out_of_range" && onBehind !== "fail") return onBehind;
     return code === "topic_replaced" && onReplaced === "restart" ? "earliest" : null;
   }
 
-  /** The messages one by one, without an end; rejects where {@link next} does. */
+  /** Iterates over single messages indefinitely. Rejects in the same cases as {@link next}. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
     for (;;) {
       const { records } = await this.next();
@@ -164,16 +178,19 @@ export class PartitionReader implements AsyncIterable<Message> {
     }
   }
 
-  /** One request, repeated until a broker has answered. */
-  private async fetch(offset: number): Promise<FetchAnswer> {
+  /** Fetches from an offset, and retries until a broker responds. */
+  private async fetch(offset: number): Promise<FetchResponse> {
     const { maxBytes = MAX_BYTES, maxWaitMs = MAX_WAIT_MS } = this.options;
-    return await this.reads(maxWaitMs).fetch(offset, maxBytes, { maxWaitMs });
+    return await this.partitionReads(maxWaitMs).fetch(offset, maxBytes, { maxWaitMs });
   }
 
-  /** Requests that are repeated until a broker has answered or the patience is over. */
-  private reads(extraMs: number, pin = this.pin): PartitionReads {
-    const { patienceMs = PATIENCE_MS, signal } = this.options;
-    const bounds = { deadlineMs: patienceMs + extraMs, signal, pin };
-    return new PartitionReads(this.client, this, () => bounds);
+  /**
+   * Returns a helper for requests that are retried until a broker responds or `patienceMs` has
+   * elapsed.
+   */
+  private partitionReads(extraMs: number, pin = this.pin): PartitionReads {
+    const { patienceMs: timeoutMs = DEFAULT_TIMEOUT_MS, signal } = this.options;
+    const requestOptions = { deadlineMs: timeoutMs + extraMs, signal, pin };
+    return new PartitionReads(this.client, this, () => requestOptions);
   }
 }

@@ -1,43 +1,61 @@
-/** Single reads of a partition: for its reader, and for those who take one look at it. */
+/**
+ * This module sends single fetch and offset requests to a partition, for `PartitionReader` and for
+ * one-off reads.
+ */
 
 import { type BatchRecord, recordsOf } from "../batch/batch_reader.ts";
 import {
-  type FetchAnswer,
   fetchMethod,
+  type FetchResponse,
   type Isolation,
   listOffsetsMethod,
 } from "../protocol/mod.ts";
-import type { PartitionRequests, RequestBounds } from "./access.ts";
+import type { PartitionRequests, RequestOptions } from "./access.ts";
 
 export class PartitionReads {
-  /** `bounds`: of each request, asked for when it is made. */
+  /** `requestOptions` is called for each request and returns its options. */
   constructor(
     private readonly client: Pick<PartitionRequests, "partitionRequest">,
-    private readonly place: { readonly topic: string; readonly partition: number },
-    private readonly bounds: () => RequestBounds,
+    private readonly partitionRef: { readonly topic: string; readonly partition: number },
+    private readonly requestOptions: () => RequestOptions,
   ) {}
 
-  /** Whole batches from the one that holds `offset` on; `maxWaitMs`: time to wait for the first. */
+  /**
+   * Fetches whole batches, starting with the one that contains `offset`. `maxWaitMs` is how long to
+   * wait for the first batch.
+   */
   async fetch(
     offset: number,
     maxBytes: number,
     { isolation = "committed" as Isolation, maxWaitMs = 0 } = {},
-  ): Promise<FetchAnswer> {
-    const { client, place: { topic, partition }, bounds } = this;
+  ): Promise<FetchResponse> {
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
     const request = { offset, maxBytes, minBytes: 1, maxWaitMs, isolation };
-    return await client.partitionRequest(topic, partition, fetchMethod, request, bounds());
+    return await client.partitionRequest(topic, partition, fetchMethod, request, requestOptions());
   }
 
-  /** The first offset, the end, or the first message at or after a time. */
+  /**
+   * Returns the first offset, the end offset, or the offset of the first message at or after a
+   * time.
+   */
   async offset(at: "earliest" | "latest" | "time", timeMs = 0): Promise<number> {
-    const { client, place: { topic, partition }, bounds } = this;
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
     const request = { at, timeMs };
-    const found = client.partitionRequest(topic, partition, listOffsetsMethod, request, bounds());
-    return (await found).offset;
+    const response = client.partitionRequest(
+      topic,
+      partition,
+      listOffsetsMethod,
+      request,
+      requestOptions(),
+    );
+    return (await response).offset;
   }
 }
 
-/** The messages of an answer from an offset on: its first batch may begin before that. */
-export function recordsFrom({ batches }: FetchAnswer, from: number): BatchRecord[] {
+/**
+ * Returns the records of a response from an offset on. The first batch may begin before that
+ * offset.
+ */
+export function recordsFrom({ batches }: FetchResponse, from: number): BatchRecord[] {
   return batches.flatMap((batch) => [...recordsOf(batch)]).filter(({ offset }) => offset >= from);
 }

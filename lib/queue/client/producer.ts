@@ -1,18 +1,18 @@
 /**
- * Sends messages: batches them per partition, keeps their order, and repeats what was not
- * acknowledged. Every batch carries the producer's id and a sequence number, so that a repeat is
- * recognised by the partition and an acknowledged message is in the log exactly once.
+ * This module implements the producer. It batches messages per partition, preserves their order,
+ * and retries unacknowledged batches. Every batch carries the producer id and a sequence number, so
+ * the partition detects duplicates and stores an acknowledged message exactly once.
  */
 
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { gaveUp, Retry } from "../../base/retry.ts";
+import { retriesExhaustedError, Retry } from "../../base/retry.ts";
 import type { PartitionAccess } from "./access.ts";
 import {
+  copyMessage,
   type EncodedMessage,
   encodeMessage,
   type OutgoingMessage,
-  withOwnBytes,
 } from "./outgoing.ts";
 import { Partitioner } from "./partitioner.ts";
 import { Pacing } from "./pacing.ts";
@@ -23,43 +23,43 @@ import {
   type ProducerOptions,
   producerSettings,
 } from "./producer_options.ts";
-import { noSuchPartition, ROUTE_PAUSE_MS } from "./routing.ts";
+import { noSuchPartition, ROUTE_RETRY_DELAY_MS } from "./routing.ts";
 
-/** A topic as this producer knows it. */
-interface KnownTopic {
-  /** By partition: of the most partitions that it ever had. */
+/** The producer's state for one topic. */
+interface TopicState {
+  /** One accumulator per partition, for the highest partition count that the topic has had. */
   readonly accumulators: PartitionAccumulator[];
-  /** How many partitions it has. */
+  /** The current number of partitions. */
   count: number;
 }
 
-/** A message that waits until its partition is known. */
-interface Waiting {
-  /** Undefined: any one serves. */
+/** A message that is waiting for the metadata of its partition. */
+interface WaitingMessage {
+  /** The requested partition, or undefined if any partition will do. */
   readonly partition: number | undefined;
-  /** Bytes of the buffer that it takes. */
+  /** The number of buffer bytes that the message occupies. */
   readonly sizeBytes: number;
   readonly add: () => void;
-  /** Resolves when it is added, or refused. */
+  /** Resolves when the message has been added to a batch or refused. */
   readonly ended: PromiseWithResolvers<void>;
 }
 
-/** Memory that a message takes while it waits, beside its content. */
-const WAITING_BYTES = 200;
+/** The memory overhead of a waiting message, in addition to its content. */
+const WAITING_OVERHEAD_BYTES = 200;
 
-/** Sends messages, each exactly once; made by `client.producer`. */
+/** Sends messages and stores each exactly once. Use `client.producer` to create it. */
 export class Producer {
-  /** The options, with their defaults. */
+  /** The options with defaults applied. */
   readonly settings: Required<ProducerOptions>;
   private readonly partitioner: Partitioner;
   private readonly pacing: Pacing;
-  private readonly topics = new Map<string, KnownTopic>();
+  private readonly topics = new Map<string, TopicState>();
   private bufferedBytes = 0;
-  /** Callers that wait for room. */
+  /** The callers that are waiting for buffer space. */
   private readonly waitingCallers: (() => void)[] = [];
   private stopping = false;
-  /** By topic, in the order in which they were sent. */
-  private readonly waiting = new Map<string, Set<Waiting>>();
+  /** The messages that are waiting for metadata, by topic, in the order in which they were sent. */
+  private readonly waiting = new Map<string, Set<WaitingMessage>>();
 
   /** @internal */
   constructor(private readonly client: PartitionAccess, options: ProducerOptions) {
@@ -68,39 +68,40 @@ export class Producer {
     this.pacing = new Pacing(client.clock);
   }
 
-  /** Whether `send` would take a message without growing the buffer beyond its limit. */
+  /** Whether `send` can accept a message without exceeding the buffer limit. */
   get canSend(): boolean {
     return !this.stopping && this.bufferedBytes < this.settings.bufferBytes;
   }
 
-  /** Resolves when {@link canSend} holds: await it before each `send` to bound the memory. */
+  /** Resolves when {@link canSend} is true. Await it before each `send` to limit memory use. */
   ready(): Promise<void> {
     if (this.canSend || this.stopping) return Promise.resolve();
     return new Promise((resolve) => this.waitingCallers.push(resolve));
   }
 
   /**
-   * Sends one message; resolves when it is acknowledged. Rejects with `no_such_topic`,
-   * `no_such_partition`, `message_too_large`, `invalid_argument` or `invalid_batch` (certainly not
-   * sent), or with `unavailable` or `outcome_unknown` after the delivery time.
+   * Sends one message and resolves when it is acknowledged. Rejects with `no_such_topic`,
+   * `no_such_partition`, `message_too_large`, `invalid_argument` or `invalid_batch`, in which case
+   * the message was certainly not stored. After `deliveryMs` it rejects with `unavailable` or
+   * `outcome_unknown`.
    */
   async send(topic: string, message: OutgoingMessage): Promise<Delivered> {
     this.refuseWhenStopping();
     const encoded = encodeMessage(message);
     const { partition } = message;
     const { promise, resolve, reject } = deferred<Delivered>();
-    const delivered: DeliveryCallback = (error, place) => {
-      if (place !== null) resolve(place);
+    const delivered: DeliveryCallback = (error, position) => {
+      if (position !== null) resolve(position);
       else reject(error);
     };
-    if (this.isKnown(topic, partition)) this.add(topic, partition, encoded, delivered);
-    else this.addWhenKnown(topic, partition, encoded, delivered);
+    if (this.hasMetadata(topic, partition)) this.add(topic, partition, encoded, delivered);
+    else this.addAfterLookup(topic, partition, encoded, delivered);
     return await promise;
   }
 
   /**
-   * Learns a topic's partitions, so that {@link enqueue} can be used for it. Messages that were sent
-   * before then come before those that are enqueued.
+   * Fetches a topic's metadata, so that {@link enqueue} can be used for it. Messages that were
+   * passed to `send` earlier are stored before those that are enqueued afterwards.
    */
   async prepare(topic: string): Promise<void> {
     if (this.topics.has(topic)) return;
@@ -108,12 +109,13 @@ export class Producer {
     if (this.topics.has(topic)) return;
     const accumulators = partitions.map(({ partition }) => this.newAccumulator(topic, partition));
     this.topics.set(topic, { accumulators, count: 0 });
-    this.known(topic);
+    this.topicState(topic);
   }
 
   /**
-   * The same as `send` without a promise, for many messages a second; the topic must be prepared.
-   * Throws where `send` would reject before anything is sent: `delivered` is not called then.
+   * Like `send`, but reports the result to a callback, which is faster at high message rates. Call
+   * {@link prepare} for the topic first. If the message is refused before sending, this method
+   * throws and does not call `delivered`.
    */
   enqueue(topic: string, message: OutgoingMessage, delivered: DeliveryCallback): void {
     this.refuseWhenStopping();
@@ -122,137 +124,156 @@ export class Producer {
   }
 
   /**
-   * Sends what waits without lingering. Resolves when every message that was given to `send` or
-   * `enqueue` before is settled, whether it was acknowledged or failed; never rejects. Messages
-   * that are sent meanwhile are not waited for.
+   * Sends all buffered messages without lingering. Resolves when every message that was passed to
+   * `send` or `enqueue` before the call has been acknowledged or has failed. It never rejects, and
+   * does not wait for messages that are sent later.
    */
   async flush(): Promise<void> {
-    const waiting = [...this.waiting.values()].flatMap((ofTopic) => [...ofTopic]);
-    await this.flushKnown();
+    const waiting = [...this.waiting.values()].flatMap((topicMessages) => [...topicMessages]);
+    await this.flushAccumulators();
     if (waiting.length === 0) return;
     await Promise.all(waiting.map(({ ended }) => ended.promise));
-    await this.flushKnown();
+    await this.flushAccumulators();
   }
 
-  /** Takes no more messages and resolves when all that were taken are settled. */
+  /**
+   * Stops accepting messages, and resolves when all accepted ones have been acknowledged or have
+   * failed.
+   */
   async stop(): Promise<void> {
     this.stopping = true;
     this.wakeCallers();
     await this.flush();
   }
 
-  /** The same as {@link flush} without the messages that wait until their partition is known. */
-  private async flushKnown(): Promise<void> {
+  /** Like {@link flush}, but ignores the messages that are waiting for metadata. */
+  private async flushAccumulators(): Promise<void> {
     const accumulators = [...this.topics.values()].flatMap(({ accumulators }) => accumulators);
     await Promise.all(accumulators.map((accumulator) => accumulator.flush()));
   }
 
-  /** Adds a message once its partition is known; {@link flush} waits for that. */
-  private addWhenKnown(
+  /**
+   * Adds a message as soon as the metadata of its partition has arrived. {@link flush} also waits
+   * for such messages.
+   */
+  private addAfterLookup(
     topic: string,
     partition: number | undefined,
     message: EncodedMessage,
     delivered: DeliveryCallback,
   ): void {
-    const own = withOwnBytes(message);
-    const takenAtMs = this.client.clock.monotonicMs();
-    const waiting: Waiting = {
+    const copy = copyMessage(message);
+    const acceptedAtMs = this.client.clock.monotonicMs();
+    const waiting: WaitingMessage = {
       partition,
-      sizeBytes: message.sizeBytes + WAITING_BYTES,
-      add: () => this.add(topic, partition, own, delivered, takenAtMs),
+      sizeBytes: message.sizeBytes + WAITING_OVERHEAD_BYTES,
+      add: () => this.add(topic, partition, copy, delivered, acceptedAtMs),
       ended: deferred(),
     };
     this.waiting.set(topic, (this.waiting.get(topic) ?? new Set()).add(waiting));
     this.changeBuffered(waiting.sizeBytes);
-    // Where the answer is news, the message is added together with the others that wait for it.
+    // A successful lookup adds this message to a batch, together with the other messages that wait
+    // for the same metadata.
     this.lookUp(topic, partition).catch((error) => {
       if (this.endWaiting(topic, waiting)) delivered(error, null);
     });
   }
 
-  /** Asks the managers for a partition until they answer, for as long as a delivery may take. */
+  /** Looks up a partition at the managers, and retries for up to `deliveryMs`. */
   private async lookUp(topic: string, partition: number | undefined): Promise<void> {
     const { clock } = this.client;
     const retry = new Retry(clock, clock.monotonicMs() + this.settings.deliveryMs);
-    const ending = await retry.run(async () => {
+    const result = await retry.run(async () => {
       await this.prepare(topic);
-      if (this.isKnown(topic, partition)) return;
-      // It may have been added lately.
-      const wanted = partition ?? 0;
-      await this.client.route(topic, wanted);
-      if (this.isKnown(topic, partition)) return;
-      throw noSuchPartition(topic, wanted, this.topics.get(topic)!.count);
-    }, ({ retryable }) => retryable ? ROUTE_PAUSE_MS : null);
-    if (ending.kind === "refused") throw ending.error;
-    if (ending.kind === "expired") throw gaveUp(ending.error!, false);
+      if (this.hasMetadata(topic, partition)) return;
+      // The partition may have been added recently.
+      const requested = partition ?? 0;
+      await this.client.route(topic, requested);
+      if (this.hasMetadata(topic, partition)) return;
+      throw noSuchPartition(topic, requested, this.topics.get(topic)!.count);
+    }, ({ retryable }) => retryable ? ROUTE_RETRY_DELAY_MS : null);
+    if (result.kind === "refused") throw result.error;
+    if (result.kind === "expired") throw retriesExhaustedError(result.error!, false);
   }
 
-  /** Ends the wait of a message; false where it has ended before. */
-  private endWaiting(topic: string, waiting: Waiting): boolean {
-    const ofTopic = this.waiting.get(topic);
-    if (!ofTopic?.delete(waiting)) return false;
-    if (ofTopic.size === 0) this.waiting.delete(topic);
+  /** Removes a waiting message. Returns false if it was already removed. */
+  private endWaiting(topic: string, waiting: WaitingMessage): boolean {
+    const topicMessages = this.waiting.get(topic);
+    if (!topicMessages?.delete(waiting)) return false;
+    if (topicMessages.size === 0) this.waiting.delete(topic);
     this.changeBuffered(-waiting.sizeBytes);
     waiting.ended.resolve();
     return true;
   }
 
-  /** Whether messages for the partition can be added; undefined: for any one. */
-  private isKnown(topic: string, partition: number | undefined): boolean {
-    const known = this.known(topic);
-    if (known === undefined || partition === undefined) return known !== undefined;
-    return partition < known.count && known.accumulators[partition] !== undefined;
+  /**
+   * Returns whether messages can be added for the partition, or for any partition if it is
+   * undefined.
+   */
+  private hasMetadata(topic: string, partition: number | undefined): boolean {
+    const topicState = this.topicState(topic);
+    if (topicState === undefined || partition === undefined) return topicState !== undefined;
+    return partition < topicState.count && topicState.accumulators[partition] !== undefined;
   }
 
-  /** A topic with the partitions that it has now; undefined before it is prepared. */
-  private known(topic: string): KnownTopic | undefined {
-    const known = this.topics.get(topic);
-    if (known === undefined) return undefined;
-    const count = this.client.partitionCount(topic) ?? known.accumulators.length;
-    if (count !== known.count) this.setCount(topic, known, count);
-    return known;
+  /**
+   * Returns a topic's state with its current partition count, or undefined if the topic is not
+   * prepared.
+   */
+  private topicState(topic: string): TopicState | undefined {
+    const topicState = this.topics.get(topic);
+    if (topicState === undefined) return undefined;
+    const count = this.client.partitionCount(topic) ?? topicState.accumulators.length;
+    if (count !== topicState.count) this.setCount(topic, topicState, count);
+    return topicState;
   }
 
-  /** A topic has so many partitions now: messages that waited for one of them come first there. */
-  private setCount(topic: string, known: KnownTopic, count: number): void {
-    const { accumulators } = known;
+  /**
+   * Updates a topic's partition count, and first adds the messages that were waiting for the new
+   * partitions.
+   */
+  private setCount(topic: string, topicState: TopicState, count: number): void {
+    const { accumulators } = topicState;
     while (accumulators.length < count) {
       accumulators.push(this.newAccumulator(topic, accumulators.length));
     }
-    known.count = count;
+    topicState.count = count;
     for (const waiting of [...this.waiting.get(topic) ?? []]) {
-      if (!this.isKnown(topic, waiting.partition)) continue;
+      if (!this.hasMetadata(topic, waiting.partition)) continue;
       waiting.add();
       this.endWaiting(topic, waiting);
     }
   }
 
-  /** Hands a message to its partition's accumulator. */
+  /** Passes a message to its partition's accumulator. */
   private add(
     topic: string,
     partition: number | undefined,
     message: EncodedMessage,
     delivered: DeliveryCallback,
-    takenAtMs: number | null = null,
+    acceptedAtMs: number | null = null,
   ): void {
-    const known = this.known(topic);
-    if (known === undefined) {
-      throw new TrilogError("invalid_argument", `Cannot send to ${topic}: it is not prepared`);
+    const topicState = this.topicState(topic);
+    if (topicState === undefined) {
+      throw new TrilogError(
+        "invalid_argument",
+        `Cannot send to ${topic}: the topic is not prepared. Call prepare() first`,
+      );
     }
-    const { accumulators, count } = known;
+    const { accumulators, count } = topicState;
     const chosen = partition ?? this.partitioner.choose(topic, count, message.key);
     const accumulator = accumulators[chosen];
     if (accumulator === undefined || chosen >= count) throw noSuchPartition(topic, chosen, count);
-    accumulator.add(message, delivered, takenAtMs);
+    accumulator.add(message, delivered, acceptedAtMs);
   }
 
-  /** Refuses what comes after {@link stop}. */
+  /** Throws if {@link stop} has been called. */
   private refuseWhenStopping(): void {
     if (!this.stopping) return;
     throw new TrilogError("shutting_down", "Cannot send message: the producer is stopping");
   }
 
-  /** What sends to one partition. */
+  /** Creates the accumulator for one partition. */
   private newAccumulator(topic: string, partition: number): PartitionAccumulator {
     return new PartitionAccumulator(this.client, topic, partition, this.settings, {
       buffered: (bytes) => this.changeBuffered(bytes),
@@ -264,13 +285,13 @@ export class Producer {
     }, this.pacing);
   }
 
-  /** Bytes were taken (above zero) or settled (below). */
+  /** Adjusts the count of buffered bytes by a positive or negative amount. */
   private changeBuffered(bytes: number): void {
     this.bufferedBytes += bytes;
     if (bytes < 0 && this.canSend) this.wakeCallers();
   }
 
-  /** Callers that wait for room check again. */
+  /** Wakes the callers that are waiting for buffer space. */
   private wakeCallers(): void {
     for (const wake of this.waitingCallers.splice(0)) wake();
   }

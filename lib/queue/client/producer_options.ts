@@ -1,4 +1,7 @@
-/** Options of a producer, and its answer for each message. */
+/**
+ * This module declares and validates the options of a producer, and defines the result of a
+ * delivery.
+ */
 
 import type { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -6,46 +9,57 @@ import { type Compression, compressions } from "../batch/compression.ts";
 import type { Acks } from "../protocol/mod.ts";
 import { choiceOption, durationOption, numberOption } from "./options.ts";
 
-/** How messages are sent; all have defaults. */
+/** The options of a producer. All are optional. */
 export interface ProducerOptions {
   /**
-   * How long a message may wait for others while a batch is under way, in milliseconds. With
-   * nothing under way a batch leaves at the end of the event loop's turn; with one batch under way,
-   * one that is a quarter full. It may wait ten times as long where the producer has four batches
-   * under way, and twenty times as long where it has 32 and its partitions take turns. Default 5.
+   * How long a message may wait to be batched with others while an earlier batch is in flight, in
+   * milliseconds. Defaults to 5.
+   *
+   * If nothing is in flight for the partition, a batch is sent at the end of the event-loop turn.
+   * If one batch is in flight, the next is sent as soon as it is a quarter full. The linger time is
+   * multiplied by 10 when the producer has four batches in flight, and by 20 when it has 32.
    */
   readonly lingerMs?: number;
   /**
-   * A batch leaves when it has this many bytes. While five are under way it grows on instead, to four
-   * times as many. Default 64 KiB.
+   * The size in bytes at which a batch is sent. While five batches are in flight for a partition,
+   * the next one may grow to four times this size. Defaults to 64 KiB.
    */
   readonly batchBytes?: number;
-  /** Of each batch as a whole. Default none. */
+  /** The compression that is applied to each batch. Defaults to `none`. */
   readonly compression?: Compression;
   /**
-   * `quorum` (default): acknowledged means durable on a majority of replicas, once and in order.
-   * `leader`: one broker has it; it may be lost or, where it had to be repeated, be there twice or
-   * behind later ones.
+   * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of
+   * replicas, exactly once and in order. With `leader`, only one broker has it, so it may be lost,
+   * and a retry may duplicate or reorder it.
    */
   readonly acks?: Acks;
-  /** Messages not acknowledged after this long fail, in milliseconds. Default two minutes. */
+  /**
+   * How long a message may remain unacknowledged before it fails, in milliseconds. Defaults to two
+   * minutes.
+   */
   readonly deliveryMs?: number;
-  /** Bytes taken and not acknowledged before `ready` makes callers wait. Default 32 MiB. */
+  /**
+   * The number of unacknowledged bytes at which `ready` starts to make callers wait. Defaults to 32
+   * MiB.
+   */
   readonly bufferBytes?: number;
 }
 
-/** Position of a delivered message. */
+/** The position of a delivered message. */
 export interface Delivered {
-  /** Number of its partition, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
-  /** `UNKNOWN_OFFSET` (-1) with `acks` `leader`. */
+  /** The offset of the message, or -1 (`UNKNOWN_OFFSET`) if `acks` is `leader`. */
   readonly offset: number;
 }
 
-/** Called once per message, in the order of the partition. */
+/**
+ * A callback that is called once per message. Within a partition, callbacks run in the order of the
+ * messages.
+ */
 export type DeliveryCallback = (error: TrilogError | null, delivered: Delivered | null) => void;
 
-/** The options with their defaults; throws `invalid_argument`. */
+/** Validates the options and applies defaults. Throws `invalid_argument` for an invalid option. */
 export function producerSettings(options: ProducerOptions): Required<ProducerOptions> {
   const batchBytes = numberOption("batchBytes", options.batchBytes ?? 64 * 1024, 1);
   return {

@@ -1,15 +1,22 @@
-/** Finds the public address that a broker has registered, for a client outside the cluster's network. */
+/**
+ * This module looks up the public address that a broker has registered, for clients outside the
+ * cluster's network.
+ */
 
 import type { PublicAddressLookup } from "../../consensus/net/mapped_client.ts";
-import { askMethod } from "../protocol/calls.ts";
+import { callMethod } from "../protocol/calls.ts";
 import { metadataMethod } from "../protocol/mod.ts";
 
-const LOOKUP_MS = 1_000;
+const LOOKUP_TIMEOUT_MS = 1_000;
 
-/** The manager of a `trilog server` has the address of its broker, so this finds it as well. */
+/**
+ * Returns the public address of the broker that has the given advertised address. This also works
+ * for the manager of a `trilog server`, because that manager has the same address as the server's
+ * broker.
+ */
 export const publicAddressOf: PublicAddressLookup = async (caller, via, advertised) => {
   const request = { topics: [], consistency: "stale" } as const;
-  const { brokers } = await askMethod(caller, via, metadataMethod, request, LOOKUP_MS);
+  const { brokers } = await callMethod(caller, via, metadataMethod, request, LOOKUP_TIMEOUT_MS);
   return brokers.find(({ address, publicAddress }) => address === advertised && publicAddress)
     ?.publicAddress ?? null;
 };

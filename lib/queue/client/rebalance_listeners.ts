@@ -1,70 +1,81 @@
-/** Calls a program's listeners to partitions that come and go, one call at a time. */
+/**
+ * This module calls an application's rebalance listeners (`onAssigned`, `onRevoked` and `onLost`),
+ * one at a time.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { resolvesWithin } from "../../base/retry.ts";
 import type { ConsumerOptions, PartitionListener, TopicPartition } from "./consumer_options.ts";
 
 export class RebalanceListeners {
-  /** Resolves when all calls so far have ended; null when none is under way. */
+  /** Resolves when all calls so far have finished. It is null if no call is pending. */
   private calls: Promise<void> | null = null;
-  private readonly lostPlaces: TopicPartition[] = [];
+  private readonly lostPartitions: TopicPartition[] = [];
 
   /**
-   * `onThrown`: takes what a listener throws. `longestMs`: what follows does not wait longer for a
-   * listener to partitions that go; else one that never resolves would end the consumer's work.
+   * `onThrown` receives the exceptions of listeners. `timeoutMs` limits the wait for `onRevoked`
+   * and `onLost`, so that a listener that never resolves cannot block the consumer.
    */
   constructor(
     private readonly listeners: Pick<ConsumerOptions, "onAssigned" | "onRevoked" | "onLost">,
     private readonly onThrown: (thrown: unknown) => void,
     private readonly clock: Clock,
-    private readonly longestMs: number,
+    private readonly timeoutMs: number,
   ) {}
 
-  /** Resolves when the program has heard of it; null where there is nothing to wait for. */
-  assigned(places: readonly TopicPartition[]): Promise<void> | null {
-    return this.call(this.listeners.onAssigned, places, Infinity);
+  /**
+   * Calls `onAssigned`. Returns a promise for its completion, or null if there is nothing to call.
+   */
+  assigned(partitions: readonly TopicPartition[]): Promise<void> | null {
+    return this.call(this.listeners.onAssigned, partitions, Infinity);
   }
 
-  /** The same for partitions that are to be given up. */
-  revoked(places: readonly TopicPartition[]): Promise<void> | null {
-    return this.call(this.listeners.onRevoked, places);
+  /**
+   * Calls `onRevoked`. Returns a promise for its completion, or null if there is nothing to call.
+   */
+  revoked(partitions: readonly TopicPartition[]): Promise<void> | null {
+    return this.call(this.listeners.onRevoked, partitions);
   }
 
-  /** The same at the end of the consumer; does not wait longer for earlier calls either. */
-  async revokedAtLast(places: readonly TopicPartition[]): Promise<void> {
-    const heard = this.revoked(places) ?? this.calls;
-    if (heard !== null) await resolvesWithin(this.clock, this.longestMs, heard);
+  /**
+   * Calls `onRevoked` when the consumer stops. The time limit includes the wait for earlier calls.
+   */
+  async revokeOnStop(partitions: readonly TopicPartition[]): Promise<void> {
+    const pending = this.revoked(partitions) ?? this.calls;
+    if (pending !== null) await resolvesWithin(this.clock, this.timeoutMs, pending);
   }
 
-  /** A partition is gone; those of one turn are reported together. */
+  /**
+   * Reports a lost partition. Partitions that are lost at the same time are reported in one call.
+   */
   lost({ topic, partition }: TopicPartition): void {
     if (this.listeners.onLost === undefined) return;
-    this.lostPlaces.push({ topic, partition });
-    if (this.lostPlaces.length > 1) return;
-    queueMicrotask(() => void this.call(this.listeners.onLost, this.lostPlaces.splice(0)));
+    this.lostPartitions.push({ topic, partition });
+    if (this.lostPartitions.length > 1) return;
+    queueMicrotask(() => void this.call(this.listeners.onLost, this.lostPartitions.splice(0)));
   }
 
   private call(
     listener: PartitionListener | undefined,
-    places: readonly TopicPartition[],
-    longestMs: number = this.longestMs,
+    partitions: readonly TopicPartition[],
+    timeoutMs: number = this.timeoutMs,
   ): Promise<void> | null {
-    if (listener === undefined || places.length === 0) return null;
-    const call: Promise<void> = this.callInTurn(listener, places, longestMs).then(() => {
+    if (listener === undefined || partitions.length === 0) return null;
+    const call: Promise<void> = this.callAfterPrevious(listener, partitions, timeoutMs).then(() => {
       if (this.calls === call) this.calls = null;
     });
     this.calls = call;
     return call;
   }
 
-  private async callInTurn(
+  private async callAfterPrevious(
     listener: PartitionListener,
-    places: readonly TopicPartition[],
-    longestMs: number,
+    partitions: readonly TopicPartition[],
+    timeoutMs: number,
   ): Promise<void> {
     await this.calls;
-    const run = async () => await listener(places);
+    const run = async () => await listener(partitions);
     const ended = run().catch(this.onThrown);
-    await (longestMs === Infinity ? ended : resolvesWithin(this.clock, longestMs, ended));
+    await (timeoutMs === Infinity ? ended : resolvesWithin(this.clock, timeoutMs, ended));
   }
 }

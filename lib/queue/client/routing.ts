@@ -1,12 +1,12 @@
 /**
- * PURE. The client's picture of the cluster: which broker to ask for a partition, and what to do
- * when it was the wrong one. `metadata_cache.ts` fetches the metadata; `client.ts` sends the
- * requests.
+ * PURE. This module holds the client's routing table. It determines which broker to ask for a
+ * partition, and what to do if that was the wrong one. `metadata_cache.ts` fetches the metadata,
+ * and `client.ts` sends the requests.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Random } from "../../base/prng.ts";
-import { type Advice, LeaderTracker } from "./leader_tracker.ts";
+import { LeaderTracker, type RetryDecision } from "./leader_tracker.ts";
 import type {
   ClusterMetadata,
   ManagerMetadata,
@@ -14,33 +14,36 @@ import type {
   TopicMetadata,
 } from "../protocol/metadata.ts";
 
-/** Where a request for a partition goes. */
+/** The destination of a request for a partition. */
 export interface Route {
-  readonly groupId: string;
+  readonly raftGroupId: string;
   readonly epoch: number;
   readonly address: string;
 }
 
-/** Pause before a route is asked for again that was not to be had, in milliseconds. */
-export const ROUTE_PAUSE_MS = 100;
+/** The delay before a failed route lookup is retried, in milliseconds. */
+export const ROUTE_RETRY_DELAY_MS = 100;
 
-/** The refusal of a partition that a topic does not have; `count`: how many it has. */
+/**
+ * Returns the error for a partition that does not exist. `count` is the topic's number of
+ * partitions.
+ */
 export function noSuchPartition(topic: string, partition: number, count: number): TrilogError {
-  const state = count === 1 ? "its only partition is 0" : `its partitions are 0 to ${count - 1}`;
-  const text = `Cannot use partition ${partition} of ${topic}: ${state}`;
+  const reason = count === 1 ? "its only partition is 0" : `its partitions are 0 to ${count - 1}`;
+  const text = `Cannot use partition ${partition} of ${topic}: ${reason}`;
   return new TrilogError("no_such_partition", text);
 }
 
-/** The managers with the leading one first. */
-export function leadingFirst(managers: readonly ManagerMetadata[]): readonly ManagerMetadata[] {
+/** Returns the managers, sorted with the leader first. */
+export function leaderFirst(managers: readonly ManagerMetadata[]): readonly ManagerMetadata[] {
   return [...managers].sort((left, right) => Number(right.leader) - Number(left.leader));
 }
 
 interface TrackedPartition {
-  /** `TOPIC/PARTITION`. */
+  /** The name of the partition, as `TOPIC/PARTITION`. */
   readonly label: string;
   readonly tracker: LeaderTracker;
-  /** Term of the newest leader that the metadata named. */
+  /** The Raft term of the most recent known leader. */
   term: number;
 }
 
@@ -52,24 +55,26 @@ export class Routing {
 
   constructor(private readonly random: Random) {}
 
-  /** Version of the metadata, 0 before the first. */
+  /** The version of the metadata, or 0 before any has been received. */
   get version(): number {
     return this.metadata?.version ?? 0;
   }
 
-  /** The cluster that the metadata are of; null before the first. */
+  /** The id of the cluster, or null before any metadata has been received. */
   get clusterId(): string | null {
     return this.metadata?.clusterId ?? null;
   }
 
-  /** All managers, the leading one first; empty before the first metadata. */
+  /**
+   * All managers, with the leader first. The list is empty before any metadata has been received.
+   */
   get managers(): readonly ManagerMetadata[] {
-    return leadingFirst(this.metadata?.managers ?? []);
+    return leaderFirst(this.metadata?.managers ?? []);
   }
 
   /**
-   * Takes in metadata of `topics`, or of all. Older versions are passed over, since a stale manager
-   * may answer after a fresh one. Returns whether it was taken.
+   * Applies metadata for `topics`, or for all topics. Ignores an older version, because a stale
+   * manager may respond after an up-to-date one. Returns whether the metadata was applied.
    */
   update(metadata: ClusterMetadata, topics: readonly string[] | null = null): boolean {
     if (metadata.version < this.version) return false;
@@ -85,66 +90,78 @@ export class Routing {
       for (const partition of topic.partitions) this.updatePartition(topic.name, partition, dead);
     }
     const partitions = [...this.topics.values()].flatMap(({ partitions }) => partitions);
-    const known = new Set(partitions.map(({ groupId }) => groupId));
-    for (const groupId of this.partitions.keys()) {
-      if (!known.has(groupId)) this.partitions.delete(groupId);
+    const existing = new Set(partitions.map(({ raftGroupId }) => raftGroupId));
+    for (const raftGroupId of this.partitions.keys()) {
+      if (!existing.has(raftGroupId)) this.partitions.delete(raftGroupId);
     }
     return true;
   }
 
-  /** Undefined for a topic that does not exist, or that appeared after the last update. */
+  /** Returns a topic's metadata, or undefined if the topic did not exist at the last update. */
   topic(name: string): TopicMetadata | undefined {
     return this.topics.get(name);
   }
 
-  /** The broker to ask for a partition; null where it is not known (or none of its brokers is). */
+  /**
+   * Returns the route to a partition, or null if the partition or all of its brokers are unknown.
+   */
   route(topic: string, partition: number): Route | null {
-    const found = this.topics.get(topic)?.partitions[partition];
-    const tracked = found && this.partitions.get(found.groupId);
-    if (found === undefined || tracked === undefined) return null;
-    return { groupId: found.groupId, epoch: found.epoch, address: tracked.tracker.current };
+    const partitionMetadata = this.topics.get(topic)?.partitions[partition];
+    const tracked = partitionMetadata && this.partitions.get(partitionMetadata.raftGroupId);
+    if (partitionMetadata === undefined || tracked === undefined) return null;
+    return {
+      raftGroupId: partitionMetadata.raftGroupId,
+      epoch: partitionMetadata.epoch,
+      address: tracked.tracker.current,
+    };
   }
 
-  /** Whether a partition with this group can be asked for. */
-  has(groupId: string): boolean {
-    return this.partitions.has(groupId);
+  /** Returns whether there is a route to the partition with this Raft group id. */
+  has(raftGroupId: string): boolean {
+    return this.partitions.has(raftGroupId);
   }
 
-  /** `TOPIC/PARTITION` of a group, for people. */
-  labelOf(groupId: string): string {
-    return this.partitions.get(groupId)?.label ?? groupId;
+  /** Returns `TOPIC/PARTITION` for a Raft group id, for use in messages. */
+  labelOf(raftGroupId: string): string {
+    return this.partitions.get(raftGroupId)?.label ?? raftGroupId;
   }
 
-  /** Addresses of the other brokers with a replica of a partition. */
-  othersOf({ groupId, address }: Route): readonly string[] {
-    const tracked = this.partitions.get(groupId);
+  /** Returns the addresses of the other brokers that have a replica of the partition. */
+  otherReplicaAddresses({ raftGroupId, address }: Route): readonly string[] {
+    const tracked = this.partitions.get(raftGroupId);
     return tracked?.tracker.candidates.filter((candidate) => candidate !== address) ?? [];
   }
 
-  /** A replica names a leader; returns false where that is old news. */
-  moved(groupId: string, address: string, term: number): boolean {
-    const tracked = this.partitions.get(groupId);
+  /**
+   * Records the leader that a replica has reported. Returns false if a later term is already known.
+   */
+  recordLeader(raftGroupId: string, address: string, term: number): boolean {
+    const tracked = this.partitions.get(raftGroupId);
     if (tracked === undefined || term < tracked.term) return false;
     if (tracked.tracker.current !== address) tracked.tracker.succeeded(address);
     tracked.term = term;
     return true;
   }
 
-  /** The broker's name, for people. */
+  /** Returns the name of the broker at an address, for use in messages. */
   brokerAt(address: string): string | undefined {
     return this.metadata?.brokers.find((broker) => broker.address === address)?.id;
   }
 
-  /** The route led to an answer: that broker leads. */
+  /** Records that a request succeeded, which confirms its broker as the leader. */
   succeeded(route: Route): void {
-    this.partitions.get(route.groupId)?.tracker.succeeded(route.address);
+    this.partitions.get(route.raftGroupId)?.tracker.succeeded(route.address);
   }
 
-  /** What to do about a failed request; ask `route` again before the retry. */
-  failed(route: Route, error: TrilogError): Advice {
-    const tracked = this.partitions.get(route.groupId);
+  /**
+   * Records a failed request and returns whether and when to retry. Call `route` again before the
+   * retry.
+   */
+  failed(route: Route, error: TrilogError): RetryDecision {
+    const tracked = this.partitions.get(route.raftGroupId);
     if (tracked !== undefined) return tracked.tracker.failed(route.address, error);
-    // The partition is gone from the metadata: the caller finds out by asking for a route.
+    // The partition is no longer in the metadata. The caller will find that out when it asks for a
+    // route.
     return error.retryable ? { kind: "retry", delayMs: 0, refresh: true } : { kind: "give_up" };
   }
 
@@ -155,24 +172,27 @@ export class Routing {
   ): void {
     const candidates = this.candidates(partition, dead);
     if (candidates.length === 0) {
-      this.partitions.delete(partition.groupId);
+      this.partitions.delete(partition.raftGroupId);
       return;
     }
-    const tracked = this.partitions.get(partition.groupId);
+    const tracked = this.partitions.get(partition.raftGroupId);
     if (tracked === undefined) {
       const tracker = new LeaderTracker(candidates, this.random);
       const label = `${topic}/${partition.partition}`;
-      this.partitions.set(partition.groupId, { label, tracker, term: partition.leaderTerm });
+      this.partitions.set(partition.raftGroupId, { label, tracker, term: partition.leaderTerm });
       return;
     }
-    // What a broker answered is fresher than metadata, unless that names a later term's leader.
+    // The leader that the tracker learned from brokers' responses is more recent than the metadata,
+    // so it is replaced only if the metadata names the leader of a later term.
     const leader = partition.leader === null ? undefined : this.addresses.get(partition.leader);
-    const news = partition.leaderTerm > tracked.term;
-    tracked.tracker.update(candidates, news ? leader ?? null : null);
+    const isNewerTerm = partition.leaderTerm > tracked.term;
+    tracked.tracker.update(candidates, isNewerTerm ? leader ?? null : null);
     tracked.term = partition.leaderTerm;
   }
 
-  /** Addresses of a partition's brokers: its leader first, the dead ones last. */
+  /**
+   * Returns the addresses of a partition's brokers, with the leader first and dead brokers last.
+   */
   private candidates(partition: PartitionMetadata, dead: ReadonlySet<string>): string[] {
     const rank = (id: string) => Number(dead.has(id)) * 2 + Number(id !== partition.leader);
     const ids = new Set([...partition.replicas, ...(partition.leader ? [partition.leader] : [])]);

@@ -1,36 +1,37 @@
 /**
- * Messages for any partitions, and what a consumer has handed out, that count together or not at all.
- * Nothing is sent before a batch is full or the program is done: most transactions take one question to
- * the coordinator, one request for each partition, and the coordinator's decision.
+ * This module implements one transaction, which commits messages for any partitions and a
+ * consumer's offsets atomically. Nothing is sent until a batch is full or the application has
+ * finished. Most transactions therefore need one request to register their participants, one
+ * request per partition, and one request to commit.
  *
- * Every request leaves through `request`, which sends nothing once the transaction is aborted: a later
- * transaction may have the same producer epoch, and would commit what this one sent late.
+ * All requests go through `request`, which sends nothing after an abort. A later transaction may
+ * have the same producer epoch, and would otherwise commit messages that this one sent late.
  */
 
 import { errorFromWire, toTrilogError, TrilogError, type WireError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import type { Compression } from "../batch/compression.ts";
 import {
-  HOMES_TOPIC,
-  keepOffsetsMethod,
+  addParticipantsMethod,
+  COORDINATOR_TOPIC,
   type Method,
   produceMethod,
   type ProducerIdentity,
-  takePartMethod,
   type TransactionalOffset,
+  transactionOffsetsMethod,
 } from "../protocol/mod.ts";
 import type { PartitionPin, PartitionRequest, TransactionAccess } from "./access.ts";
-import { homeOf } from "./homes.ts";
+import { coordinatorPartitionOf } from "./coordinators.ts";
 import {
+  copyMessage,
   type EncodedMessage,
   encodeMessage,
   type OutgoingMessage,
-  withOwnBytes,
 } from "./outgoing.ts";
 import type { Partitioner } from "./partitioner.ts";
 
-/** What a transaction needs of those who coordinate it. */
+/** The parts of its producer that a transaction uses. */
 export interface TransactionOwner {
   readonly client: TransactionAccess;
   readonly partitioner: Partitioner;
@@ -39,48 +40,52 @@ export interface TransactionOwner {
   readonly compression: Compression;
 }
 
-/** Offsets of a consumer group. */
+/** The offsets to commit for a consumer group. */
 export interface GroupOffsets {
   readonly group: string;
   readonly offsets: readonly TransactionalOffset[];
 }
 
-const BATCH_BYTES = 64 * 1024;
-/** Each request is repeated for so long. */
-const REQUEST_MS = 30_000;
+const MAX_BATCH_BYTES = 64 * 1024;
+/** How long each request is retried. */
+const REQUEST_TIMEOUT_MS = 30_000;
 
-interface Outlet {
+interface PartitionOutput {
   readonly topic: string;
   readonly partition: number;
   readonly pin: PartitionPin;
   builder: BatchBuilder;
-  /** Sequence number of the next batch. */
+  /** The sequence number of the next batch. */
   sequence: number;
-  /** The coordinator knows that it takes part. */
-  takesPart: boolean;
-  /** The batch that is under way. */
+  /** Whether the partition is registered with the coordinator as a participant. */
+  isRegistered: boolean;
+  /** The batch in flight. */
   sending: Promise<void>;
 }
 
-/** One transaction; `client.transaction` makes it, and ends it when its function has resolved. */
+/**
+ * An open transaction. `client.transaction` creates it, and commits it when the function that you
+ * passed has resolved.
+ */
 export interface Transaction {
   /**
-   * Adds a message, which readers see when the transaction is committed. Resolves when there is room for
-   * the next one. A message that cannot be sent fails the whole transaction, whether or not the call is
-   * awaited. An invalid message is not added: the call throws at once.
+   * Adds a message, which becomes visible to readers when the transaction commits. Resolves when
+   * there is buffer space for the next message. If a message cannot be sent, the whole transaction
+   * fails, whether or not you await the call. An invalid message is not added, and the call throws
+   * immediately.
    */
   produce(topic: string, message: OutgoingMessage): Promise<void>;
 }
 
 export class OpenTransaction implements Transaction {
-  private readonly outlets = new Map<string, Outlet>();
-  /** All that was produced up to now, in this order. */
+  private readonly outputs = new Map<string, PartitionOutput>();
+  /** Resolves when all messages so far have been added to batches, in order. */
   private produced: Promise<void> = Promise.resolve();
-  /** It takes no more messages. */
-  private isOver = false;
+  /** Whether the transaction has stopped accepting messages. */
+  private isClosed = false;
   private readonly aborted = new AbortController();
   private readonly inFlight = new Set<Promise<unknown>>();
-  /** Whether a request was sent, so that the coordinator may know of the transaction. */
+  /** Whether any request was sent, in which case the coordinator may know of the transaction. */
   hasBegun = false;
 
   constructor(
@@ -89,91 +94,108 @@ export class OpenTransaction implements Transaction {
   ) {}
 
   produce(topic: string, message: OutgoingMessage): Promise<void> {
-    if (this.isOver) {
-      const state = "its function has ended; await what it produces";
-      throw new TrilogError("invalid_argument", `Cannot add to transaction: ${state}`);
+    if (this.isClosed) {
+      const reason =
+        "the transaction's function has already returned. Await each produce() in that function";
+      throw new TrilogError("invalid_argument", `Cannot add to transaction: ${reason}`);
     }
-    const encoded = withOwnBytes(encodeMessage(message));
+    const encoded = copyMessage(encodeMessage(message));
     const { partition } = message;
     this.produced = this.produced.then(() => this.add(topic, partition, encoded))
       .catch((thrown) => {
-        // After an abort nobody may be left to handle a rejection, which would end the process.
+        // After an abort, a rejection may have no handler, and an unhandled rejection would
+        // terminate the process.
         if (!this.aborted.signal.aborted) throw thrown;
       });
     this.produced.catch(() => {});
     return this.produced;
   }
 
-  /** Sends all that is left, and offsets that are to count with it; then it can be committed. */
-  async finish(ofGroup: GroupOffsets | null): Promise<void> {
-    this.isOver = true;
+  /**
+   * Sends the remaining messages and the consumer's offsets. The transaction can be committed
+   * afterwards.
+   */
+  async finish(groupOffsets: GroupOffsets | null): Promise<void> {
+    this.isClosed = true;
     await this.produced;
-    const outlets = [...this.outlets.values()];
-    await this.takePart(outlets, ofGroup === null ? [] : [ofGroup.group]);
-    const work = outlets.map((outlet) => this.send(outlet).then(() => outlet.sending));
-    if (ofGroup !== null) work.push(this.keep(ofGroup));
-    await Promise.all(work);
+    const outputs = [...this.outputs.values()];
+    await this.addParticipants(outputs, groupOffsets === null ? [] : [groupOffsets.group]);
+    const pendingSends = outputs.map((output) => this.send(output).then(() => output.sending));
+    if (groupOffsets !== null) pendingSends.push(this.sendOffsets(groupOffsets));
+    await Promise.all(pendingSends);
   }
 
   /** Drops the messages that were not sent, and resolves when no request is in flight. */
   async abort(): Promise<void> {
-    this.isOver = true;
+    this.isClosed = true;
     this.aborted.abort();
     await Promise.allSettled(this.inFlight);
   }
 
-  /** Puts a message into its partition's batch; a full one is sent before. */
+  /** Adds a message to its partition's batch, and first sends that batch if it is full. */
   private async add(
     topic: string,
-    wanted: number | undefined,
+    requestedPartition: number | undefined,
     message: EncodedMessage,
   ): Promise<void> {
     if (this.aborted.signal.aborted) return;
     const { client, partitioner } = this.owner;
     const { partitions } = await client.topic(topic);
-    const partition = wanted ?? partitioner.choose(topic, partitions.length, message.key);
-    const outlet = this.outletOf(topic, partition);
-    const { builder } = outlet;
+    const partition = requestedPartition ??
+      partitioner.choose(topic, partitions.length, message.key);
+    const output = this.outputFor(topic, partition);
+    const { builder } = output;
     const isFull = builder.count > 0 &&
-      (builder.sizeBytes >= BATCH_BYTES || !builder.hasRoomFor(message.sizeBytes));
+      (builder.sizeBytes >= MAX_BATCH_BYTES || !builder.hasCapacityFor(message.sizeBytes));
     if (isFull) {
-      await this.takePart([outlet], []);
-      await this.send(outlet);
+      await this.addParticipants([output], []);
+      await this.send(output);
     }
     const timestampMs = message.timestampMs ?? client.clock.wallMs();
-    outlet.builder.add(message.key, message.value, timestampMs, message.headers);
+    output.builder.add(message.key, message.value, timestampMs, message.headers);
   }
 
-  /** What goes to a partition. */
-  private outletOf(topic: string, partition: number): Outlet {
+  /** Returns the send state of a partition, and creates it if necessary. */
+  private outputFor(topic: string, partition: number): PartitionOutput {
     const key = `${topic}/${partition}`;
-    const outlet = this.outlets.get(key) ?? {
+    const output = this.outputs.get(key) ?? {
       topic,
       partition,
-      pin: { groupId: null },
+      pin: { raftGroupId: null },
       builder: new BatchBuilder(),
       sequence: 0,
-      takesPart: false,
+      isRegistered: false,
       sending: Promise.resolve(),
     };
-    this.outlets.set(key, outlet);
-    return outlet;
+    this.outputs.set(key, output);
+    return output;
   }
 
-  /** Has the coordinator know of these, where it does not yet. */
-  private async takePart(outlets: readonly Outlet[], groups: readonly string[]): Promise<void> {
-    const added = outlets.filter(({ takesPart }) => !takesPart);
+  /** Registers the partitions and groups that the coordinator does not know yet as participants. */
+  private async addParticipants(
+    outputs: readonly PartitionOutput[],
+    groups: readonly string[],
+  ): Promise<void> {
+    const added = outputs.filter(({ isRegistered }) => !isRegistered);
     if (added.length === 0 && groups.length === 0) return;
     const partitions = added.map(({ topic, partition }) => ({ topic, partition }));
     const { id } = this.owner;
     const request = { asker: null, id, ...this.producer, partitions, groups };
-    await this.request(HOMES_TOPIC, homeOf(id), takePartMethod, request);
-    for (const outlet of added) outlet.takesPart = true;
+    await this.request(
+      COORDINATOR_TOPIC,
+      coordinatorPartitionOf(id),
+      addParticipantsMethod,
+      request,
+    );
+    for (const output of added) output.isRegistered = true;
   }
 
-  /** Sends what a partition has, behind the batch before: resolves when that one is stored. */
-  private async send(outlet: Outlet): Promise<void> {
-    const { builder, sequence, topic, partition, pin } = outlet;
+  /**
+   * Sends a partition's open batch. Resolves when the previous batch is stored and this one is in
+   * flight.
+   */
+  private async send(output: PartitionOutput): Promise<void> {
+    const { builder, sequence, topic, partition, pin } = output;
     if (builder.count === 0) return;
     const { compression } = this.owner;
     const batch = builder.finish({
@@ -182,52 +204,63 @@ export class OpenTransaction implements Transaction {
       isTransactional: true,
       compression,
     });
-    outlet.builder = new BatchBuilder();
-    outlet.sequence += builder.count;
-    await outlet.sending;
+    output.builder = new BatchBuilder();
+    output.sequence += builder.count;
+    await output.sending;
     const request = { batch, acks: "quorum" as const };
-    outlet.sending = this.request(topic, partition, produceMethod, request, pin).then(() => {});
-    outlet.sending.catch(() => {});
+    output.sending = this.request(topic, partition, produceMethod, request, pin).then(() => {});
+    output.sending.catch(() => {});
   }
 
-  /** Has the group's home keep offsets until the transaction has ended. */
-  private async keep({ group, offsets }: GroupOffsets): Promise<void> {
+  /** Sends offsets to the group's coordinator, which holds them until the transaction ends. */
+  private async sendOffsets({ group, offsets }: GroupOffsets): Promise<void> {
     const request = { asker: null, ...this.producer, group, offsets };
-    const answer = await this.request(HOMES_TOPIC, homeOf(group), keepOffsetsMethod, request);
-    const refusal = answer.errors.find((wire) => wire !== null);
+    const response = await this.request(
+      COORDINATOR_TOPIC,
+      coordinatorPartitionOf(group),
+      transactionOffsetsMethod,
+      request,
+    );
+    const refusal = response.errors.find((wire) => wire !== null);
     if (refusal !== undefined) throw errorFromWire(refusal as unknown as WireError);
   }
 
-  private async request<Request extends PartitionRequest, Answer>(
+  private async request<Request extends PartitionRequest, Result>(
     topic: string,
     partition: number,
-    method: Method<Request, Answer>,
+    method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     pin?: PartitionPin,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const { signal } = this.aborted;
     signal.throwIfAborted();
     this.hasBegun = true;
-    const bounds = { deadlineMs: REQUEST_MS, signal, pin };
-    const answer = this.owner.client.partitionRequest(topic, partition, method, request, bounds);
-    this.inFlight.add(answer);
+    const requestOptions = { deadlineMs: REQUEST_TIMEOUT_MS, signal, pin };
+    const response = this.owner.client.partitionRequest(
+      topic,
+      partition,
+      method,
+      request,
+      requestOptions,
+    );
+    this.inFlight.add(response);
     try {
-      return await answer;
+      return await response;
     } catch (thrown) {
-      throw beforeCommit(thrown);
+      throw errorBeforeCommit(thrown);
     } finally {
-      this.inFlight.delete(answer);
+      this.inFlight.delete(response);
     }
   }
 }
 
 /**
- * The error for a request that failed before the commit. Whatever became of that request, the transaction
- * is not committed, so the program must not be told that the outcome is unknown.
+ * Returns the error for a request that failed before the commit. The transaction is not committed,
+ * whatever happened to that request, so the application must not get `outcome_unknown`.
  */
-export function beforeCommit(thrown: unknown): unknown {
+export function errorBeforeCommit(thrown: unknown): unknown {
   const error = toTrilogError(thrown);
   if (error.code !== "outcome_unknown") return thrown;
-  const message = `Cannot complete transaction: ${stateOf(error)}; nothing was committed`;
+  const message = `Cannot complete transaction: ${errorReason(error)}; nothing was committed`;
   return new TrilogError("unavailable", message, { cause: error });
 }

@@ -1,23 +1,24 @@
 /**
- * The producer of one transactional id. It runs one transaction at a time, and gets a new epoch with the end
- * of each, so that every server refuses a late request of an earlier one.
+ * This module implements the producer of one transactional id. It runs one transaction at a time,
+ * and gets a new epoch at the end of each, so that servers refuse delayed requests of earlier ones.
  *
  * | state                | event                                     | next       |
  * | -------------------- | ----------------------------------------- | ---------- |
  * | new                  | begin succeeds                            | ready      |
- * | ready                | a call                                    | open       |
- * | open                 | the function resolves, and all is stored  | committing |
+ * | ready                | a new transaction                         | open       |
+ * | open                 | the function resolves; all data is stored | committing |
  * | open                 | anything fails                            | aborting   |
- * | committing, aborting | answered, or nothing was sent             | ready      |
+ * | committing, aborting | a response, or nothing was sent           | ready      |
  * | committing, aborting | any error                                 | stale      |
  * | stale                | begin, naming the last identity, succeeds | ready      |
  * | stale                | that begin is fenced                      | fenced     |
  *
- * `fenced` is final. The identity is never forgotten, because a begin without one fences whoever has the id.
+ * `fencedError` is final. The identity is never discarded, because a `begin` without one would fence
+ * the current owner of the id.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { stateOf } from "../../base/failures.ts";
+import { errorReason } from "../../base/failures.ts";
 import type { Compression } from "../batch/compression.ts";
 import {
   beginProducerMethod,
@@ -26,12 +27,12 @@ import {
 } from "../protocol/mod.ts";
 import type { TransactionAccess } from "./access.ts";
 import type { ConsumerProgress } from "./consumer_progress.ts";
-import { askHome, homeOf } from "./homes.ts";
+import { callCoordinatorPartition, coordinatorPartitionOf } from "./coordinators.ts";
 import type { Partitioner } from "./partitioner.ts";
-import { beforeCommit, OpenTransaction, type Transaction } from "./transaction.ts";
+import { errorBeforeCommit, OpenTransaction, type Transaction } from "./transaction.ts";
 
 export interface TransactionSettings {
-  /** Null: the transaction has no consumer. */
+  /** The progress of the transaction's consumer, or null if it has none. */
   readonly progress: ConsumerProgress | null;
   readonly timeoutMs: number;
   readonly compression: Compression;
@@ -39,20 +40,23 @@ export interface TransactionSettings {
 
 type State = "new" | "ready" | "open" | "committing" | "aborting" | "stale" | "fenced";
 
-/** A request to the coordinator is retried for this long. */
-const COORDINATOR_MS = 30_000;
+/** How long a request to the coordinator is retried. */
+const COORDINATOR_TIMEOUT_MS = 30_000;
 
 export class TransactionalProducer {
   private state: State = "new";
   private id: string;
-  /** The last identity that the coordinator gave; null in the state `new`. */
+  /** The last producer id and epoch that the coordinator assigned, or null in the state `new`. */
   private identity: ProducerIdentity | null = null;
   /** The transaction timeout that the coordinator has stored for the id. */
   private timeoutMs = 0;
-  /** Resolves when the last transaction that was asked for has ended. */
-  private last: Promise<unknown> = Promise.resolve();
+  /** Resolves when the most recently queued transaction has ended. */
+  private lastTransaction: Promise<unknown> = Promise.resolve();
 
-  /** `name` is the id that the program chose; with null the producer takes a random one. */
+  /**
+   * `name` is the transactional id that the application chose. If it is null, the producer uses a
+   * random id.
+   */
   constructor(
     private readonly client: TransactionAccess,
     private readonly partitioner: Partitioner,
@@ -65,8 +69,8 @@ export class TransactionalProducer {
     work: (transaction: Transaction) => Promise<T>,
     settings: TransactionSettings,
   ): Promise<T> {
-    const result = this.last.then(() => this.runOne(work, settings));
-    this.last = result.catch(() => {});
+    const result = this.lastTransaction.then(() => this.runOne(work, settings));
+    this.lastTransaction = result.catch(() => {});
     return result;
   }
 
@@ -74,7 +78,7 @@ export class TransactionalProducer {
     work: (transaction: Transaction) => Promise<T>,
     { progress, timeoutMs, compression }: TransactionSettings,
   ): Promise<T> {
-    if (this.state === "fenced") throw fenced(this.id);
+    if (this.state === "fenced") throw fencedError(this.id);
     if (this.state !== "ready" || this.timeoutMs !== timeoutMs) await this.begin(timeoutMs);
     const { client, partitioner, id, identity } = this;
     const transaction = new OpenTransaction({ client, partitioner, id, compression }, identity!);
@@ -102,27 +106,37 @@ export class TransactionalProducer {
     return result;
   }
 
-  /** Gets an epoch in which nothing was sent. The coordinator aborts what the id has open. */
+  /** Obtains a new producer epoch. The coordinator aborts any open transaction of the id. */
   private async begin(timeoutMs: number): Promise<void> {
-    const { client, id, identity: former } = this;
-    // An attempt that is not answered may end the present epoch.
-    if (former !== null) this.state = "stale";
-    const request = { asker: null, id, timeoutMs, former };
-    const bounds = { deadlineMs: COORDINATOR_MS };
+    const { client, id, identity: previous } = this;
+    // An attempt may end the current epoch even if its response is lost.
+    if (previous !== null) this.state = "stale";
+    const request = { asker: null, id, timeoutMs, former: previous };
+    const requestOptions = { deadlineMs: COORDINATOR_TIMEOUT_MS };
     try {
-      this.identity = await askHome(client, homeOf(id), beginProducerMethod, request, bounds);
+      this.identity = await callCoordinatorPartition(
+        client,
+        coordinatorPartitionOf(id),
+        beginProducerMethod,
+        request,
+        requestOptions,
+      );
     } catch (thrown) {
-      const isFenced = former !== null && toTrilogError(thrown).code === "producer_fenced";
-      if (!isFenced) throw beforeCommit(thrown);
+      const isFenced = previous !== null && toTrilogError(thrown).code === "producer_fenced";
+      if (!isFenced) throw errorBeforeCommit(thrown);
       if (this.name === null) return await this.beginWithNewId(timeoutMs);
       this.state = "fenced";
-      throw fenced(id);
+      throw fencedError(id);
     }
     this.timeoutMs = timeoutMs;
     this.state = "ready";
   }
 
-  /** A random id has no successor: a late copy of its own first begin, or a recovery, has fenced it. */
+  /**
+   * Starts over with a new random id after the old id was fenced. This is safe because no other
+   * process can have taken over a random id. The cause must have been a delayed duplicate of this
+   * producer's first request, or an unclean recovery.
+   */
   private beginWithNewId(timeoutMs: number): Promise<void> {
     this.id = this.client.newRequestId();
     this.identity = null;
@@ -134,11 +148,18 @@ export class TransactionalProducer {
   private async end({ hasBegun }: OpenTransaction, commit: boolean): Promise<void> {
     const { client, id, identity } = this;
     const request = { asker: null, id, ...identity!, commit, renew: true };
-    // Once a successor has the id, the coordinator no longer recognises a retry.
-    const bounds = { deadlineMs: COORDINATOR_MS, mayRefuseRetry: true };
+    // Once another process has taken over the id, the coordinator refuses a retry even if the first
+    // attempt succeeded.
+    const requestOptions = { deadlineMs: COORDINATOR_TIMEOUT_MS, mayRefuseRetry: true };
     try {
       if (hasBegun) {
-        this.identity = await askHome(client, homeOf(id), endTransactionMethod, request, bounds);
+        this.identity = await callCoordinatorPartition(
+          client,
+          coordinatorPartitionOf(id),
+          endTransactionMethod,
+          request,
+          requestOptions,
+        );
       }
       this.state = "ready";
     } catch (thrown) {
@@ -150,17 +171,18 @@ export class TransactionalProducer {
 
 function commitFailure(cause: TrilogError): TrilogError {
   if (cause.outcomeUnknown) {
-    const reason = `its coordinator's answer is missing (${stateOf(cause)})`;
+    const reason = `the coordinator did not respond (${errorReason(cause)})`;
     const message = `Cannot tell whether the transaction was committed: ${reason}`;
     return new TrilogError("outcome_unknown", message, { cause });
   }
   if (cause.code !== "producer_fenced") return cause;
-  const reason = "it took too long, or another program has taken its id";
+  const reason = "the transaction took too long, or another program has taken the transactional id";
   return new TrilogError("producer_fenced", `Cannot commit transaction: ${reason}`, { cause });
 }
 
-function fenced(id: string): TrilogError {
-  const reason = "another process has taken the id; stop this one, or connect a new client to " +
+function fencedError(id: string): TrilogError {
+  const reason =
+    "another process has taken the id; stop this process, or connect a new client to " +
     "take the id back";
   return new TrilogError("producer_fenced", `Cannot begin a transaction as ${id}: ${reason}`);
 }

@@ -1,6 +1,7 @@
 /**
- * `client.transaction`: chooses the transactional id for each call, and connects the transaction with its
- * consumer. `transactional_producer.ts` has the states of an id.
+ * This module implements `client.transaction`. It chooses the transactional id for each call and
+ * connects the transaction to its consumer. `transactional_producer.ts` describes the states of an
+ * id.
  */
 
 import { type Compression, compressions } from "../batch/compression.ts";
@@ -12,34 +13,46 @@ import { Partitioner } from "./partitioner.ts";
 import type { Transaction } from "./transaction.ts";
 import { TransactionalProducer, type TransactionSettings } from "./transactional_producer.ts";
 
-/** How a transaction is made; all have defaults. */
+/** The options of a transaction. All are optional. */
 export interface TransactionOptions {
   /**
-   * Its messages are what the transaction was made of: what it has handed out is done when the transaction
-   * is committed, and handed out again when it is not. Needs `autoCommit: false`. A consumer
-   * takes part in one transaction at a time.
+   * The consumer that supplies the transaction's input. The messages that it has delivered are
+   * committed with the transaction, and are redelivered if the transaction aborts. The consumer
+   * must have `autoCommit: false`, and can be used by only one transaction at a time.
    */
   readonly consumer?: Consumer;
   /**
-   * A name of this program's own, which is the same after a restart: what an earlier process has left open
-   * is aborted at once, and that process can write no more. Without one it is aborted after `timeoutMs`.
+   * The transactional id, which is unique to this application instance and stays the same across
+   * restarts. When a new process uses the id, the previous process is fenced and its open
+   * transaction is aborted immediately. Without an id, such a transaction is aborted only after
+   * `timeoutMs`.
    */
   readonly id?: string;
-  /** A transaction that takes longer is aborted, in milliseconds. Up to 900,000; default 30,000. */
+  /**
+   * The time after which an unfinished transaction is aborted, in milliseconds. The maximum is
+   * 900,000, and the default is 30,000.
+   */
   readonly timeoutMs?: number;
-  /** Of each batch as a whole. Default none. */
+  /** The compression that is applied to each batch. Defaults to `none`. */
   readonly compression?: Compression;
 }
 
-/** The next transaction of an id waits until all know the end of the last one: others go first. */
-const LEAST_IDLE = 3;
+/**
+ * A producer with a random id is reused only if at least this many are idle. A producer's next
+ * transaction must wait until all participants have received the outcome of its previous one, and
+ * rotating among producers avoids that wait.
+ */
+const MIN_IDLE_PRODUCERS = 3;
 
 export class Transactions {
   private readonly partitioner: Partitioner;
-  /** By the names that programs have given. An entry is never removed: it may be fenced. */
-  private readonly named = new Map<string, TransactionalProducer>();
-  /** Others that write nothing just now, the one that has rested for longest first. */
-  private readonly idle: TransactionalProducer[] = [];
+  /**
+   * The producers with an explicit id. Entries are never removed, because a fenced id must stay
+   * fenced.
+   */
+  private readonly producersById = new Map<string, TransactionalProducer>();
+  /** The idle producers with random ids, least recently used first. */
+  private readonly idleProducers: TransactionalProducer[] = [];
   /** The last transaction of each consumer. */
   private readonly consumers = new WeakMap<Consumer, ConsumerProgress>();
 
@@ -58,7 +71,7 @@ export class Transactions {
     };
     if (consumer === undefined) return await this.runAs(id, work, { ...settings, progress: null });
     const previous = this.consumers.get(consumer);
-    const previousEnd = previous?.isActive ? previous.follow() : null;
+    const previousEnd = previous?.isActive ? previous.beforeNextTransaction() : null;
     const progress = new ConsumerProgress(consumer);
     this.consumers.set(consumer, progress);
     try {
@@ -74,18 +87,19 @@ export class Transactions {
     work: (transaction: Transaction) => Promise<T>,
     settings: TransactionSettings,
   ): Promise<T> {
-    const { client, partitioner, named, idle } = this;
+    const { client, partitioner, producersById, idleProducers } = this;
     if (id !== undefined) {
-      const producer = named.get(id) ?? new TransactionalProducer(client, partitioner, id);
-      named.set(id, producer);
+      const producer = producersById.get(id) ?? new TransactionalProducer(client, partitioner, id);
+      producersById.set(id, producer);
       return await producer.run(work, settings);
     }
-    const producer = (idle.length < LEAST_IDLE ? undefined : idle.shift()) ??
-      new TransactionalProducer(client, partitioner, null);
+    const producer =
+      (idleProducers.length < MIN_IDLE_PRODUCERS ? undefined : idleProducers.shift()) ??
+        new TransactionalProducer(client, partitioner, null);
     try {
       return await producer.run(work, settings);
     } finally {
-      idle.push(producer);
+      idleProducers.push(producer);
     }
   }
 }

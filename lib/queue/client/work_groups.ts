@@ -1,24 +1,27 @@
-/** Work groups as a person sees them: which there are, how far each has come, and what is dead. */
+/**
+ * This module administers work groups. It lists, describes, resets, deletes, backs up and restores
+ * them. It also handles their dead jobs, which are the jobs that have failed permanently.
+ */
 
 import { toTrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
-  byPlace,
+  byTopicPartition,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
-  HOMES,
-  HOMES_TOPIC,
   listWorkMethod,
   type Method,
-  openHomesMethod,
   type RequestOf,
   resetWorkMethod,
-  restoreLaneMethod,
-  type SavedLane,
-  saveLaneMethod,
+  restoreSharePartitionMethod,
+  type SavedSharePartition,
+  saveSharePartitionMethod,
+  type SharePartitionStatus,
   type WorkDescription,
-  type WorkLane,
   type WorkSettings,
   type WorkSummary,
 } from "../protocol/mod.ts";
@@ -30,77 +33,114 @@ import {
   type ResetTarget,
   resetTargets,
 } from "./group_offsets.ts";
-import { askHomeOf } from "./homes.ts";
+import { callCoordinatorOf } from "./coordinators.ts";
 import { PartitionReads, recordsFrom } from "./partition_reads.ts";
 
-const REQUEST_MS = 5_000;
-const bounds = () => ({ deadlineMs: REQUEST_MS });
+const REQUEST_TIMEOUT_MS = 5_000;
+const requestOptions = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
 
-/** What reaches the homes of groups, and their topics. */
-type Reach = Pick<Client, "partitionRequest">;
+/** The part of the client that sends requests to coordinators and partitions. */
+type PartitionClient = Pick<Client, "partitionRequest">;
 
-/** A group's work in one partition. */
-export interface LanePosition extends WorkLane {
-  /** Offset after the last message. */
+/** A work group's progress in one partition. */
+export interface SharePartitionProgress extends SharePartitionStatus {
+  /** The offset after the last message. */
   readonly end: number;
-  /** Messages that are neither finished nor dead. */
+  /** The number of messages that are neither finished nor dead. */
   readonly open: number;
 }
 
 export interface DescribedWork extends Omit<WorkDescription, "lanes"> {
   readonly group: string;
-  readonly lanes: readonly LanePosition[];
+  /** The group's share partitions, each of which is its state in one partition. */
+  readonly lanes: readonly SharePartitionProgress[];
 }
 
-/** Work groups with their topics, sorted by name; none where the cluster has never had one. */
-export async function workGroups(client: Reach): Promise<WorkSummary[]> {
-  const lists = await Promise.all(Array.from({ length: HOMES }, async (_, home) => {
-    const listed = client.partitionRequest(HOMES_TOPIC, home, listWorkMethod, {}, bounds());
-    return (await orNone(listed))?.groups ?? [];
-  }));
-  return lists.flat().sort((left, right) => left.group < right.group ? -1 : 1);
+/** Returns all work groups with their topics, sorted by name. */
+export async function workGroups(client: PartitionClient): Promise<WorkSummary[]> {
+  const lists = await Promise.all(
+    Array.from({ length: COORDINATOR_PARTITIONS }, async (_, coordinatorPartition) => {
+      const response = client.partitionRequest(
+        COORDINATOR_TOPIC,
+        coordinatorPartition,
+        listWorkMethod,
+        {},
+        requestOptions(),
+      );
+      return (await nullIfMissing(response))?.groups ?? [];
+    }),
+  );
+  return lists.flat().sort((remaining, right) => remaining.group < right.group ? -1 : 1);
 }
 
-/** Null where there is no work group of that name. */
-export async function describeWork(client: Reach, group: string): Promise<DescribedWork | null> {
+/** Describes a work group, or returns null if it does not exist. */
+export async function describeWork(
+  client: PartitionClient,
+  group: string,
+): Promise<DescribedWork | null> {
   if (!isValidName(group)) return null;
-  const found = await orNone(ask(client, describeWorkMethod, { group }));
-  if (found === null) return null;
-  const lanes = await Promise.all(found.lanes.map(async (lane): Promise<LanePosition> => {
-    const end = await new PartitionReads(client, lane, bounds).offset("latest");
-    const unseen = await messagesBetween(client, lane, end);
-    return { ...lane, end, open: unseen + lane.waiting + lane.delayed + lane.taken };
-  }));
-  return { ...found, group, lanes: lanes.sort(byPlace) };
+  const description = await nullIfMissing(
+    callGroupCoordinator(client, describeWorkMethod, { group }),
+  );
+  if (description === null) return null;
+  const sharePartitions = await Promise.all(
+    description.lanes.map(async (sharePartition): Promise<SharePartitionProgress> => {
+      const end = await new PartitionReads(client, sharePartition, requestOptions).offset("latest");
+      const undelivered = await countUndelivered(client, sharePartition, end);
+      return {
+        ...sharePartition,
+        end,
+        open: undelivered + sharePartition.waiting + sharePartition.delayed + sharePartition.taken,
+      };
+    }),
+  );
+  return { ...description, group, lanes: sharePartitions.sort(byTopicPartition) };
 }
 
-/** Null where there is no work group of that name. */
-export async function settingsOfWork(client: Reach, group: string): Promise<WorkSettings | null> {
-  const found = await orNone(ask(client, describeWorkMethod, { group }));
-  return found?.settings ?? null;
+/** Returns the settings of a work group, or null if it does not exist. */
+export async function settingsOfWork(
+  client: PartitionClient,
+  group: string,
+): Promise<WorkSettings | null> {
+  const description = await nullIfMissing(
+    callGroupCoordinator(client, describeWorkMethod, { group }),
+  );
+  return description?.settings ?? null;
 }
 
-/** Those that were never handed out; offsets that a recovery has left out have none. */
-async function messagesBetween(
-  client: Reach,
-  { topic, partition, next }: WorkLane,
+/**
+ * Counts the messages that were never delivered, excluding offsets that were lost in an unclean
+ * recovery.
+ */
+async function countUndelivered(
+  client: PartitionClient,
+  { topic, partition, next }: SharePartitionStatus,
   end: number,
 ): Promise<number> {
   if (end <= next) return 0;
   const ranges = await lossesFrom(client, topic, partition, next);
   const gaps = ranges.map(({ from, to }) => Math.max(0, Math.min(to, end) - Math.max(from, next)));
-  return gaps.reduce((left, gap) => left - gap, end - next);
+  return gaps.reduce((remaining, gap) => remaining - gap, end - next);
 }
 
-/** When the oldest message was sent that a group has not done, since 1970; null: none is open. */
-export async function oldestAtMs(client: Reach, { lanes }: DescribedWork): Promise<number | null> {
-  const open = lanes.filter((lane) => lane.open > 0);
-  const times = await Promise.all(open.map(async (lane) => {
+/**
+ * Returns the timestamp of the group's oldest open job, in milliseconds since the Unix epoch, or
+ * null if no job is open. A job is open if it is neither finished nor dead.
+ */
+export async function oldestAtMs(
+  client: PartitionClient,
+  { lanes: sharePartitions }: DescribedWork,
+): Promise<number | null> {
+  const open = sharePartitions.filter((sharePartition) => sharePartition.open > 0);
+  const times = await Promise.all(open.map(async (sharePartition) => {
     try {
-      const part = await new PartitionReads(client, lane, bounds).fetch(lane.oldestOpen, 1);
-      return recordsFrom(part, lane.oldestOpen).at(0)?.timestampMs ?? Infinity;
+      const fetched = await new PartitionReads(client, sharePartition, requestOptions).fetch(
+        sharePartition.oldestOpen,
+        1,
+      );
+      return recordsFrom(fetched, sharePartition.oldestOpen).at(0)?.timestampMs ?? Infinity;
     } catch (thrown) {
-      // Retention may have taken it.
+      // Retention may have deleted the message.
       if (toTrilogError(thrown).code === "offset_out_of_range") return Infinity;
       throw thrown;
     }
@@ -109,95 +149,134 @@ export async function oldestAtMs(client: Reach, { lanes }: DescribedWork): Promi
   return oldest === Infinity ? null : oldest;
 }
 
-/** Has dead jobs wait again, or finishes them; gives how many. Null: there is no such group. */
+/**
+ * Revives (requeues) or drops the dead jobs of a group. Returns the number of those jobs, or null
+ * if the group does not exist.
+ */
 export async function resolveDead(
   client: Client,
   group: string,
-  act: "revive" | "drop",
+  action: "revive" | "drop",
 ): Promise<number | null> {
   if (!isValidName(group)) return null;
-  const answer = await orNone(ask(client, deadJobsMethod, { group, act }));
-  return answer === null ? null : answer.jobs;
+  const response = await nullIfMissing(
+    callGroupCoordinator(client, deadJobsMethod, { group, act: action }),
+  );
+  return response === null ? null : response.jobs;
 }
 
-/** False where there is no work group of that name. */
-export async function deleteWork(client: Reach, group: string): Promise<boolean> {
+/** Deletes a work group. Returns false if it does not exist. */
+export async function deleteWork(client: PartitionClient, group: string): Promise<boolean> {
   if (!isValidName(group)) return false;
-  const answer = await orNone(ask(client, deleteWorkMethod, { group }));
-  return answer?.existed ?? false;
+  const response = await nullIfMissing(callGroupCoordinator(client, deleteWorkMethod, { group }));
+  return response?.existed ?? false;
 }
 
-/** Has a group without workers begin anew in partitions, or forget them: see the method. */
+/**
+ * Restarts a group without workers at new offsets, or removes partitions from it. See
+ * `resetWorkMethod`.
+ */
 export async function resetWork(
-  client: Reach,
+  client: PartitionClient,
   group: string,
-  places: RequestOf<typeof resetWorkMethod>["places"],
+  partitionRefs: RequestOf<typeof resetWorkMethod>["partitionRefs"],
 ): Promise<void> {
-  await ask(client, resetWorkMethod, { group, places });
+  await callGroupCoordinator(client, resetWorkMethod, { group, partitionRefs });
 }
 
-/** As `resetGroup`: all before the new offset counts as finished, and nothing behind it. */
+/**
+ * Resets a work group like `resetGroup`. All jobs before the new offset count as finished, and all
+ * later ones as new.
+ */
 export async function resetWorkTo(
   client: Client,
-  { group, lanes }: DescribedWork,
+  { group, lanes: sharePartitions }: DescribedWork,
   topic: string,
   to: ResetTarget,
-  only: number | null,
+  onlyPartition: number | null,
 ): Promise<PartitionOffset[]> {
-  const own = lanes.filter((lane) => lane.topic === topic);
-  const present = new Map(own.map(({ partition, first }) => [partition, first]));
-  const targets = await resetTargets(client, topic, only, to, () => Promise.resolve(present));
+  const topicPartitions = sharePartitions.filter((sharePartition) =>
+    sharePartition.topic === topic
+  );
+  const current = new Map(topicPartitions.map(({ partition, first }) => [partition, first]));
+  const targets = await resetTargets(
+    client,
+    topic,
+    onlyPartition,
+    to,
+    () => Promise.resolve(current),
+  );
   const { partitions } = await client.topic(topic);
-  const groupOf = (partition: number) => partitions[partition].groupId;
-  const places = targets.map((one) => ({ ...one, topic, groupId: groupOf(one.partition) }));
-  await resetWork(client, group, places);
+  const raftGroupIdOf = (partition: number) => partitions[partition].raftGroupId;
+  const partitionRefs = targets.map((target) => ({
+    ...target,
+    topic,
+    raftGroupId: raftGroupIdOf(target.partition),
+  }));
+  await resetWork(client, group, partitionRefs);
   return targets;
 }
 
-/** A work group, as a backup keeps it. */
+/** A work group as it is stored in a backup. */
 export interface SavedWork {
   readonly group: string;
   readonly settings: WorkSettings;
-  readonly lanes: readonly SavedLane[];
+  readonly sharePartitions: readonly SavedSharePartition[];
 }
 
-/** Null where the group is gone. A partition that is deleted meanwhile is left out. */
+/**
+ * Reads a work group for a backup, or returns null if it no longer exists. A partition that is
+ * deleted in the meantime is omitted.
+ */
 export async function saveWork(client: Client, group: string): Promise<SavedWork | null> {
-  const found = await orNone(ask(client, describeWorkMethod, { group }));
-  if (found === null) return null;
-  const lanes = await Promise.all(found.lanes.map(async ({ topic, partition }) => {
+  const description = await nullIfMissing(
+    callGroupCoordinator(client, describeWorkMethod, { group }),
+  );
+  if (description === null) return null;
+  const sharePartitions = await Promise.all(description.lanes.map(async ({ topic, partition }) => {
     const request = { group, topic, partition };
-    return await orNone(ask(client, saveLaneMethod, request));
+    return await nullIfMissing(callGroupCoordinator(client, saveSharePartitionMethod, request));
   }));
-  return { group, settings: found.settings, lanes: lanes.filter((lane) => lane !== null) };
+  return {
+    group,
+    settings: description.settings,
+    sharePartitions: sharePartitions.filter((sharePartition) => sharePartition !== null),
+  };
 }
 
-/** A group that there is keeps its settings, and what it knows of partitions. */
+/**
+ * Restores a work group from a backup. An existing group keeps its settings and the state of the
+ * partitions that it already has.
+ */
 export async function restoreWork(
   client: Client,
-  { group, settings, lanes }: SavedWork,
+  { group, settings, sharePartitions }: SavedWork,
 ): Promise<void> {
-  const topics = [...new Set(lanes.map(({ topic }) => topic))];
-  await client.managers.request(openHomesMethod, { topics }, REQUEST_MS);
+  const topics = [...new Set(sharePartitions.map(({ topic }) => topic))];
+  await client.managers.request(createCoordinatorTopicMethod, { topics }, REQUEST_TIMEOUT_MS);
   await client.refresh();
-  for (const lane of lanes.length === 0 ? [null] : lanes) {
-    await ask(client, restoreLaneMethod, { group, settings, lane });
+  for (const sharePartition of sharePartitions.length === 0 ? [null] : sharePartitions) {
+    await callGroupCoordinator(client, restoreSharePartitionMethod, {
+      group,
+      settings,
+      sharePartition,
+    });
   }
 }
 
-/** The answer of the home of the request's group. */
-function ask<Request extends PartitionRequest, Answer>(
-  client: Reach,
-  method: Method<Request, Answer>,
+/** Sends a request to the coordinator of the group that it names. */
+function callGroupCoordinator<Request extends PartitionRequest, Result>(
+  client: PartitionClient,
+  method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest> & { readonly group: string },
-): Promise<Answer> {
-  return askHomeOf(client, request.group, method, request, REQUEST_MS);
+): Promise<Result> {
+  return callCoordinatorOf(client, request.group, method, request, REQUEST_TIMEOUT_MS);
 }
 
-/** Null where the group does not exist, or no work group ever did. */
-async function orNone<T>(answer: Promise<T>): Promise<T | null> {
+/** Returns the response, or null if the group or the coordinator partitions do not exist. */
+async function nullIfMissing<T>(response: Promise<T>): Promise<T | null> {
   try {
-    return await answer;
+    return await response;
   } catch (thrown) {
     const { code } = toTrilogError(thrown);
     if (["no_such_group", "no_such_topic", "no_such_partition"].includes(code)) return null;

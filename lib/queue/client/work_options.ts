@@ -1,31 +1,46 @@
-/** Options of a worker. */
+/** This module declares the options of a worker. */
 
 import type { PartitionRequests } from "./access.ts";
 import type { Managers } from "./managers.ts";
 
-/** Options of a worker. Its start sets them for the whole group; what is left out stays as it is. */
+/**
+ * The options of a worker. When the worker starts, the retry, lease, dead-letter and ordering
+ * options become the settings of its whole group. Omitted settings keep their current values.
+ */
 export interface WorkOptions {
-  /** Name of the group: its workers share the jobs. */
+  /** The name of the work group. All workers of a group share its jobs. */
   readonly group: string;
-  /** A job that failed is tried so many times more; a new group has 12. */
+  /** The number of times that a failed job is retried. Defaults to 12 for a new group. */
   readonly retries?: number;
-  /** Pause before the first retry, in milliseconds; it doubles each time. A new group has 1,000. */
+  /**
+   * The delay before the first retry, in milliseconds. It doubles with each further retry. Defaults
+   * to 1,000 for a new group.
+   */
   readonly backoffMs?: number;
-  /** The longest pause; a new group has 600,000. */
+  /** The maximum delay between retries, in milliseconds. Defaults to 600,000 for a new group. */
   readonly longestBackoffMs?: number;
-  /** A worker that is silent for so long has lost its jobs, in milliseconds. A new group has 30,000. */
+  /**
+   * How long a worker keeps its jobs without contacting the coordinator, in milliseconds. Defaults
+   * to 30,000 for a new group.
+   */
   readonly leaseMs?: number;
-  /** Topic that gets copies of jobs that are given up; empty: none, they stay listed. */
+  /**
+   * The dead-letter topic, which receives copies of dead (permanently failed) jobs. With an empty
+   * string the group has no such topic, and dead jobs stay listed in the group.
+   */
   readonly deadLetters?: string;
-  /** Later jobs of a key wait while an earlier one is not finished. */
+  /** Whether jobs with the same key run one at a time, in order. */
   readonly ordered?: boolean;
-  /** Jobs that are fetched ahead at most; default 1,000. They are in no other worker's hands. */
+  /**
+   * The maximum number of jobs to prefetch. Prefetched jobs are unavailable to other workers.
+   * Defaults to 1,000.
+   */
   readonly prefetch?: number;
-  /** For people, in `group describe`: which program it is. */
+  /** The name of this application in `trilog group describe`. */
   readonly name?: string;
 }
 
-/** What a worker needs of its client. */
+/** The part of the client that a worker uses. */
 export interface WorkAccess extends PartitionRequests {
   readonly managers: Managers;
   readonly newRequestId: () => string;

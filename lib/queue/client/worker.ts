@@ -1,46 +1,55 @@
 /**
- * Works on the messages of topics one by one: each is a job that is finished, tried again or given up
- * by itself. Any number of workers share the jobs of a group, whatever the number of partitions.
+ * This module implements the worker, which processes the messages of topics as jobs. Each job is
+ * completed, retried or rejected individually. Any number of workers can share the jobs of a group,
+ * regardless of the number of partitions.
  */
 
 import type { Job } from "./job.ts";
-import { JobSupply } from "./job_supply.ts";
-import { wholeOption } from "./options.ts";
+import { JobPrefetcher } from "./job_prefetcher.ts";
+import { integerOption } from "./options.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 /**
- * Works on jobs of a group. Made by `client.work`; the first job that is asked for makes it one of the
- * group's workers.
+ * Processes the jobs of a work group. Use `client.work` to create it. The worker joins its group
+ * when you request the first job.
  */
 export class Worker implements AsyncIterable<Job> {
-  private readonly supply: JobSupply;
+  private readonly prefetcher: JobPrefetcher;
 
   /** @internal */
   constructor(access: WorkAccess, topics: readonly string[], options: WorkOptions) {
-    this.supply = new JobSupply(access, topics, options);
+    this.prefetcher = new JobPrefetcher(access, topics, options);
   }
 
   /**
-   * The next job; null when the worker was stopped. May be called again before the last one is
-   * finished, by as many callers as there is work to be done at the same time. Rejects when the
-   * worker cannot go on.
+   * Returns the next job, or null if the worker was stopped. To process jobs concurrently, call it
+   * again before the previous job is finished. Rejects if the worker has failed permanently.
    */
   async next(): Promise<Job | null> {
-    const [job = null] = await this.supply.next(1);
+    const [job = null] = await this.prefetcher.next(1);
     return job;
   }
 
-  /** The same for up to `most` jobs: it waits for one only. None when the worker was stopped. */
-  async nextBatch(most: number): Promise<Job[]> {
-    return await this.supply.next(wholeOption("most", most, 1));
+  /**
+   * Returns up to `maximum` jobs as soon as at least one is available. Returns an empty list if the
+   * worker was stopped.
+   */
+  async nextBatch(maximum: number): Promise<Job[]> {
+    return await this.prefetcher.next(integerOption("most", maximum, 1));
   }
 
-  /** Whether the group has answered: the first worker of a cluster waits until its home is made. */
+  /**
+   * Whether the group's coordinator has responded. The first worker of a cluster has to wait until
+   * the coordinator partitions are created.
+   */
   get isConnected(): boolean {
-    return this.supply.isConnected;
+    return this.prefetcher.isConnected;
   }
 
-  /** Job by job: each is done when the next one is asked for. To leave the loop stops the worker. */
+  /**
+   * Iterates over jobs. Each job is marked as done when you request the next one. Leaving the loop
+   * stops the worker.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     let last: Job | null = null;
     try {
@@ -51,17 +60,17 @@ export class Worker implements AsyncIterable<Job> {
         last = null;
       }
     } finally {
-      // The loop was left in the middle of a job, by `break` or an error.
+      // Release the current job if the loop was left by `break` or an exception.
       last?.release().catch(() => {});
       await this.stop();
     }
   }
 
   /**
-   * Hands out nothing more, reports pending outcomes, and gives back what was not begun. Jobs that were
-   * begun stay this worker's until it says what became of them.
+   * Stops delivering jobs, reports pending outcomes, and releases the jobs that were not started.
+   * The worker keeps started jobs until you report their outcomes.
    */
   stop(): Promise<void> {
-    return this.supply.stop();
+    return this.prefetcher.stop();
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The identity of a caller over HTTP: the cluster's token for clients as `Bearer`, or a user's name and password as
- * `Basic`. The API itself may read and write all messages, so the rights for them are checked here.
+ * This module authenticates HTTP callers. A caller sends either the cluster's client token as
+ * `Bearer`, or a user name and password as `Basic`. The API's connection to the brokers may read
+ * and write all messages, so this module also checks the caller's permission to read or write them.
  */
 
 import { createHash } from "node:crypto";
@@ -8,19 +9,19 @@ import { charactersOf, equalBytes, textOf } from "../../base/bytes.ts";
 import type { TrilogError } from "../../base/errors.ts";
 import type { LoginAttempts } from "../../consensus/net/login_attempts.ts";
 import { isPassword } from "../../consensus/net/scram.ts";
-import type { Access, Principal, Right } from "../access/access.ts";
-import { unserved } from "./message.ts";
+import type { Access, Permission, Principal } from "../access/access.ts";
+import { requestError } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
 export interface AdmissionOptions {
-  /** What `Bearer` must carry; "" where clients need no token. */
+  /** The token that `Bearer` must carry, or "" if clients need no token. */
   readonly token: string;
   readonly access: Access;
   readonly attempts: LoginAttempts;
 }
 
-/** What users need for the routes that reach partitions themselves. */
-const MESSAGE_RIGHTS: { readonly [route: string]: Right } = {
+/** The permission that a user needs for each route that accesses partitions directly. */
+const MESSAGE_PERMISSIONS: { readonly [route: string]: Permission } = {
   "POST /producer/produce": "produce",
   "POST /consumer/consume": "consume",
   "GET /consumer/consume": "consume",
@@ -44,53 +45,58 @@ export class Admission {
   }
 
   /**
-   * What an `Authorization` header proves that comes from the address `from`; throws `unauthorized`,
-   * `too_many_attempts`, or `unavailable` while it is not known which users there are.
+   * Returns the principal for an `Authorization` header that was sent from the address `from`.
+   * Throws `unauthorized` or `too_many_attempts`, or `unavailable` if the users have not been
+   * loaded yet.
    */
   principalOf(authorization: string, from: string): Principal {
     const { token, access } = this.options;
-    const [, scheme = "", given = ""] = /^(\S+) +(\S+)$/.exec(authorization.trim()) ?? [];
-    if (/^bearer$/i.test(scheme) && token !== "" && isSame(given, token)) return { kind: "client" };
+    const [, scheme = "", credentials = ""] = /^(\S+) +(\S+)$/.exec(authorization.trim()) ?? [];
+    if (/^bearer$/i.test(scheme) && token !== "" && tokensMatch(credentials, token)) {
+      return { kind: "client" };
+    }
     const isLogin = /^basic$/i.test(scheme);
-    if (!access.ready && (isLogin || token === "")) throw unready();
-    if (isLogin) return this.login(given, from);
+    if (!access.ready && (isLogin || token === "")) throw usersNotLoadedError();
+    if (isLogin) return this.login(credentials, from);
     if (token === "" && !access.required) return { kind: "anonymous" };
-    const needed = access.required ? "Basic (a user's name and password) or Bearer" : "Bearer";
-    const state = /^bearer$/i.test(scheme) && token !== ""
+    const acceptedSchemes = access.required
+      ? "Basic (a user's name and password) or Bearer"
+      : "Bearer";
+    const reason = /^bearer$/i.test(scheme) && token !== ""
       ? "that is not the clients' token, which `trilog token client --token-file FILE` prints"
-      : `Authorization: ${needed} is needed`;
-    throw unserved("unauthorized", state);
+      : `Authorization: ${acceptedSchemes} is needed`;
+    throw requestError("unauthorized", reason);
   }
 
   /**
-   * Throws `not_authorized` where a user may not read or write the messages that a request is about.
-   * All other requests go to the managers, which check the rights.
+   * Throws `not_authorized` if a user may not read or write the messages of the requested topic.
+   * All other requests go to the managers, which check permissions themselves.
    */
   check(principal: Principal, method: string, path: string, parameters: Parameters): void {
-    const right = MESSAGE_RIGHTS[`${method} ${path}`];
-    if (right === undefined || principal.kind !== "user") return;
-    this.options.access.authorize(principal, right, parameters.text("topic", "topic_name"));
+    const permission = MESSAGE_PERMISSIONS[`${method} ${path}`];
+    if (permission === undefined || principal.kind !== "user") return;
+    this.options.access.authorize(principal, permission, parameters.text("topic", "topic_name"));
   }
 
   private login(encoded: string, from: string): Principal {
     const { access, attempts } = this.options;
-    const [, name = "", password = ""] = /^([^:]*):(.*)$/s.exec(decoded(encoded)) ?? [];
+    const [, name = "", password = ""] = /^([^:]*):(.*)$/s.exec(decodeCredentials(encoded)) ?? [];
     const verifiers = access.find(name);
-    const isRight = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
-    if (!attempts.from(from)(name, isRight) || verifiers === null) {
-      if (!access.current) throw unready();
-      throw unserved("unauthorized", "wrong user or password");
+    const isCorrect = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
+    if (!attempts.checkerFor(from)(name, isCorrect) || verifiers === null) {
+      if (!access.current) throw usersNotLoadedError();
+      throw requestError("unauthorized", "wrong user or password");
     }
     return { kind: "user", name };
   }
 }
 
-function unready(): TrilogError {
-  return unserved("unavailable", "this manager has not heard yet which users there are");
+function usersNotLoadedError(): TrilogError {
+  return requestError("unavailable", "this manager has not received the list of users yet");
 }
 
-/** In UTF-8, or in Latin-1, as some clients write it (RFC 7617, appendix B). */
-function decoded(base64: string): string {
+/** Decodes credentials as UTF-8, or as Latin-1, which some clients send (RFC 7617, appendix B). */
+function decodeCredentials(base64: string): string {
   let bytes: Uint8Array;
   try {
     bytes = Uint8Array.fromBase64(base64);
@@ -104,8 +110,8 @@ function decoded(base64: string): string {
   }
 }
 
-/** Hashes are compared, so that the time taken says nothing of the token. */
-function isSame(given: string, token: string): boolean {
+/** Compares the hashes of two tokens, so that the timing reveals nothing about the token. */
+function tokensMatch(credentials: string, token: string): boolean {
   const digest = (text: string) => createHash("sha256").update(text).digest();
-  return equalBytes(digest(given), digest(token));
+  return equalBytes(digest(credentials), digest(token));
 }

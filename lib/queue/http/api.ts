@@ -1,28 +1,28 @@
 /**
- * The HTTP API of the queue: which routes there are. They are in the files of their subjects;
- * `router.ts` has what they have in common.
+ * This module assembles the routes of the queue's HTTP API. The handlers are in one file per
+ * subject, and `router.ts` holds the logic that they share.
  */
 
 import { clusterHandlers, topicHandlers } from "./cluster.ts";
-import { Consuming } from "./consuming.ts";
+import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
 import type { Handler, Queue, Route } from "./exchange.ts";
 import { success } from "./message.ts";
 import { type Observation, observationHandlers } from "./observation.ts";
-import { producerHandlers } from "./producing.ts";
+import { producerHandlers } from "../registrations/producer_routes.ts";
 import { namesIn, REFERENCE, type RouteName } from "./reference.ts";
-import { Registrations } from "./registrations.ts";
+import { Registrations } from "../registrations/cache.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
 import { stream } from "./streaming.ts";
-import { workHandlers } from "./working.ts";
+import { workHandlers } from "./work_routes.ts";
 
-type OwnOptions = "name" | "clock" | "newIdentity" | "routes";
+type DerivedOptions = "name" | "clock" | "newIdentity" | "routes";
 
-export interface HttpApiOptions extends Omit<HttpRouterOptions, OwnOptions> {
+export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> {
   readonly queue: Queue;
   readonly observation: Observation;
 }
 
-const TRAITS: { readonly [Name in RouteName]?: Pick<Route, "changes" | "costly" | "open"> } = {
+const ROUTE_FLAGS: { readonly [Name in RouteName]?: Pick<Route, "changes" | "costly" | "open"> } = {
   "GET /consumer/consume": { changes: true },
   "GET /topics": { costly: true },
   "GET /brokers": { costly: true },
@@ -37,11 +37,11 @@ export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
     const { queue, observation } = options;
     const registrations = new Registrations(queue);
-    // The router has the route of sessions itself.
+    // The router handles the session route itself.
     const handlers: Record<Exclude<RouteName, "POST /session">, Handler> = {
       ...topicHandlers(queue),
       ...producerHandlers(queue, registrations),
-      ...new Consuming(queue, registrations).handlers,
+      ...new ConsumerRoutes(queue, registrations).handlers,
       ...workHandlers(queue),
       "GET /topics/{topic}/stream": (exchange) => stream(queue, exchange),
       ...clusterHandlers(queue),
@@ -50,10 +50,11 @@ export class HttpApi extends HttpRouter {
     };
     const routes = (Object.entries(handlers) as [RouteName, Handler][]).map(([name, run]) => {
       const [method, path] = name.split(" ");
-      const route = { method, path, run, ...TRAITS[name] };
-      const takes = namesIn(REFERENCE[name]);
-      // Probes and scrapers put their own into the address, where there is nothing to mistake.
-      return takes.length === 0 ? route : { ...route, takes };
+      const route = { method, path, run, ...ROUTE_FLAGS[name] };
+      const parameterNames = namesIn(REFERENCE[name]);
+      // Routes without parameters ignore unknown parameters, because probes and scrapers add some
+      // to the URL.
+      return parameterNames.length === 0 ? route : { ...route, parameterNames };
     });
     const newIdentity = () => queue.newRequestId();
     super({ ...options, name: observation.name, clock: queue.clock, newIdentity, routes });

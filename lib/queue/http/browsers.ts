@@ -1,50 +1,53 @@
 /**
- * PURE. What a web page in an operator's browser may do. A page of any site can send requests to
- * addresses that only the browser reaches. It cannot choose the headers that are checked here, and
- * programs such as curl send none of them, except for `Host`.
+ * PURE. This module protects the HTTP API against cross-site requests and DNS rebinding. A page
+ * from any site can make an operator's browser send requests to addresses that only that browser
+ * can reach. The page cannot control the headers that are checked here, and programs such as curl
+ * send none of them except `Host`.
  *
- * `Host` must be an address, a name outside public DNS or a known one, and a change needs this
- * server's origin and JSON. Requests without any sign of a browser are accepted.
+ * `Host` must be an IP address, a name outside the public DNS, or a configured name. A request that
+ * changes something must have this server's origin and a JSON body. Requests without any sign of a
+ * browser are accepted.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/visible.ts";
-import { type HttpRequest, unserved } from "./message.ts";
+import { type HttpRequest, requestError } from "./message.ts";
 
 type Headers = HttpRequest["headers"];
 
-/** Names that no site can make its own: of this machine, or without a place in the public DNS. */
+/** The names that no public site can register, because they are local or outside the public DNS. */
 const PRIVATE_NAMES = /^([^.]+|.+\.(localhost|internal|local|home\.arpa))$/;
 const IPV4 = /^\d{1,3}(\.\d{1,3}){3}$/;
 const JSON_TYPE = /^application\/json *(;|$)/i;
 
 /**
- * Refuses browsers' requests by a name that is not in `names`. A site whose name leads to this
- * address for a moment (DNS rebinding) would otherwise read the answers as its own. An address needs
- * no entry: a browser sends one only when it is in the URL.
+ * Refuses a browser's request for a host name that is not in `names`. Otherwise a site that briefly
+ * points its name at this server (DNS rebinding) could read the responses. IP addresses need not be
+ * in `names`, because a browser sends an IP address as `Host` only if the URL contains that
+ * address.
  */
 export function checkHost(headers: Headers, names: ReadonlySet<string>): void {
   const { host } = headers;
-  // HTTP/1.0 does without the header, and browsers do not speak it.
+  // HTTP/1.0 does not require the header, and browsers do not use that version.
   if (host === undefined) return;
   const name = host.replace(/:\d*$/, "").replace(/\.$/, "").toLowerCase();
   if (name.startsWith("[") || IPV4.test(name) || PRIVATE_NAMES.test(name)) return;
-  // A page can call itself any program, but it cannot leave this header out.
+  // A page can fake the user agent, but it cannot omit `Accept-Language`.
   const isProgram = !isBrowser(headers) && headers["accept-language"] === undefined;
   if (isProgram || names.has(name)) return;
-  throw refused(`it is for host ${visible(name)}, which --http-names does not name`);
+  throw refused(`host ${visible(name)} is not listed in --http-names`);
 }
 
 /**
- * Refuses a request that changes something and that a page of another site may have sent, by a
- * form, an image or a script. Requests of the pages that this server serves pass.
+ * Refuses a modifying request that a page of another site may have sent through a form, an image or
+ * a script. Requests from this server's own pages are accepted.
  */
 export function checkChange(method: string, headers: Headers): void {
   if (!isBrowser(headers)) return;
-  if (method === "GET") throw refused("a browser has to use POST for this");
+  if (method === "GET") throw refused("this route changes state, so a browser must use POST");
   const { host, origin = "null" } = headers;
   if (origin !== `http://${host}` && origin !== `https://${host}`) {
-    throw refused("a page of another origin sent it");
+    throw refused("the request comes from a page of another origin");
   }
   // Pages of other origins can send this type only after a preflight, which is never granted.
   if (JSON_TYPE.test(headers["content-type"] ?? "")) return;
@@ -52,8 +55,10 @@ export function checkChange(method: string, headers: Headers): void {
 }
 
 /**
- * Browsers send `Origin` with all but GET, and `Sec-Fetch-Site` to secure and local addresses. For
- * a GET to other addresses only the name of the program is left; PowerShell uses a similar one.
+ * Returns whether a request comes from a browser. Browsers send `Origin` with every method except
+ * GET, and `Sec-Fetch-Site` to secure and local addresses. For a GET to any other address, only the
+ * user agent identifies a browser. PowerShell is excluded, because its user agent resembles a
+ * browser's.
  */
 function isBrowser(headers: Headers): boolean {
   const agent = headers["user-agent"] ?? "";
@@ -61,6 +66,6 @@ function isBrowser(headers: Headers): boolean {
     (agent.startsWith("Mozilla/") && !agent.includes("PowerShell"));
 }
 
-function refused(state: string): TrilogError {
-  return unserved("refused_origin", state);
+function refused(reason: string): TrilogError {
+  return requestError("refused_origin", reason);
 }

@@ -1,13 +1,13 @@
-/** Routes about the topics and the servers of the cluster. */
+/** This module implements the HTTP routes for the topics and servers of the cluster. */
 
 import {
   type BrokerStatus,
   type ClusterStatus,
   clusterStatusMethod,
+  COORDINATOR_TOPIC,
   createTopicMethod,
   deleteTopicMethod,
   drainBrokerMethod,
-  HOMES_TOPIC,
   type ManagerStatus,
   metadataMethod,
   removeBrokerMethod,
@@ -15,28 +15,32 @@ import {
 import { consistencyOf, type Exchange, type Queue } from "./exchange.ts";
 import { type JsonFields, success } from "./message.ts";
 
-/** A manager that the leader heard within this time lives. */
+/** A manager counts as alive if it has responded to the leader within this time. */
 const MANAGER_ALIVE_MS = 5_000;
 
 export function topicHandlers(queue: Queue) {
   return {
-    async "POST /topics"({ parameters, managers, leftMs }: Exchange) {
+    async "POST /topics"({ parameters, managers, remainingMs }: Exchange) {
       const name = parameters.text("name", "topic_name");
       const partitions = parameters.optionalWhole("number_of_partitions") ?? 1;
       const settings = { retentionBytes: 0, retentionMs: 0 };
       const request = { requestId: queue.newRequestId(), name, partitions, settings };
-      await managers.request(createTopicMethod, request, leftMs());
+      await managers.request(createTopicMethod, request, remainingMs());
       return success({ message: `Topic ${name} created with ${partitions} partition(s)` });
     },
     async "GET /topics"(exchange: Exchange) {
       const request = { topics: null, consistency: consistencyOf(exchange) };
-      const { topics } = await queue.managers.request(metadataMethod, request, exchange.leftMs());
+      const { topics } = await queue.managers.request(
+        metadataMethod,
+        request,
+        exchange.remainingMs(),
+      );
       return success({ topics: topics.map(({ name }) => name) });
     },
-    async "DELETE /topics"({ parameters, managers, leftMs }: Exchange) {
+    async "DELETE /topics"({ parameters, managers, remainingMs }: Exchange) {
       const name = parameters.text("name", "topic_name");
       const request = { requestId: queue.newRequestId(), name };
-      await managers.request(deleteTopicMethod, request, leftMs());
+      await managers.request(deleteTopicMethod, request, remainingMs());
       return success({ message: `Topic ${name} deleted with all its messages` });
     },
   };
@@ -45,7 +49,7 @@ export function topicHandlers(queue: Queue) {
 export function clusterHandlers(queue: Queue) {
   const statusOf = (exchange: Exchange) => {
     const request = { consistency: consistencyOf(exchange) };
-    return queue.managers.request(clusterStatusMethod, request, exchange.leftMs());
+    return queue.managers.request(clusterStatusMethod, request, exchange.remainingMs());
   };
   return {
     async "GET /brokers"(exchange: Exchange) {
@@ -54,31 +58,37 @@ export function clusterHandlers(queue: Queue) {
     },
     async "GET /managers"(exchange: Exchange) {
       const { managers } = await statusOf(exchange);
-      const writer = managers.find(({ role }) => role === "leader");
+      // The API calls the leading manager the "writer".
+      const writer = managers.find((
+        { role },
+      ) => role === "leader");
       return success({ writer: writer?.id ?? null, managers: managers.map(managerFields) });
     },
-    async "POST /brokers/drain"({ parameters, managers, leftMs }: Exchange) {
+    async "POST /brokers/drain"({ parameters, managers, remainingMs }: Exchange) {
       const broker = parameters.text("broker");
       const draining = !parameters.flag("cancel");
       const request = { requestId: queue.newRequestId(), broker, draining };
-      await managers.request(drainBrokerMethod, request, leftMs());
-      const state = draining ? "is being emptied: GET /brokers shows how far" : "is in use again";
-      return success({ message: `Broker ${broker} ${state}` });
+      await managers.request(drainBrokerMethod, request, remainingMs());
+      const reason = draining
+        ? "is being drained; GET /brokers shows the progress"
+        : "is in use again";
+      return success({ message: `Broker ${broker} ${reason}` });
     },
-    async "POST /brokers/remove"({ parameters, managers, leftMs }: Exchange) {
+    async "POST /brokers/remove"({ parameters, managers, remainingMs }: Exchange) {
       const broker = parameters.text("broker");
       const request = { requestId: queue.newRequestId(), broker };
-      await managers.request(removeBrokerMethod, request, leftMs());
+      await managers.request(removeBrokerMethod, request, remainingMs());
       return success({ message: `Broker ${broker} removed` });
     },
   };
 }
 
 function brokerFields(broker: BrokerStatus, { partitions }: ClusterStatus): JsonFields {
-  const { id, address, rack, alive, draining, held, lastHeartbeatMs, replicaId } = broker;
-  // Only topics that `GET /topics` lists.
+  const { id, address, rack, alive, draining, held: replicaCount, lastHeartbeatMs, replicaId } =
+    broker;
+  // Include only the topics that `GET /topics` lists.
   const names = (list: ClusterStatus["partitions"]) =>
-    list.filter(({ topic }) => topic !== HOMES_TOPIC).map(({ topic, partition }) =>
+    list.filter(({ topic }) => topic !== COORDINATOR_TOPIC).map(({ topic, partition }) =>
       `${topic}/${partition}`
     );
   return {
@@ -87,24 +97,27 @@ function brokerFields(broker: BrokerStatus, { partitions }: ClusterStatus): Json
     rack,
     alive,
     draining,
-    // Replicas that it may have data of, also of partitions that are on their way elsewhere.
-    replicas_held: held,
-    // Milliseconds since then, as the leading manager heard it.
+    // This counts all replicas for which the broker may have data, including replicas that are
+    // being moved to other brokers.
+    replicas_held: replicaCount,
+    // This is the time since the leading manager received the last heartbeat.
     last_heartbeat_ms: lastHeartbeatMs,
     partitions_led: names(partitions.filter(({ leader }) => leader === replicaId)),
     partitions_hosted: names(partitions.filter(({ replicas }) => replicas.includes(replicaId))),
   };
 }
 
-function managerFields({ id, address, role, behind, lastHeardMs }: ManagerStatus): JsonFields {
+function managerFields(
+  { id, address, role, behind: entriesBehind, lastHeardMs: lastContactMs }: ManagerStatus,
+): JsonFields {
   const writer = role === "leader";
   return {
     id,
     address,
     role,
     writer,
-    alive: writer || (lastHeardMs !== null && lastHeardMs < MANAGER_ALIVE_MS),
-    last_heartbeat_ms: writer ? 0 : lastHeardMs,
-    entries_behind: writer ? 0 : behind,
+    alive: writer || (lastContactMs !== null && lastContactMs < MANAGER_ALIVE_MS),
+    last_heartbeat_ms: writer ? 0 : lastContactMs,
+    entries_behind: writer ? 0 : entriesBehind,
   };
 }

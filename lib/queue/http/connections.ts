@@ -1,38 +1,39 @@
 /**
- * Bounds what connections to the HTTP server may hold: their number, also from one address, the
- * requests that wait on each, and answers that are not read.
+ * This module limits the resources that connections to the HTTP server can hold. It limits the
+ * number of connections in total and per address, the pending requests per connection, and unread
+ * responses.
  *
- * A connection with more than 32 waiting requests is closed. One address gets at most half of the
- * table; when that is full, the longest idle connection is closed. Unread answers hold at most 32
- * MiB in all.
+ * A connection with more than 32 pending requests is closed. One address may use at most half of
+ * the connections. At the limit, the connection that has been idle longest is closed. Unread
+ * responses may take 32 MiB in total.
  */
 
 import { limits } from "../../base/limits.ts";
 
-/** The part of a socket that is needed here. */
+/** The part of a socket that this module uses. */
 export interface Closable {
   readonly remoteAddress?: string | undefined;
   destroy(): unknown;
 }
 
 interface Connection {
-  /** Requests that have arrived and are not answered yet. */
+  /** The number of requests that have arrived and have not been answered yet. */
   requests: number;
-  /** Settles when the newest of them is answered. */
+  /** Settles when the newest request has been answered. */
   last: Promise<void>;
-  /** The answer that is being sent. */
+  /** The response that is being sent. */
   unread: { readonly sinceMs: number; readonly bytes: number } | null;
-  /** Called when the client has gone: one for each request that is not answered yet. */
+  /** One callback per unanswered request, which is called if the client disconnects. */
   readonly unanswered: Set<() => void>;
 }
 
 export class Connections<Socket extends Closable> {
-  /** The connection whose last answer is the oldest comes first. */
+  /** The open connections, ordered by the time of their last response, oldest first. */
   private readonly open = new Map<Socket, Connection>();
   private unreadBytes = 0;
 
-  /** `most`: open connections; one address may have half of them. */
-  constructor(private readonly most: number) {}
+  /** `maxConnections` is the maximum number of open connections. One address may use half of them. */
+  constructor(private readonly maxConnections: number) {}
 
   get size(): number {
     return this.open.size;
@@ -43,15 +44,15 @@ export class Connections<Socket extends Closable> {
   }
 
   /**
-   * Takes a new connection. Where there is no room, the connection that has been idle for the
-   * longest is closed, or the new one where none is idle.
+   * Accepts a new connection. At the limit, it closes the connection that has been idle longest, or
+   * the new one if none is idle.
    */
   add(socket: Socket): void {
     const all = [...this.open.keys()];
-    const neighbours = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
-    const crowded = neighbours.length >= Math.ceil(this.most / 2) ? neighbours : all;
-    if (crowded === neighbours || all.length >= this.most) {
-      const idle = crowded.find((other) => this.open.get(other)!.requests === 0);
+    const sameAddress = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
+    const candidates = sameAddress.length >= Math.ceil(this.maxConnections / 2) ? sameAddress : all;
+    if (candidates === sameAddress || all.length >= this.maxConnections) {
+      const idle = candidates.find((other) => this.open.get(other)!.requests === 0);
       if (idle === undefined) return void socket.destroy();
       this.close(idle);
     }
@@ -63,50 +64,59 @@ export class Connections<Socket extends Closable> {
     this.sent(socket);
     const { unanswered } = this.open.get(socket) ?? {};
     this.open.delete(socket);
-    for (const gone of unanswered ?? []) gone();
+    for (const onDisconnect of unanswered ?? []) onDisconnect();
   }
 
-  /** Whether a new request is taken. Closes a connection on which too many wait. */
-  takes(socket: Socket): boolean {
+  /**
+   * Returns whether a new request is accepted. Closes the connection if it has too many pending
+   * requests.
+   */
+  acceptsRequest(socket: Socket): boolean {
     const waiting = this.open.get(socket)?.requests ?? Infinity;
     if (waiting === limits.httpPipelined) this.close(socket);
     return waiting < limits.httpPipelined;
   }
 
   /**
-   * Runs `answer` when all earlier requests of the connection are answered, unless the connection has
-   * closed by then. `answer` must not reject. `gone` is called if the connection closes before the
-   * answer is made. Resolves when nothing more is done for the request.
+   * Runs `respond` after all earlier requests of the connection have been answered, unless the
+   * connection has closed by then. `respond` must not reject. `onDisconnect` is called if the connection
+   * closes before the response is ready. Resolves when all work on the request has ended.
    */
-  async inTurn(socket: Socket, answer: () => Promise<void>, gone = () => {}): Promise<void> {
+  async respondInOrder(
+    socket: Socket,
+    respond: () => Promise<void>,
+    onDisconnect = () => {},
+  ): Promise<void> {
     const connection = this.open.get(socket);
-    if (connection === undefined) return gone();
+    if (connection === undefined) return onDisconnect();
     connection.requests += 1;
-    connection.unanswered.add(gone);
+    connection.unanswered.add(onDisconnect);
     connection.last = connection.last.then(async () => {
-      if (this.open.has(socket)) await answer();
+      if (this.open.has(socket)) await respond();
       connection.requests -= 1;
-      connection.unanswered.delete(gone);
+      connection.unanswered.delete(onDisconnect);
       if (this.open.delete(socket)) this.open.set(socket, connection);
     });
     await connection.last;
   }
 
-  /** Notes an answer that goes out. Closes the slowest readers where too much is unread. */
+  /**
+   * Records that a response is being sent. Closes the slowest readers if too many bytes are unread.
+   */
   sending(socket: Socket, bytes: number, nowMs: number): void {
     const connection = this.open.get(socket);
     if (connection === undefined) return;
     connection.unread = { sinceMs: nowMs, bytes };
     this.unreadBytes += bytes;
     if (this.unreadBytes <= limits.httpUnreadBytes) return;
-    const reading = [...this.open].filter(([, { unread }]) => unread !== null)
+    const withUnreadResponse = [...this.open].filter(([, { unread }]) => unread !== null)
       .sort(([, left], [, right]) => left.unread!.sinceMs - right.unread!.sinceMs);
-    for (const [slowest] of reading) {
+    for (const [slowest] of withUnreadResponse) {
       if (this.unreadBytes > limits.httpUnreadBytes) this.close(slowest);
     }
   }
 
-  /** Notes that the system has taken the answer, or that it is given up. */
+  /** Records that the operating system has accepted the response, or that it was abandoned. */
   sent(socket: Socket): void {
     const connection = this.open.get(socket);
     if (connection === undefined) return;
@@ -114,7 +124,7 @@ export class Connections<Socket extends Closable> {
     connection.unread = null;
   }
 
-  /** Closes connections that have not taken their answer within `limits.httpReadMs`. */
+  /** Closes connections that have not read their response within `limits.httpReadMs`. */
   closeSlow(nowMs: number): void {
     for (const [socket, { unread }] of this.open) {
       if (unread !== null && nowMs - unread.sinceMs > limits.httpReadMs) this.close(socket);

@@ -1,64 +1,76 @@
-/** What the handlers of the HTTP API work with: one request, and the queue that it is about. */
+/**
+ * This module defines the types that the handlers of the HTTP API use. An exchange is one request
+ * in progress, together with the identity of its caller.
+ */
 
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { Managers } from "../client/managers.ts";
 import type { ClusterMetadata, TopicMetadata } from "../protocol/mod.ts";
 import type { PartitionRequests } from "../client/access.ts";
 import type { Principal } from "../access/access.ts";
-import type { HttpAnswer, HttpRequest } from "./message.ts";
+import type { HttpRequest, HttpResponse } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
-/** The part of a `Client` that the API needs; tests put a queue of their own in its place. */
+/** The part of a `Client` that the API uses. Tests replace it with a fake queue. */
 export interface Queue extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
   readonly managers: Pick<Managers, "request">;
-  /** The topic's partitions as they are known here; asks the managers where they are not. */
+  /** Returns the metadata of a topic, and fetches it from the managers if it is not cached. */
   topic(name: string): Promise<TopicMetadata>;
   refresh(deadlineMs?: number): Promise<ClusterMetadata>;
-  /** An identity that was never used before. */
+  /** Returns an id that has never been used before. */
   newRequestId(): string;
 }
 
-/** One request under way. */
+/** One request in progress. */
 export interface Exchange {
   readonly headers: HttpRequest["headers"];
   readonly principal: Principal;
   /** The address of the client. */
   readonly from: string;
-  /** The managers as the client reaches them: they judge by its rights, and note its acts. */
+  /**
+   * Sends requests to the managers on behalf of the client, so that its permissions apply and the
+   * audit log names it.
+   */
   readonly managers: ManagerRequests;
   readonly parameters: Parameters;
-  /** Aborted when the client does not wait for the answer any more. */
+  /** Aborted when the client stops waiting for the response. */
   readonly signal: AbortSignal;
-  /** Whether the client may read the entries of a topic's logs; see `Access.mayReadLog`. */
+  /** Returns whether the client may read the Raft logs of a topic. See `Access.mayReadLog`. */
   mayReadLog(topic: string): boolean;
-  /** Repeats the checks of the login and of the route's permission after a wait; throws the refusal. */
+  /**
+   * Checks the login and the route's permission again after a wait, and throws if either is no
+   * longer valid.
+   */
   reauthorize(): void;
-  /** Milliseconds left for the answer, at least 1. */
-  leftMs(): number;
+  /** Returns the time that is left for the response, in milliseconds. It is at least 1. */
+  remainingMs(): number;
 }
 
-export type Handler = (exchange: Exchange) => Promise<HttpAnswer>;
+export type Handler = (exchange: Exchange) => Promise<HttpResponse>;
 
 export interface Route {
   readonly method: string;
   readonly path: string;
-  /** A GET that changes something; all other methods do. */
+  /** Marks a GET route that changes state. All other methods are assumed to do so. */
   readonly changes?: true;
-  /** The answer is about the whole cluster: one request at a time is answered. */
+  /** Marks a route that reports on the whole cluster. Such requests are served one at a time. */
   readonly costly?: true;
-  /** Answered without a login: it says nothing of topics, users or other servers. */
+  /**
+   * Marks a route that needs no login, because it reveals nothing about topics, users or other
+   * servers.
+   */
   readonly open?: true;
-  /** Names of its parameters, where others are refused. */
-  readonly takes?: readonly string[];
+  /** The names of the accepted parameters. If it is set, all others are refused. */
+  readonly parameterNames?: readonly string[];
   readonly run: Handler;
 }
 
-/** The topic that a request names. */
+/** Returns the topic that a request names. */
 export function topicOf({ parameters }: Exchange): string {
   return parameters.text("topic", "topic_name");
 }
 
-/** `stale`: any manager may answer from its own copy. */
+/** Returns the requested consistency. With `stale`, any manager may answer from its own state. */
 export function consistencyOf({ parameters }: Exchange): "stale" | "linearizable" {
   return parameters.flag("stale") ? "stale" : "linearizable";
 }

@@ -1,18 +1,24 @@
-/** PURE. Requests and answers of the HTTP API, apart from any server. */
+/**
+ * PURE. This module defines the requests and responses of the HTTP API, independently of any server
+ * implementation.
+ */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
 export interface HttpRequest {
-  /** Address (`host:port`) of the client. */
+  /** The address (`host:port`) of the client. */
   readonly from: string;
-  /** In capitals. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
-  /** Before any `?`, as it was sent. */
+  /** The part of the URL before any `?`, not decoded. */
   readonly path: string;
-  /** Behind the `?`; empty where there is none. */
+  /** The part of the URL after the `?`, or an empty string. */
   readonly query: string;
-  /** By name in lower case; of a header that may not be repeated, the first. */
+  /**
+   * The headers, by lower-case name. If a header that must be unique is repeated, the first value
+   * is used.
+   */
   readonly headers: {
     readonly authorization?: string | undefined;
     readonly host?: string | undefined;
@@ -26,19 +32,19 @@ export interface HttpRequest {
     readonly "last-event-id"?: string | string[] | undefined;
   };
   readonly body: Uint8Array;
-  /** Aborted when the client does not wait for the answer any more. */
+  /** Aborted when the client stops waiting for the response. */
   readonly signal: AbortSignal;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
-  /** Sent behind the body, one after the other, until there are no more or the client has gone. */
+  /** Chunks that are streamed after the body, until they end or the client disconnects. */
   readonly parts?: AsyncIterable<string>;
 }
 
-/** What an answer of JSON may hold. */
+/** A value in a JSON response. */
 export type Json =
   | null
   | boolean
@@ -48,7 +54,10 @@ export type Json =
   | { readonly [name: string]: Json };
 export type JsonFields = { readonly [name: string]: Json };
 
-/** Answers that are not 400 by their code; what may be sent again as it is gets 503. */
+/**
+ * The HTTP status for each error code. Other errors get 503 if they are retryable, and 400
+ * otherwise.
+ */
 const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   no_such_topic: 404,
   no_such_partition: 404,
@@ -62,46 +71,46 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   refused_origin: 403,
   too_many_attempts: 429,
   message_too_large: 413,
-  // Not to be had by asking again, but not the request's fault.
+  // These errors are not retryable, but they are not the request's fault either.
   overloaded: 503,
   internal: 500,
   corrupt: 500,
   disk_failed: 500,
 };
 
-export function success(fields: JsonFields): HttpAnswer {
+export function success(fields: JsonFields): HttpResponse {
   return json(200, { status: "success", ...fields });
 }
 
-/** The last server-sent event of a stream that cannot continue. */
+/** Returns the last server-sent event of a stream that cannot continue. */
 export function failureEvent({ code, message }: TrilogError): string {
   return `event: failure\ndata: ${JSON.stringify({ code, message })}\n\n`;
 }
 
-/** The answer that says what went wrong; `fields`: what else is known. */
-export function failure(error: TrilogError, fields: JsonFields = {}): HttpAnswer {
+/** Returns the response for an error. `fields` are added to its body. */
+export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
   const { code, message } = error;
   const status = STATUSES[code] ?? (error.retryable ? 503 : 400);
   return json(status, { status: "failure", message, code, ...fields }, headersFor(status));
 }
 
-/** A route that exists, but not for this method. */
-export function wrongMethod(allowed: readonly string[]): HttpAnswer {
+/** Returns the response for a path that exists but does not support the method. */
+export function wrongMethod(allowed: readonly string[]): HttpResponse {
   const message = `Cannot serve request: this path takes ${allowed.join(", ")}`;
   const fields = { status: "failure", message, code: "no_such_route" };
   return json(405, fields, { allow: allowed.join(", ") });
 }
 
-export function text(body: string, contentType: string): HttpAnswer {
+export function text(body: string, contentType: string): HttpResponse {
   return { status: 200, headers: { "content-type": contentType }, body };
 }
 
-export function unreadable(state: string, code: ErrorCode = "malformed"): TrilogError {
-  return new TrilogError(code, `Cannot read request: ${state}`);
+export function unreadableRequestError(reason: string, code: ErrorCode = "malformed"): TrilogError {
+  return new TrilogError(code, `Cannot read request: ${reason}`);
 }
 
-export function unserved(code: ErrorCode, state: string): TrilogError {
-  return new TrilogError(code, `Cannot serve request: ${state}`);
+export function requestError(code: ErrorCode, reason: string): TrilogError {
+  return new TrilogError(code, `Cannot serve request: ${reason}`);
 }
 
 function headersFor(status: number): Record<string, string> {

@@ -1,37 +1,42 @@
 /**
- * Routes by which the cluster is watched: health of this manager, metrics of all servers.
+ * This module implements the monitoring routes, which report the health of this manager and the
+ * metrics of all servers.
  *
- * `/health` returns 503 without a quorum of managers within a second, `/health/ready` also until a
- * server's own broker is registered. `/metrics` asks every server and labels its counts with `server`
- * and `role`; a silent one has `trilog_up 0`. Only a partition's leader reports it, so sums are right.
+ * `/health` returns 503 if no quorum of managers responds within a second. `/health/ready` also
+ * returns 503 until the server's own broker is registered. `/metrics` scrapes every server and
+ * labels its metrics with `server` and `role`. A server that does not respond gets `trilog_up 0`.
+ * Only the leader of a partition reports its metrics, so sums across servers are correct.
  */
 
-import { type Clock, giveWay } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import {
-  labelled,
   mergeFamilies,
   type MetricFamily,
   prometheusText,
-  single,
+  singleSampleFamily,
+  withLabel,
 } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
-import { failure, type HttpAnswer, success, text } from "./message.ts";
+import { failure, type HttpResponse, success, text } from "./message.ts";
 
-/** What the API cannot ask by way of the queue: about single servers. */
+/** The queries about individual servers that the queue client does not provide. */
 export interface Observation {
-  /** Name of the manager that serves the API. */
+  /** The name of the manager that serves the API. */
   readonly name: string;
-  /** Resolves when a quorum has confirmed a read of this manager; rejects with `unavailable`. */
+  /** Resolves when a quorum has confirmed a read at this manager. Rejects with `unavailable`. */
   ready(deadlineMs: number): Promise<void>;
-  /** Whether the broker of this process is registered, where it has one. */
+  /**
+   * Returns whether the broker in this process is registered. It is undefined if the process has no
+   * broker.
+   */
   readonly isRegistered?: (() => boolean) | undefined;
-  /** What the server at an address counts. */
+  /** Fetches the metrics of the server at an address. */
   metrics(address: string, deadlineMs: number): Promise<readonly MetricFamily[]>;
 }
 
-/** A quorum that does not answer within this time is none for a readiness probe. */
+/** The readiness probe fails if no quorum responds within this time. */
 const READY_MS = 1_000;
 const SCRAPE_MS = 1_000;
 const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
@@ -39,7 +44,7 @@ const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
 export function observationHandlers(
   queue: Queue,
   observation: Observation,
-  ownFamilies: () => MetricFamily[],
+  httpFamilies: () => MetricFamily[],
 ) {
   const { name: server, isRegistered } = observation;
   return {
@@ -47,28 +52,28 @@ export function observationHandlers(
     "GET /health/live": () => Promise.resolve(success({ manager: server, live: true })),
     "GET /health/ready": (exchange: Exchange) => health(observation, exchange, isRegistered),
     async "GET /metrics"(exchange: Exchange) {
-      const counts = await clusterCounts(queue, observation, exchange);
-      const role = counts.find((one) => one.server === server)?.role ?? "manager";
-      counts.push({ role, server, families: ownFamilies() });
-      return text(await textOf(counts, queue.clock), PROMETHEUS);
+      const metrics = await scrapeCluster(queue, observation, exchange);
+      const role = metrics.find((item) => item.server === server)?.role ?? "manager";
+      metrics.push({ role, server, families: httpFamilies() });
+      return text(await formatMetrics(metrics, queue.clock), PROMETHEUS);
     },
   };
 }
 
 /**
- * A manager that answers is live; one that reaches a quorum is ready. Probes need no login, so the
- * answer names no other server.
+ * Answers a health probe. A manager is live if it responds, and ready if it reaches a quorum.
+ * Probes need no login, so the response names no other server.
  */
 async function health(
   observation: Observation,
-  { leftMs }: Exchange,
+  { remainingMs }: Exchange,
   isRegistered = () => true,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const fields = { manager: observation.name, live: true };
-  const unready = (code: ErrorCode, state: string) =>
-    failure(new TrilogError(code, `Cannot serve requests: ${state}`), { ...fields, ready: false });
+  const unready = (code: ErrorCode, reason: string) =>
+    failure(new TrilogError(code, `Cannot serve requests: ${reason}`), { ...fields, ready: false });
   try {
-    await observation.ready(Math.min(READY_MS, leftMs()));
+    await observation.ready(Math.min(READY_MS, remainingMs()));
   } catch (thrown) {
     return unready(toTrilogError(thrown).code, "no quorum of managers confirms reads");
   }
@@ -76,54 +81,60 @@ async function health(
   return success({ ...fields, ready: true });
 }
 
-/** What one server counts. */
-interface ServerCounts {
+/** The metrics of one server. */
+interface ServerMetrics {
   readonly role: string;
   readonly server: string;
   readonly families: readonly MetricFamily[];
 }
 
 /**
- * The counts of all servers as one text. Each family is made in a turn of its own: with ten thousand
- * partitions all of them take as long as an election timeout.
+ * Formats the metrics of all servers as Prometheus text. It yields to the event loop after each
+ * metric family, because with ten thousand partitions formatting the whole text takes as long as an
+ * election timeout.
  */
-async function textOf(counts: readonly ServerCounts[], clock: Clock): Promise<string> {
-  const families = counts.flatMap(({ role, server, families }) =>
+async function formatMetrics(metrics: readonly ServerMetrics[], clock: Clock): Promise<string> {
+  const families = metrics.flatMap(({ role, server, families }) =>
     families.map((family) => ({ role, server, family }))
   );
-  let all = "";
-  for (const ofOneName of Map.groupBy(families, ({ family }) => family.name).values()) {
-    await giveWay(clock);
-    // A manager and a broker may have the same name, such as that of their machine.
-    const labelledFamilies = ofOneName.map(({ role, server, family }) =>
-      labelled(labelled(family, "role", role), "server", server)
+  let output = "";
+  for (const sameName of Map.groupBy(families, ({ family }) => family.name).values()) {
+    await yieldToEventLoop(clock);
+    // The role is needed because a manager and a broker may have the same name, such as that of
+    // their machine.
+    const labelledFamilies = sameName.map(({ role, server, family }) =>
+      withLabel(withLabel(family, "role", role), "server", server)
     );
-    all += prometheusText(mergeFamilies(labelledFamilies));
+    output += prometheusText(mergeFamilies(labelledFamilies));
   }
-  return all;
+  return output;
 }
 
-/** What all servers count; one that does not answer is down, and the others are shown. */
-async function clusterCounts(
+/** Scrapes all servers. A server that does not respond is reported as down. */
+async function scrapeCluster(
   queue: Queue,
   observation: Observation,
-  { leftMs }: Exchange,
-): Promise<ServerCounts[]> {
+  { remainingMs }: Exchange,
+): Promise<ServerMetrics[]> {
   const request = { topics: [], consistency: "stale" } as const;
-  const { managers, brokers } = await queue.managers.request(metadataMethod, request, leftMs());
+  const { managers, brokers } = await queue.managers.request(
+    metadataMethod,
+    request,
+    remainingMs(),
+  );
   const scrape = async (role: string, { id, address }: { id: string; address: string }) => {
-    const families = await observation.metrics(address, Math.min(SCRAPE_MS, leftMs()))
+    const families = await observation.metrics(address, Math.min(SCRAPE_MS, remainingMs()))
       .catch(() => null);
     const help = "Whether the server answered in time.";
-    const up = single("gauge", "trilog_up", help, families === null ? 0 : 1);
+    const up = singleSampleFamily("gauge", "trilog_up", help, families === null ? 0 : 1);
     return { role, server: id, families: [up, ...families ?? []] };
   };
-  // A manager and a broker at one address are one server, which counts for both.
+  // A manager and a broker at the same address are one server, which reports the metrics of both.
   const isAt = ({ address }: { address: string }) => (other: { address: string }) =>
     other.address === address;
-  const apart = brokers.filter((broker) => !managers.some(isAt(broker)));
+  const standaloneBrokers = brokers.filter((broker) => !managers.some(isAt(broker)));
   return await Promise.all([
-    ...managers.map((one) => scrape(brokers.some(isAt(one)) ? "server" : "manager", one)),
-    ...apart.map((broker) => scrape("broker", broker)),
+    ...managers.map((item) => scrape(brokers.some(isAt(item)) ? "server" : "manager", item)),
+    ...standaloneBrokers.map((broker) => scrape("broker", broker)),
   ]);
 }

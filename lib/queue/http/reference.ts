@@ -1,30 +1,36 @@
 /**
- * PURE. The HTTP API's reference: what each route takes and answers. `GET /` serves it, and the
- * table of docs/http-api.md is compared with it.
+ * PURE. This module is the reference of the HTTP API. It lists the parameters and response fields
+ * of each route. `GET /` serves it, and a test compares it with the table in docs/http-api.md.
  */
 
-/** A type, not an interface, so that it counts as JSON. */
+/**
+ * The description of one route. `GET /` returns these keys, so their names are fixed. It is a type
+ * alias because an interface is not assignable to `Json`.
+ */
 export type RouteReference = {
+  /** What the route does. */
   readonly does: string;
-  /** Names of parameters; `name = 1` has a default, `[name]` may be left out: see {@link namesIn}. */
+  /**
+   * The parameter names. `name = 1` has a default, and `[name]` is optional. See {@link namesIn}.
+   */
   readonly takes: readonly string[];
-  /** Fields of the answer beside `status`. */
+  /** The fields of the response, in addition to `status`. */
   readonly answers: readonly string[];
 };
 
 const consumer = ["topic", "consumer_id"];
 const job = ["job"];
 const consume: RouteReference = {
-  does: "take the consumer's next message; null where there is none",
+  does: "return the consumer's next message, or null if there is none",
   takes: [...consumer, "[partition]", "[request_id]"],
   answers: ["message", "partition", "offset", "[skipped]"],
 };
 
-/** By method and path. */
+/** The routes, keyed by method and path. */
 export const REFERENCE = {
-  "GET /": { does: "this list", takes: [], answers: ["routes"] },
+  "GET /": { does: "list the routes", takes: [], answers: ["routes"] },
   "POST /session": {
-    does: "begin a browser's session, which needs no token until the browser is closed",
+    does: "start a browser session, which needs no token until the browser is closed",
     takes: [],
     answers: ["message"],
   },
@@ -40,17 +46,17 @@ export const REFERENCE = {
     answers: ["message"],
   },
   "POST /producer/register": {
-    does: "register a producer; makes a missing topic",
+    does: "register a producer, and create the topic if it does not exist",
     takes: ["topic", "[request_id]"],
     answers: ["producer_id", "partition_count"],
   },
   "POST /producer/produce": {
-    does: "append a message; the partitions take turns where none is named",
+    does: "append a message; without a partition, messages are spread over all partitions",
     takes: ["topic", "producer_id", "message", "[partition]", "[request_id]"],
     answers: ["partition", "offset"],
   },
   "DELETE /producer": {
-    does: "delete a registration",
+    does: "delete a producer's registration",
     takes: ["producer_id (or id)"],
     answers: ["message"],
   },
@@ -60,36 +66,48 @@ export const REFERENCE = {
     answers: ["consumer_id", "partition_count"],
   },
   "POST /consumer/consume": consume,
-  "GET /consumer/consume": { ...consume, does: "the same, for clients that are no browser" },
+  "GET /consumer/consume": {
+    ...consume,
+    does: "the same as POST, for clients other than browsers",
+  },
   "DELETE /consumer": {
-    does: "delete a registration and its positions",
+    does: "delete a consumer's registration and its offsets",
     takes: ["consumer_id (or id)"],
     answers: ["message"],
   },
   "POST /topics/{topic}/groups/{group}/take": {
-    does: "take a work group's next jobs, each for the time of a lease",
+    does: "lease the next jobs of a work group",
     takes: ["max = 1", "wait_seconds = 0"],
     answers: ["jobs", "lease_seconds"],
   },
   "POST /topics/{topic}/groups/{group}/renew": {
-    does: "begin a job's lease anew",
+    does: "renew the lease of a job",
     takes: job,
     answers: ["lease_seconds"],
   },
-  "POST /topics/{topic}/groups/{group}/done": { does: "finish a job", takes: job, answers: [] },
+  "POST /topics/{topic}/groups/{group}/done": {
+    does: "mark a job as done",
+    takes: job,
+    answers: [],
+  },
   "POST /topics/{topic}/groups/{group}/retry": {
-    does: "have a job tried again; after the last retry it is dead",
+    does: "retry a job later; after the last retry it becomes a dead job",
     takes: [...job, "[pause_seconds]"],
     answers: [],
   },
   "POST /topics/{topic}/groups/{group}/release": {
-    does: "put a job back as if it had not been taken",
+    does: "return a job to its group without counting the attempt",
     takes: [...job, "[pause_seconds]"],
     answers: [],
   },
-  "POST /topics/{topic}/groups/{group}/reject": { does: "give a job up", takes: job, answers: [] },
+  "POST /topics/{topic}/groups/{group}/reject": {
+    does: "reject a job permanently",
+    takes: job,
+    answers: [],
+  },
   "GET /topics/{topic}/stream": {
-    does: "messages as server-sent events, from now on or the `earliest`",
+    does: "stream messages as server-sent events, starting at the `latest` or `earliest` " +
+      "offset",
     takes: ["from = latest"],
     answers: ["events"],
   },
@@ -99,42 +117,42 @@ export const REFERENCE = {
     answers: ["size", "partitions"],
   },
   "GET /brokers": {
-    does: "addresses, liveness, last heartbeat, partitions led and hosted",
+    does: "list the brokers with their addresses, liveness, last heartbeats and partitions",
     takes: ["[stale]"],
     answers: ["brokers"],
   },
   "GET /managers": {
-    does: "addresses and liveness, and which one is the writer",
+    does: "list the managers with their addresses and liveness, and name the leader (`writer`)",
     takes: ["[stale]"],
     answers: ["writer", "managers"],
   },
   "POST /brokers/drain": {
-    does: "empty a broker, or end that",
+    does: "move all replicas off a broker, or cancel that",
     takes: ["broker", "[cancel]"],
     answers: ["message"],
   },
   "POST /brokers/remove": {
-    does: "delete the registration of a broker that holds nothing",
+    does: "delete the registration of a broker that has no replicas",
     takes: ["broker"],
     answers: ["message"],
   },
   "GET /health": {
-    does: "whether this manager reaches a quorum",
+    does: "check that this manager reaches a quorum",
     takes: [],
     answers: ["manager", "live", "ready"],
   },
   "GET /health/live": {
-    does: "whether this process runs",
+    does: "check that this process is running",
     takes: [],
     answers: ["manager", "live"],
   },
   "GET /health/ready": {
-    does: "as /health; a server's broker must be registered",
+    does: "like /health, and also check that the server's broker is registered",
     takes: [],
     answers: ["manager", "live", "ready"],
   },
   "GET /metrics": {
-    does: "counters and gauges of all servers, as Prometheus text",
+    does: "return the metrics of all servers in Prometheus text format",
     takes: [],
     answers: [],
   },
@@ -142,16 +160,16 @@ export const REFERENCE = {
 
 export type RouteName = keyof typeof REFERENCE;
 
-/** Second names that every route takes where it has the first. */
+/** Alternative parameter names, which every route with the main name also accepts. */
 const ALIASES: Readonly<Record<string, readonly string[]>> = { topic: ["topic_name"] };
 
-/** The names of parameters that a reference gives. */
+/** Returns the parameter names that a route accepts. */
 export function namesIn({ takes }: RouteReference): string[] {
   const names = takes.flatMap((text) => text.match(/\b(?!or\b)[a-z_]+/g) ?? []);
   return names.flatMap((name) => [name, ...ALIASES[name] ?? []]);
 }
 
-/** Those of all routes. */
+/** The parameter names of all routes. */
 export const PARAMETERS: ReadonlySet<string> = new Set([
   ...Object.values(REFERENCE).flatMap(namesIn),
   "group",

@@ -1,6 +1,6 @@
 /**
- * From a request to its answer, whatever the request is: the routes of a server behind what they
- * have in common, which are login, parameters, time, errors and counts.
+ * This module dispatches HTTP requests to routes. It handles everything that routes have in common,
+ * which is authentication, parameters, timeouts, errors and metrics.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -8,8 +8,8 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
-import { ProvenLogin } from "../../consensus/net/credentials.ts";
-import { refusedLate } from "../../consensus/net/login_attempts.ts";
+import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
+import { withDelayedRefusal } from "../../consensus/net/login_attempts.ts";
 import type { Principal } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Admission } from "./admission.ts";
@@ -18,10 +18,10 @@ import type { Exchange, Route } from "./exchange.ts";
 import {
   failure,
   failureEvent,
-  type HttpAnswer,
   type HttpRequest,
+  type HttpResponse,
+  requestError,
   success,
-  unserved,
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
@@ -30,34 +30,39 @@ import { Sessions } from "./sessions.ts";
 import { Histogram, histogramSamples, type MetricFamily } from "../../base/metrics.ts";
 
 export interface HttpRouterOptions {
-  /** Name of the server. */
+  /** The name of the server. */
   readonly name: string;
   readonly clock: Clock;
-  /** Makes 64 random bits in hexadecimal. */
+  /** Returns 64 random bits in hexadecimal. */
   readonly newIdentity: () => string;
   readonly logger: Logger;
-  /** The managers as servers of the cluster reach them. */
+  /** The connection to the managers, with the permissions of a server. */
   readonly managers: ManagerRequests;
-  /** The rights of each caller. */
+  /** Authenticates callers and checks their permissions. */
   readonly admission: Admission;
-  /** Names in lower case under which clients reach this server, beside addresses and localhost. */
+  /**
+   * The lower-case host names under which clients reach this server, in addition to IP addresses
+   * and localhost.
+   */
   readonly hostNames: ReadonlySet<string>;
   readonly routes: readonly Route[];
-  /** Pages for people; `GET /` of a browser is answered by the first. */
+  /** The HTML pages. The first one answers a browser's `GET /`. */
   readonly pages?: readonly Route[];
 }
 
-/** Parts of a request that began in time may last this much longer than they should. */
+/**
+ * The extra time that a handler gets after its deadline, so that operations in progress can finish.
+ */
 const GRACE_MS = 1_000;
 
-/** The caller of an open route. */
+/** The principal for routes that need no login. */
 const ANONYMOUS: Principal = { kind: "anonymous" };
 
 export class HttpRouter {
   readonly counts = new RequestCounts();
-  /** By path, then by method. */
+  /** The routes, keyed by path and then by method. */
   private readonly routes = new Map<string, Map<string, Route>>();
-  private readonly costly = new KeyedMutex<Route>(limits.httpConnections);
+  private readonly expensiveRouteLock = new KeyedMutex<Route>(limits.httpConnections);
   private readonly sessions: Sessions;
 
   constructor(private readonly options: HttpRouterOptions) {
@@ -68,48 +73,48 @@ export class HttpRouter {
     }
   }
 
-  /** Answers a request; never rejects. */
-  async handle(request: HttpRequest): Promise<HttpAnswer> {
+  /** Answers a request. It never rejects. */
+  async handle(request: HttpRequest): Promise<HttpResponse> {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
     const methods = this.methodsAt(request.path);
-    const page = isVisit(request) ? this.options.pages?.[0] : undefined;
+    const page = isStartPageRequest(request) ? this.options.pages?.[0] : undefined;
     const route = page ?? routeFor(request.method, methods);
-    const answer = await this.answer(request, methods, route);
+    const response = await this.response(request, methods, route);
     const name = route === undefined ? "other" : `${route.method} ${route.path}`;
-    this.counts.count(name, answer.status, clock.monotonicMs() - startMs);
-    return answer;
+    this.counts.count(name, response.status, clock.monotonicMs() - startMs);
+    return response;
   }
 
   private methodsAt(path: string): ReadonlyMap<string, Route> | undefined {
-    const isIt = (route: string) => parametersInPath(route, path) !== null;
-    return this.routes.get(path) ?? this.routes.get(this.routes.keys().find(isIt) ?? path);
+    const matches = (route: string) => parametersInPath(route, path) !== null;
+    return this.routes.get(path) ?? this.routes.get(this.routes.keys().find(matches) ?? path);
   }
 
-  /** Begins the session of a browser. */
+  /** Returns the route that starts a browser session. */
   private signIn(): Route {
     return {
       method: "POST",
       path: "/session",
       run: ({ principal, headers: { origin = "" } }: Exchange) => {
-        const { headers, ...answer } = success({ message: "This browser is signed in" });
+        const { headers, ...response } = success({ message: "This browser is signed in" });
         const cookie = this.sessions.begin(principal, origin.startsWith("https:"));
-        return Promise.resolve({ ...answer, headers: { ...headers, "set-cookie": cookie } });
+        return Promise.resolve({ ...response, headers: { ...headers, "set-cookie": cookie } });
       },
     };
   }
 
-  private async answer(
+  private async response(
     request: HttpRequest,
     methods: ReadonlyMap<string, Route> | undefined,
     route: Route | undefined,
-  ): Promise<HttpAnswer> {
+  ): Promise<HttpResponse> {
     try {
       const { headers, method } = request;
       checkHost(headers, this.options.hostNames);
       const principal = route?.open ? ANONYMOUS : await this.principalOf(request);
       if (route === undefined) {
-        if (methods === undefined) throw unserved("no_such_route", "there is no such path");
+        if (methods === undefined) throw requestError("no_such_route", "there is no such path");
         return wrongMethod(methodsOf(methods));
       }
       if (route.method !== "GET" || route.changes) checkChange(method, headers);
@@ -118,38 +123,47 @@ export class HttpRouter {
       const error = toTrilogError(thrown);
       if (error.code === "internal") {
         const fields = { path: request.path, reason: error.message };
-        this.options.logger.error("an HTTP request failed", fields);
+        this.options.logger.error("An HTTP request failed with an internal error", fields);
       }
       return failure(error);
     }
   }
 
-  /** What the request itself proves, or the session that its browser has begun. */
+  /**
+   * Returns the principal from the request's credentials, or from its session cookie if it has
+   * none.
+   */
   private async principalOf({ from, headers }: HttpRequest): Promise<Principal> {
     const { authorization = "", cookie = "" } = headers;
     const { admission, clock } = this.options;
-    const prove = () => admission.principalOf(authorization, from);
-    if (authorization === "") return this.sessions.principalOf(cookie) ?? prove();
-    return await refusedLate(clock, prove);
+    const authenticate = () => admission.principalOf(authorization, from);
+    if (authorization === "") return this.sessions.principalOf(cookie) ?? authenticate();
+    return await withDelayedRefusal(clock, authenticate);
   }
 
-  /** What a route makes of a request, or `outcome_unknown` where it takes too long for that. */
-  private async run(route: Route, request: HttpRequest, principal: Principal): Promise<HttpAnswer> {
+  /** Runs a route's handler. Rejects with `outcome_unknown` if it takes too long. */
+  private async run(
+    route: Route,
+    request: HttpRequest,
+    principal: Principal,
+  ): Promise<HttpResponse> {
     const { admission, managers, clock } = this.options;
     const parameters = Parameters.of(request, parametersInPath(route.path, request.path) ?? []);
-    if (route.takes !== undefined) parameters.refuseUnknown(route.takes, PARAMETERS);
+    if (route.parameterNames !== undefined) {
+      parameters.refuseUnknown(route.parameterNames, PARAMETERS);
+    }
     admission.check(principal, route.method, route.path, parameters);
-    const login = new ProvenLogin(admission.access, principal);
+    const login = new AuthenticatedLogin(admission.access, principal);
     const reauthorize = () => {
-      if (!login.isValid) throw unserved("unauthorized", "the user has changed; log in again");
+      if (!login.isValid) throw requestError("unauthorized", "the user has changed; log in again");
       admission.check(principal, route.method, route.path, parameters);
     };
-    const endMs = clock.monotonicMs() + limits.answerMs;
-    const late = new AbortController();
+    const endMs = clock.monotonicMs() + limits.responseMs;
+    const timeout = new AbortController();
     const { promise: overdue, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(limits.answerMs + GRACE_MS, () => {
-      late.abort();
-      const message = "Cannot determine the outcome of request: it takes too long";
+    const timer = clock.after(limits.responseMs + GRACE_MS, () => {
+      timeout.abort();
+      const message = "Cannot determine the outcome of the request: it timed out";
       reject(new TrilogError("outcome_unknown", message));
     });
     try {
@@ -160,17 +174,17 @@ export class HttpRouter {
         reauthorize,
         managers: delegated(managers, principal, request.from),
         parameters,
-        signal: AbortSignal.any([request.signal, late.signal]),
+        signal: AbortSignal.any([request.signal, timeout.signal]),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
-        leftMs: () => Math.max(1, Math.floor(endMs - clock.monotonicMs())),
+        remainingMs: () => Math.max(1, Math.floor(endMs - clock.monotonicMs())),
       };
-      const answer = route.costly
-        ? this.costly.run(route, () => route.run(exchange))
+      const response = route.costly
+        ? this.expensiveRouteLock.run(route, () => route.run(exchange))
         : route.run(exchange);
-      const given = await Promise.race([answer, overdue]);
-      return given.parts === undefined
-        ? given
-        : { ...given, parts: whileAuthorized(reauthorize, given.parts) };
+      const result = await Promise.race([response, overdue]);
+      return result.parts === undefined
+        ? result
+        : { ...result, parts: whileAuthorized(reauthorize, result.parts) };
     } finally {
       timer.cancel();
     }
@@ -178,8 +192,8 @@ export class HttpRouter {
 }
 
 /**
- * The events of a stream, which may last for days, until its reader loses the login or the permission.
- * A stream yields an empty part to have that checked while it has nothing to send.
+ * Passes on the events of a stream until the client's login or permission is revoked. A stream may
+ * last for days, so an idle stream yields an empty chunk to trigger this check.
  */
 async function* whileAuthorized(reauthorize: () => void, parts: AsyncIterable<string>) {
   for await (const part of parts) {
@@ -193,7 +207,7 @@ async function* whileAuthorized(reauthorize: () => void, parts: AsyncIterable<st
   }
 }
 
-/** HEAD asks for the headers that GET would have, so it must change as little. */
+/** Returns the route for a method. HEAD uses the GET route, unless that route changes state. */
 function routeFor(method: string, methods: ReadonlyMap<string, Route> = new Map()) {
   const route = methods.get(method === "HEAD" ? "GET" : method);
   return method === "HEAD" && route?.changes ? undefined : route;
@@ -204,22 +218,26 @@ function methodsOf(methods: ReadonlyMap<string, Route>): string[] {
   return [...methods.keys(), ...withHead];
 }
 
-/** Whether a person looks at this address in a browser. */
-function isVisit({ method, path, headers }: HttpRequest): boolean {
+/** Returns whether a browser is requesting the start page. */
+function isStartPageRequest({ method, path, headers }: HttpRequest): boolean {
   return method === "GET" && path === "/" && (headers.accept ?? "").includes("text/html");
 }
 
-/** What a path has in the places of parameters such as `{topic}`; null where it is not the route's. */
+/**
+ * Returns the values of path parameters such as `{topic}`, or null if the path does not match the
+ * route.
+ */
 function parametersInPath(route: string, path: string): [string, string][] | null {
-  const [wanted, given] = [route.split("/"), path.split("/")];
-  if (wanted.length !== given.length) return null;
-  const found: [string, string][] = [];
-  for (const [at, part] of wanted.entries()) {
-    // Names need no escapes: one that has any is refused as a name.
-    if (part.startsWith("{") && given[at] !== "") found.push([part.slice(1, -1), given[at]]);
-    else if (part !== given[at]) return null;
+  const [expected, actual] = [route.split("/"), path.split("/")];
+  if (expected.length !== actual.length) return null;
+  const parameters: [string, string][] = [];
+  for (const [at, part] of expected.entries()) {
+    // Valid names need no percent-encoding, so the value is not decoded. An escape is later refused
+    // as an invalid name.
+    if (part.startsWith("{") && actual[at] !== "") parameters.push([part.slice(1, -1), actual[at]]);
+    else if (part !== actual[at]) return null;
   }
-  return found;
+  return parameters;
 }
 
 interface RouteCounts {
@@ -227,11 +245,14 @@ interface RouteCounts {
   readonly byStatus: Map<number, number>;
 }
 
-/** How many requests each route answered, how, and how long it took. */
+/** Counts requests by route and status, and measures their durations. */
 class RequestCounts {
   private readonly routes = new Map<string, RouteCounts>();
 
-  /** `route` is one of the table, or `other`: callers cannot make the counts grow. */
+  /**
+   * Records a request. `route` is a declared route or `other`, so clients cannot create new time
+   * series.
+   */
   count(route: string, status: number, durationMs: number): void {
     const counts = this.routes.get(route) ?? { durations: new Histogram(), byStatus: new Map() };
     this.routes.set(route, counts);

@@ -1,53 +1,59 @@
-/** Sessions of browsers that have signed in once, so that pages need not keep token or password. */
+/**
+ * This module keeps the sessions of signed-in browsers, so that pages need not store a token or
+ * password.
+ */
 
-import { ProvenLogin, type UserDirectory } from "../../consensus/net/credentials.ts";
-import { oldestOfMost } from "../../base/fair_share.ts";
-import { nameOf, type Principal } from "../access/access.ts";
+import { AuthenticatedLogin, type UserDirectory } from "../../consensus/net/credentials.ts";
+import { fairEvictionIndex } from "../../base/fair_share.ts";
+import { type Principal, principalName } from "../access/access.ts";
 
-/** Open sessions; where there are more, the oldest one ends of the user that has the most. */
-const MOST = 256;
+/**
+ * The maximum number of sessions. If the limit is exceeded, the user with the most sessions loses
+ * the oldest of them.
+ */
+const MAX_SESSIONS = 256;
 
 export class Sessions {
-  private readonly open = new Map<string, ProvenLogin>();
-  private readonly cookie: string;
+  private readonly open = new Map<string, AuthenticatedLogin>();
+  private readonly cookieName: string;
 
   /**
-   * `manager`: a browser sends cookies to all ports of a host, so each manager has a name of its
-   * own. `newIdentity` makes 64 random bits in hexadecimal.
+   * `manager` is part of the cookie name, because a browser sends cookies to all ports of a host.
+   * `newIdentity` returns 64 random bits in hexadecimal.
    */
   constructor(
     manager: string,
     private readonly newIdentity: () => string,
     private readonly users: UserDirectory,
   ) {
-    this.cookie = `trilog_${manager}`;
+    this.cookieName = `trilog_${manager}`;
   }
 
   /**
-   * The header that opens a session; it ends with the browser, or with this process. `encrypted`:
-   * the browser never sends it to an address without TLS.
+   * Opens a session and returns its `Set-Cookie` header. The session ends when the browser or this
+   * process exits. If `encrypted` is true, the browser sends the cookie only over TLS.
    */
   begin(principal: Principal, encrypted: boolean): string {
     const id = this.newIdentity() + this.newIdentity();
-    this.open.set(id, new ProvenLogin(this.users, principal));
-    if (this.open.size > MOST) {
-      const owners = [...this.open.values()].map(({ principal }) => nameOf(principal));
-      this.open.delete([...this.open.keys()][oldestOfMost(owners)]);
+    this.open.set(id, new AuthenticatedLogin(this.users, principal));
+    if (this.open.size > MAX_SESSIONS) {
+      const owners = [...this.open.values()].map(({ principal }) => principalName(principal));
+      this.open.delete([...this.open.keys()][fairEvictionIndex(owners)]);
     }
-    const rules = `Path=/; HttpOnly; SameSite=Strict${encrypted ? "; Secure" : ""}`;
-    return `${this.cookie}=${id}; ${rules}`;
+    const attributes = `Path=/; HttpOnly; SameSite=Strict${encrypted ? "; Secure" : ""}`;
+    return `${this.cookieName}=${id}; ${attributes}`;
   }
 
   /**
-   * The user of the session that a `Cookie` header names; undefined where none is open, or where
-   * the user has been removed or has another password.
+   * Returns the principal of the session in a `Cookie` header. Returns undefined if there is no
+   * such session, or if the user was removed or has changed password.
    */
   principalOf(cookies: string): Principal | undefined {
     for (const part of cookies.split(/; */)) {
       const at = part.indexOf("=");
-      const found = this.open.get(part.slice(at + 1));
-      if (part.slice(0, at) !== this.cookie || found === undefined) continue;
-      return found.isValid ? found.principal : undefined;
+      const login = this.open.get(part.slice(at + 1));
+      if (part.slice(0, at) !== this.cookieName || login === undefined) continue;
+      return login.isValid ? login.principal : undefined;
     }
     return undefined;
   }

@@ -1,8 +1,10 @@
 /**
- * A topic's messages as server-sent events, for browsers and everything that reads lines.
+ * This module streams a topic's messages as server-sent events, for browsers and other
+ * line-oriented clients.
  *
- * A browser reconnects with the last event id that it has seen. So a stream begins with an id, and every
- * id has the next offset of every partition, also of those that have had no message.
+ * A browser reconnects with the last event id that it has seen. A stream therefore begins with an
+ * id, and every id contains the next offset of every partition, including partitions that have had
+ * no message.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -10,64 +12,74 @@ import { toTrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/partition_reader.ts";
 import { PartitionReads } from "../client/partition_reads.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
-import { recordFields } from "./consuming.ts";
+import { recordFields } from "../registrations/consumer_routes.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
-import { failureEvent, type HttpAnswer } from "./message.ts";
+import { failureEvent, type HttpResponse } from "./message.ts";
 import { invalidParameter } from "./parameters.ts";
 
-/** A broker that has nothing new answers after this time; then the connection shows a sign of life. */
-const QUIET_MS = 10_000;
-const PART_BYTES = 256 * 1024;
-/** How often a stream checks for new partitions, and lets the router check its permission. */
+/** The long-poll time of a fetch. After an empty fetch, the stream sends a keep-alive comment. */
+const LONG_POLL_MS = 10_000;
+const MAX_FETCH_BYTES = 256 * 1024;
+/**
+ * The interval at which a stream checks for new partitions and lets the router check the client's
+ * permission.
+ */
 const CHECK_MS = 1_000;
 
-/** Where a client continues; an event id is this as text, such as `0:17,1:4;p/3/0`. */
+/**
+ * The position at which a client resumes. An event id is its text form, such as `0:17,1:4;p/3/0`.
+ */
 interface Cursor {
   /** The offset of the next message, by partition. */
   readonly offsets: Map<number, number>;
-  /** Tells the topic from a deleted one of the same name. Ids of earlier releases have none. */
+  /**
+   * The id that distinguishes the topic from a deleted topic with the same name. Event ids of
+   * earlier releases lack this part.
+   */
   readonly topicId: string | undefined;
 }
 
-export async function stream(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
+export async function stream(queue: Queue, exchange: Exchange): Promise<HttpResponse> {
   const topic = topicOf(exchange);
   const from = exchange.parameters.optionalText("from") ?? "latest";
   if (from !== "earliest" && from !== "latest") {
-    throw invalidParameter("from", "earliest or latest is needed");
+    throw invalidParameter("from", "it must be earliest or latest");
   }
-  const last = cursorOf(String(exchange.headers["last-event-id"] ?? ""));
+  const resumeFrom = cursorOf(String(exchange.headers["last-event-id"] ?? ""));
   const isOfOtherTopic = (metadata: TopicMetadata) =>
-    last.topicId !== undefined && last.topicId !== topicIdOf(metadata);
-  // The cached metadata may be those of the deleted topic.
-  if (isOfOtherTopic(await queue.topic(topic))) await queue.refresh(exchange.leftMs());
+    resumeFrom.topicId !== undefined && resumeFrom.topicId !== topicIdOf(metadata);
+  // The cached metadata may belong to the deleted topic.
+  if (isOfOtherTopic(await queue.topic(topic))) await queue.refresh(exchange.remainingMs());
   const metadata = await queue.topic(topic);
   // A partition or a topic that is new since the last event is read from its first message.
-  const at = last.offsets.size > 0 ? "earliest" : from;
-  const offsets = new Map(isOfOtherTopic(metadata) ? [] : last.offsets);
-  const bounds = () => ({ deadlineMs: exchange.leftMs(), signal: exchange.signal });
+  const at = resumeFrom.offsets.size > 0 ? "earliest" : from;
+  const offsets = new Map(isOfOtherTopic(metadata) ? [] : resumeFrom.offsets);
+  const bounds = () => ({ deadlineMs: exchange.remainingMs(), signal: exchange.signal });
   const missing = metadata.partitions.filter(({ partition }) => !offsets.has(partition));
-  const found = await Promise.all(
+  const startOffsets = await Promise.all(
     missing.map(({ partition }) =>
       new PartitionReads(queue, { topic, partition }, bounds).offset(at)
     ),
   );
-  for (const [index, { partition }] of missing.entries()) offsets.set(partition, found[index]);
-  // The lookups have corrected the cache if it was outdated.
-  const present = missing.length === metadata.partitions.length
+  for (const [index, { partition }] of missing.entries()) {
+    offsets.set(partition, startOffsets[index]);
+  }
+  // The offset lookups above have refreshed the cached metadata if it was outdated.
+  const current = missing.length === metadata.partitions.length
     ? await queue.topic(topic)
     : metadata;
-  const cursor = { offsets, topicId: topicIdOf(present) };
+  const cursor = { offsets, topicId: topicIdOf(current) };
   const headers = { "content-type": "text/event-stream" };
-  const parts = new TopicEvents(queue, present, cursor, exchange.signal).parts();
+  const parts = new TopicEvents(queue, current, cursor, exchange.signal).parts();
   return { status: 200, headers, body: `retry: 1000\n${idField(cursor)}`, parts };
 }
 
-/** The outcome of one fetch; null stands for the periodic check. */
-type Arrival = { readonly reader: PartitionReader; readonly fetched: Fetched } | null;
+/** The result of one fetch, or null for the periodic check. */
+type FetchResult = { readonly reader: PartitionReader; readonly fetched: Fetched } | null;
 
 class TopicEvents {
   /** The fetch that is in flight, by partition. */
-  private readonly fetches = new Map<number, Promise<Arrival>>();
+  private readonly fetches = new Map<number, Promise<FetchResult>>();
   private readonly ended = new AbortController();
   private readonly signal: AbortSignal;
 
@@ -75,20 +87,20 @@ class TopicEvents {
     private readonly queue: Queue,
     private readonly topic: TopicMetadata,
     private readonly cursor: Cursor,
-    clientGone: AbortSignal,
+    disconnected: AbortSignal,
   ) {
-    this.signal = AbortSignal.any([clientGone, this.ended.signal]);
+    this.signal = AbortSignal.any([disconnected, this.ended.signal]);
   }
 
-  /** Ends with the client, or with an event that says why there are no more. */
+  /** Yields events until the client disconnects. After an error, it ends with a `failure` event. */
   async *parts(): AsyncGenerator<string, void, void> {
     try {
       this.readNewPartitions(this.topic);
       let check = this.nextCheck();
       while (!this.signal.aborted) {
-        const arrival = await Promise.race([check, ...this.fetches.values()]);
-        if (arrival === null) check = this.nextCheck();
-        yield arrival === null ? "" : this.eventsOf(arrival.reader, arrival.fetched);
+        const fetchResult = await Promise.race([check, ...this.fetches.values()]);
+        if (fetchResult === null) check = this.nextCheck();
+        yield fetchResult === null ? "" : this.eventsOf(fetchResult.reader, fetchResult.fetched);
       }
     } catch (thrown) {
       yield failureEvent(toTrilogError(thrown));
@@ -97,10 +109,10 @@ class TopicEvents {
     }
   }
 
-  private async nextCheck(): Promise<Arrival> {
+  private async nextCheck(): Promise<FetchResult> {
     await sleep(this.queue.clock, CHECK_MS);
     if (this.signal.aborted) return null;
-    // The fetches report a topic that was deleted or replaced.
+    // Errors are ignored here, because the fetches report a topic that was deleted or replaced.
     const metadata = await this.queue.topic(this.topic.name).catch(() => this.topic);
     if (topicIdOf(metadata) === this.cursor.topicId) this.readNewPartitions(metadata);
     return null;
@@ -108,24 +120,35 @@ class TopicEvents {
 
   private readNewPartitions({ name, partitions }: TopicMetadata): void {
     const { queue, signal, cursor: { offsets } } = this;
-    for (const { partition, groupId } of partitions) {
+    for (const { partition, raftGroupId } of partitions) {
       if (this.fetches.has(partition)) continue;
       const from = offsets.get(partition) ?? 0;
-      const options = { from, groupId, signal, maxWaitMs: QUIET_MS, maxBytes: PART_BYTES };
+      const options = {
+        from,
+        groupId: raftGroupId,
+        signal,
+        maxWaitMs: LONG_POLL_MS,
+        maxBytes: MAX_FETCH_BYTES,
+      };
       this.fetch(new PartitionReader(queue, name, partition, { ...options, onBehind: "earliest" }));
     }
   }
 
   private fetch(reader: PartitionReader): void {
-    const arrival = reader.next().then((fetched) => ({ reader, fetched }));
-    // It may fail while the client is busy with another part, or after the stream has ended.
-    arrival.catch(() => {});
-    // The race prefers earlier entries, so a busy partition has to queue behind the others.
+    const fetchResult = reader.next().then((fetched) => ({ reader, fetched }));
+    // The fetch may fail while the client is still reading another chunk, or after the stream has
+    // ended.
+    fetchResult.catch(() => {});
+    // `Promise.race` prefers earlier entries, so move this partition to the end to keep it from
+    // starving the others.
     this.fetches.delete(reader.partition);
-    this.fetches.set(reader.partition, arrival);
+    this.fetches.set(reader.partition, fetchResult);
   }
 
-  /** The last event of a part has the id: a client that lost some of them gets the part again. */
+  /**
+   * Formats fetched messages as events. Only the last event has an id, so a client that disconnects
+   * before that event receives all of these messages again.
+   */
   private eventsOf(reader: PartitionReader, { partition, records, startOffset }: Fetched): string {
     const { cursor } = this;
     const from = cursor.offsets.get(partition) ?? 0;
@@ -142,12 +165,15 @@ class TopicEvents {
   }
 }
 
-/** The Raft group of a partition is never reused. */
+/** Returns an id for the topic. It uses the Raft group id of partition 0, which is never reused. */
 function topicIdOf({ partitions }: TopicMetadata): string {
-  return partitions[0].groupId;
+  return partitions[0].raftGroupId;
 }
 
-/** The id field and the blank line that ends an event. Without data it only sets the client's id. */
+/**
+ * Returns the id field and the blank line that ends an event. An event without data only sets the
+ * client's last id.
+ */
 function idField({ offsets, topicId }: Cursor): string {
   const pairs = [...offsets].map(([partition, offset]) => `${partition}:${offset}`);
   return `id: ${pairs.join(",")};${topicId}\n\n`;

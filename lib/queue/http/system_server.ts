@@ -1,6 +1,7 @@
 /**
- * The server of the HTTP API, on `node:http`, which reads the body of a GET (`Deno.serve` drops
- * it). It limits what a client may send and how long that may take, and is independent of routes.
+ * This module implements the HTTP server. It uses `node:http` because `Deno.serve` drops the body
+ * of a GET request. It limits what a client may send and how long that may take, and knows nothing
+ * about routes.
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
@@ -13,70 +14,82 @@ import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts
 import { limits } from "../../base/limits.ts";
 import { formatAddress } from "../../consensus/net/address.ts";
 import type { Certificate } from "../../consensus/net/tls.ts";
-import { boundHandshakes } from "../../consensus/net/tls_handshakes.ts";
+import { limitHandshakes } from "../../consensus/net/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
-import { failure, type HttpAnswer, type HttpRequest, unreadable } from "./message.ts";
+import { failure, type HttpRequest, type HttpResponse, unreadableRequestError } from "./message.ts";
 
 /** How often connections are checked for requests that take too long to arrive. */
-const CHECK_MS = 500;
-/** How often it is made sure that connections are accepted. */
-const WATCH_MS = 2_000;
+const SLOW_REQUEST_CHECK_MS = 500;
+/** How often the server checks that it still accepts connections. */
+const LISTENER_CHECK_MS = 2_000;
 
-/** Pieces in which one body may arrive: each takes some time, and some memory beside its bytes. */
-const MOST_PIECES = 32 * 1024;
-const PIECE_BYTES = 200;
+/**
+ * The maximum number of chunks in one body. Each chunk costs time, and `CHUNK_OVERHEAD_BYTES` of memory in
+ * addition to its content.
+ */
+const MAX_BODY_CHUNKS = 32 * 1024;
+const CHUNK_OVERHEAD_BYTES = 200;
 
-/** Where it listens. */
-interface Place {
+/** The address to listen on. */
+interface ListenAddress {
   readonly host: string;
-  /** 0 picks one. */
+  /** The port, or 0 to let the system choose one. */
   readonly port: number;
 }
 
 export interface HttpServerOptions {
-  /** PEM texts: HTTPS is served, and nothing else. */
+  /** The certificate and key in PEM format. If they are set, only HTTPS is served. */
   readonly certificate?: Certificate | undefined;
   readonly clock: Clock;
-  /** Answers a request; must not reject. */
-  readonly handle: (request: HttpRequest) => Promise<HttpAnswer>;
-  /** Most open connections; `limits.httpConnections` by default. See {@link Connections}. */
+  /** Answers a request. It must not reject. */
+  readonly handle: (request: HttpRequest) => Promise<HttpResponse>;
+  /**
+   * The maximum number of open connections. Defaults to `limits.httpConnections`. See
+   * {@link Connections}.
+   */
   readonly maxConnections?: number;
-  /** Time for a request to arrive whole, in milliseconds; `limits.httpArrivalMs` by default. */
+  /**
+   * The time within which a whole request must arrive, in milliseconds. Defaults to
+   * `limits.httpArrivalMs`.
+   */
   readonly arrivalMs?: number;
-  /** Time for a TLS handshake, in milliseconds; `limits.handshakeMs` by default. */
+  /** The timeout of a TLS handshake, in milliseconds. Defaults to `limits.handshakeMs`. */
   readonly handshakeMs?: number;
 }
 
 /** A connection that another listener has accepted. */
-interface Taken {
+interface AdoptedConnection {
   readonly ended: Promise<void>;
-  /** Null: a request was under way at the last look. */
+  /**
+   * The time since which the connection has been idle, or null if it had a request at the last
+   * check.
+   */
   idleSinceMs: number | null;
 }
 
 export class HttpServer {
-  /** Bytes of bodies that are being received or answered. */
+  /** The total size of the request bodies that are being received or processed. */
   private bodiesBytes = 0;
   private readonly connections: Connections<Closable>;
-  private readonly taken = new Map<Duplex & Closable, Taken>();
-  /** Connections whose TLS handshake may be under way; none without TLS. */
+  private readonly adoptedConnections = new Map<Duplex & Closable, AdoptedConnection>();
+  /** The maximum number of concurrent TLS handshakes, or 0 without TLS. */
   private readonly maxHandshakes: number;
   private closing = false;
-  /** Answers without an end: each ends when it is aborted. */
+  /** The controllers that end the streaming responses. */
   private readonly streams = new Set<AbortController>();
 
   private certificate: Certificate | null;
   private server: Server;
-  /** That was bound first: it is bound again where the server has lost it. */
+  /** The port that was first bound. The server binds it again if it loses the listener. */
   private port = 0;
-  private watchTimer: Timer | null = null;
-  /** Probes in a row that found no listener at the port. */
-  private unanswered = 0;
+  private checkTimer: Timer | null = null;
+  /** The number of consecutive probes that the listener did not accept. */
+  private failedProbes = 0;
 
-  /** `place`: null for a server that gets its connections by {@link take}. */
+  /** `listenAddress` is null for a server that receives its connections through {@link adopt}. */
   private constructor(
     private readonly options: HttpServerOptions,
-    private readonly place: Place | null,
+    private readonly listenAddress: ListenAddress | null,
   ) {
     this.certificate = options.certificate ?? null;
     const { certificate, maxConnections = limits.httpConnections } = options;
@@ -85,40 +98,40 @@ export class HttpServer {
     this.server = this.newServer();
   }
 
-  /** Binds the port; rejects with `usage` where that cannot be. */
-  static async listen(options: HttpServerOptions & Place): Promise<HttpServer> {
+  /** Starts a server on a port. Rejects with `usage` if the port cannot be bound. */
+  static async listen(options: HttpServerOptions & ListenAddress): Promise<HttpServer> {
     const server = new HttpServer(options, options);
     await server.bind(options.port);
     ({ port: server.port } = server.server.address() as AddressInfo);
-    server.watchLater();
+    server.scheduleCheck();
     return server;
   }
 
-  /** A server without a port, for connections that another listener accepts. */
-  static behind(options: Omit<HttpServerOptions, "certificate">): HttpServer {
+  /** Creates a server without a port, for connections that another listener accepts. */
+  static withoutListener(options: Omit<HttpServerOptions, "certificate">): HttpServer {
     const server = new HttpServer(options, null);
-    // Else it would not look for requests that take too long to arrive.
+    // Node starts checking for slow requests only after this event.
     server.server.emit("listening");
-    server.watchLater();
+    server.scheduleCheck();
     return server;
   }
 
   /** Serves an accepted connection until it ends. */
-  async take(stream: Duplex & Closable): Promise<void> {
+  async adopt(stream: Duplex & Closable): Promise<void> {
     const ended = new Promise<void>((resolve) => stream.once("close", () => resolve()));
-    this.taken.set(stream, { ended, idleSinceMs: null });
+    this.adoptedConnections.set(stream, { ended, idleSinceMs: null });
     this.server.emit("connection", stream);
     await ended;
-    this.taken.delete(stream);
+    this.adoptedConnections.delete(stream);
   }
 
-  /** Whether no request of a connection waits for its answer. */
+  /** Returns whether a connection has no pending request. */
   isIdle(stream: Closable): boolean {
     return this.connections.isIdle(stream);
   }
 
   /** Uses another certificate for new connections. */
-  renew(certificate: Certificate): void {
+  renewCertificate(certificate: Certificate): void {
     this.certificate = certificate;
     if (this.server instanceof SecureServer) this.server.setSecureContext({ ...certificate });
   }
@@ -128,7 +141,7 @@ export class HttpServer {
     const options = {
       headersTimeout: arrivalMs,
       requestTimeout: arrivalMs,
-      connectionsCheckingInterval: CHECK_MS,
+      connectionsCheckingInterval: SLOW_REQUEST_CHECK_MS,
       keepAliveTimeout: limits.httpIdleMs,
       maxHeaderSize: limits.httpHeaderBytes,
     };
@@ -137,144 +150,157 @@ export class HttpServer {
       ...this.certificate,
       handshakeTimeout: this.options.handshakeMs ?? limits.handshakeMs,
     });
-    const opened = (socket: Socket) => {
+    const onConnection = (socket: Socket) => {
       this.connections.add(socket);
       socket.on("close", () => this.connections.remove(socket));
     };
-    if (this.certificate === null) server.on("connection", opened);
+    if (this.certificate === null) server.on("connection", onConnection);
     else {
-      boundHandshakes(server, this.maxHandshakes);
-      server.on("secureConnection", opened);
+      limitHandshakes(server, this.maxHandshakes);
+      server.on("secureConnection", onConnection);
     }
     server.on("request", (request, response) => void this.serve(request, response));
-    server.on("clientError", refuseBytes);
+    server.on("clientError", refuseInvalidInput);
     return server;
   }
 
   private bind(port: number): Promise<void> {
-    const { host } = this.place!;
+    const { host } = this.listenAddress!;
     return new Promise((resolve, reject) => {
       this.server.once("error", (error: Error & { code?: string }) => {
-        const state = error.code === "EADDRINUSE" ? "the address is in use" : error.message;
-        reject(new TrilogError("usage", `Cannot serve HTTP on ${host}:${port}: ${state}`));
+        const reason = error.code === "EADDRINUSE" ? "the address is in use" : error.message;
+        reject(new TrilogError("usage", `Cannot serve HTTP on ${host}:${port}: ${reason}`));
       });
       this.server.listen(port, host, () => resolve());
     });
   }
 
   /**
-   * The runtime's listener may stop accepting for good when the process had no file descriptor for
-   * a connection. Probes of the own port find that out, and the port is bound again.
+   * Schedules the next periodic check. The runtime's listener may stop accepting permanently after
+   * the process runs out of file descriptors. The server detects that by probing its own port, and
+   * then binds the port again.
    */
-  private watchLater(): void {
+  private scheduleCheck(): void {
     if (this.closing) return;
-    this.watchTimer = this.options.clock.after(WATCH_MS, async () => {
+    this.checkTimer = this.options.clock.after(LISTENER_CHECK_MS, async () => {
       this.connections.closeSlow(this.options.clock.monotonicMs());
       this.closeIdle(this.options.clock.monotonicMs());
-      if (this.place !== null) await this.watch();
-      this.watchLater();
+      if (this.listenAddress !== null) await this.checkListener();
+      this.scheduleCheck();
     });
   }
 
-  /** The runtime does this for sockets of its own only. */
+  /**
+   * Closes idle connections that other listeners have accepted. The runtime does that only for
+   * connections that this server has accepted itself.
+   */
   private closeIdle(nowMs: number): void {
-    for (const [stream, taken] of this.taken) {
-      taken.idleSinceMs = this.isIdle(stream) ? taken.idleSinceMs ?? nowMs : null;
-      if (nowMs - (taken.idleSinceMs ?? nowMs) > limits.httpIdleMs) stream.destroy();
+    for (const [stream, connection] of this.adoptedConnections) {
+      connection.idleSinceMs = this.isIdle(stream) ? connection.idleSinceMs ?? nowMs : null;
+      if (nowMs - (connection.idleSinceMs ?? nowMs) > limits.httpIdleMs) stream.destroy();
     }
   }
 
-  private async watch(): Promise<void> {
-    // Null: the port could not be bound again.
+  private async checkListener(): Promise<void> {
+    // The address is null if the last attempt to bind the port failed.
     if (this.server.address() !== null) {
       const accepts = await isAccepting(this.server, this.options.clock);
-      this.unanswered = accepts ? 0 : this.unanswered + 1;
-      if (this.closing || this.unanswered < 2) return;
-      this.unanswered = 0;
+      this.failedProbes = accepts ? 0 : this.failedProbes + 1;
+      if (this.closing || this.failedProbes < 2) return;
+      this.failedProbes = 0;
       this.server.close();
     }
     this.server = this.newServer();
-    // A port that cannot be had at once is tried again next time.
+    // If binding fails, the next check tries again.
     await this.bind(this.port).catch(() => {});
   }
 
-  /** Address really bound. */
+  /** The address that is actually bound. */
   get address(): string {
     const { address: hostname, port } = this.server.address() as AddressInfo;
     return formatAddress({ hostname, port });
   }
 
-  /** Takes no more requests; those under way are answered unless that takes longer than asked. */
+  /** Stops accepting requests, ends streaming responses, and waits for the requests in flight. */
   async close(): Promise<void> {
     this.closing = true;
-    this.watchTimer?.cancel();
+    this.checkTimer?.cancel();
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
     this.server.closeIdleConnections();
-    for (const stream of this.taken.keys()) if (this.isIdle(stream)) stream.destroy();
+    for (const stream of this.adoptedConnections.keys()) if (this.isIdle(stream)) stream.destroy();
     for (const stream of this.streams) stream.abort();
-    await Promise.all([closed, ...[...this.taken.values()].map(({ ended }) => ended)]);
+    await Promise.all([closed, ...[...this.adoptedConnections.values()].map(({ ended }) => ended)]);
   }
 
-  /** Ends connections whatever they do. */
+  /** Closes all connections immediately. */
   closeNow(): void {
     this.server.closeAllConnections();
-    for (const stream of this.taken.keys()) stream.destroy();
+    for (const stream of this.adoptedConnections.keys()) stream.destroy();
   }
 
-  /** Reads the request at once, and answers it when those before it on the connection are. */
+  /** Reads a request immediately, and answers it after all earlier requests on its connection. */
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (!this.connections.takes(request.socket)) return;
-    const gone = new AbortController();
+    if (!this.connections.acceptsRequest(request.socket)) return;
+    const disconnected = new AbortController();
     const { promise: ended, resolve } = Promise.withResolvers<void>();
     const end = () => {
-      if (!response.writableFinished) gone.abort();
+      if (!response.writableFinished) disconnected.abort();
       resolve();
     };
     response.on("close", end);
-    let held = 0;
-    const hold = (bytes: number) => {
-      held += bytes;
+    let reservedBytes = 0;
+    const reserve = (bytes: number) => {
+      reservedBytes += bytes;
       this.bodiesBytes += bytes;
       return this.bodiesBytes <= limits.httpBodiesBytes;
     };
-    const body = bodyOf(request, hold);
-    // Rejections are answered in turn; until then the promise needs a handler.
+    const body = bodyOf(request, reserve);
+    // A rejection is reported when this request is answered. Until then the promise needs a
+    // handler.
     body.catch(() => {});
     const answer = async () => {
       try {
-        const answer = await this.options.handle(requestOf(request, await body, gone.signal));
-        const isWhole = answer.parts === undefined || request.method === "HEAD";
-        if (isWhole) this.send(response, answer);
-        else await this.stream(response, answer, answer.parts!, gone);
+        const answer = await this.options.handle(
+          requestOf(request, await body, disconnected.signal),
+        );
+        const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
+        if (isSingleResponse) this.send(response, answer);
+        else await this.stream(response, answer, answer.parts!, disconnected);
       } catch (thrown) {
-        // What is left of the body is not read: the connection cannot be used again.
+        // The rest of the body is not read, so the connection cannot be reused.
         response.shouldKeepAlive = false;
-        // An answer that has begun breaks off: its client must not take it for whole.
+        // Abort a response that has already started, so that the client does not mistake it for a
+        // complete one.
         if (response.headersSent) response.destroy();
         else this.send(response, failure(toTrilogError(thrown)));
       }
       await ended;
       this.connections.sent(request.socket);
-      // What waits behind the last answer of a connection gets none, and must not be carried out.
+      // Requests that are pipelined after the last response would get no response, so they must not
+      // be executed.
       if (!response.shouldKeepAlive) this.connections.remove(request.socket);
     };
-    // A response that waits behind others does not hear that its connection has closed.
-    await this.connections.inTurn(request.socket, answer, end);
-    this.bodiesBytes -= held;
+    // A queued response gets no `close` event when its connection closes, so `end` is also passed
+    // as the callback for a disconnect.
+    await this.connections.respondInOrder(request.socket, answer, end);
+    this.bodiesBytes -= reservedBytes;
   }
 
-  /** Sends the parts of an answer; the next is asked for when the system has taken the last. */
+  /**
+   * Streams a response. It requests the next chunk when the operating system has accepted the
+   * previous one.
+   */
   private async stream(
     response: ServerResponse,
-    { status, headers, body }: HttpAnswer,
+    { status, headers, body }: HttpResponse,
     parts: AsyncIterable<string>,
-    gone: AbortController,
+    disconnected: AbortController,
   ): Promise<void> {
     const { socket } = response;
     response.shouldKeepAlive = false;
     response.writeHead(status, { ...headers, "cache-control": "no-store" });
     response.write(body);
-    this.streams.add(gone);
+    this.streams.add(disconnected);
     let settle = () => {};
     response.once("close", () => settle());
     try {
@@ -289,12 +315,12 @@ export class HttpServer {
         this.connections.sent(socket);
       }
     } finally {
-      this.streams.delete(gone);
+      this.streams.delete(disconnected);
     }
     response.end();
   }
 
-  private send(response: ServerResponse, { status, headers, body }: HttpAnswer): void {
+  private send(response: ServerResponse, { status, headers, body }: HttpResponse): void {
     if (response.destroyed) return;
     if (this.closing) response.shouldKeepAlive = false;
     const bytes = utf8(body);
@@ -313,19 +339,19 @@ export class HttpServer {
 
 function requestOf(request: IncomingMessage, body: Uint8Array, signal: AbortSignal): HttpRequest {
   const hosts = request.headersDistinct.host ?? [];
-  if (hosts.length > 1) throw unreadable("it has more than one Host");
-  // A proxy may ask for a whole address, whose host then counts (RFC 9112, section 3.2.2).
+  if (hosts.length > 1) throw unreadableRequestError("it has more than one Host");
+  // A proxy may send an absolute URL, whose host then takes precedence (RFC 9112, section 3.2.2).
   const [, authority = hosts[0], target] = /^(?:https?:\/\/([^/?]*))?(.*)$/is.exec(
     request.url ?? "",
   )!;
   const url = target.startsWith("/") || target === "*" ? target : `/${target}`;
-  const mark = url.indexOf("?");
+  const queryStart = url.indexOf("?");
   const { remoteAddress = "", remotePort = 0 } = request.socket;
   return {
     from: formatAddress({ hostname: remoteAddress, port: remotePort }),
     method: request.method ?? "",
-    path: mark < 0 ? url : url.slice(0, mark),
-    query: mark < 0 ? "" : url.slice(mark + 1),
+    path: queryStart < 0 ? url : url.slice(0, queryStart),
+    query: queryStart < 0 ? "" : url.slice(queryStart + 1),
     headers: { ...request.headers, host: authority },
     body,
     signal,
@@ -333,17 +359,20 @@ function requestOf(request: IncomingMessage, body: Uint8Array, signal: AbortSign
 }
 
 /**
- * Rejects with what makes the request fail: its body is too large, or did not come whole. The rest
- * stays unread then (an iteration would end the connection before there is an answer). `hold` counts
- * bytes, and says whether there is room for them.
+ * Reads a request body. Rejects if it is too large or incomplete, and leaves the rest unread. It
+ * uses events because ending an iteration would close the connection before the response is sent.
+ * `reserve` reserves memory and returns whether the limit allows it.
  */
-function bodyOf(request: IncomingMessage, hold: (bytes: number) => boolean): Promise<Uint8Array> {
+function bodyOf(
+  request: IncomingMessage,
+  reserve: (bytes: number) => boolean,
+): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   return new Promise((resolve, reject) => {
-    const fail = (state: string, code?: ErrorCode) => {
+    const fail = (reason: string, code?: ErrorCode) => {
       request.pause();
-      reject(unreadable(state, code));
+      reject(unreadableRequestError(reason, code));
     };
     const tooLarge = () =>
       fail(`its body exceeds the limit of ${limits.httpBodyBytes} bytes`, "message_too_large");
@@ -351,20 +380,26 @@ function bodyOf(request: IncomingMessage, hold: (bytes: number) => boolean): Pro
     request.on("data", (chunk: Uint8Array) => {
       size += chunk.length;
       if (size > limits.httpBodyBytes) return tooLarge();
-      if (chunks.length === MOST_PIECES) {
-        return fail(`its body comes in more than ${MOST_PIECES} pieces`);
+      if (chunks.length === MAX_BODY_CHUNKS) {
+        return fail(`its body comes in more than ${MAX_BODY_CHUNKS} pieces`);
       }
-      if (hold(PIECE_BYTES + chunk.length)) chunks.push(chunk);
-      else fail("too many others are being read", "overloaded");
+      if (reserve(CHUNK_OVERHEAD_BYTES + chunk.length)) chunks.push(chunk);
+      else fail("the server is receiving too many other requests", "overloaded");
     });
     request.on("end", () => resolve(chunks.length === 1 ? chunks[0] : concatBytes(chunks)));
-    const broken = () => reject(unreadable("it broke off", "cancelled"));
-    request.on("error", broken);
-    request.on("close", broken);
+    const onAborted = () =>
+      reject(
+        unreadableRequestError(
+          "the connection closed before the request was complete",
+          "cancelled",
+        ),
+      );
+    request.on("error", onAborted);
+    request.on("close", onAborted);
   });
 }
 
-/** By the parser's code. */
+/** The status and reason for each error code of the HTTP parser. */
 const REFUSALS: Readonly<Record<string, readonly [status: string, state: string]>> = {
   ERR_HTTP_REQUEST_TIMEOUT: ["408 Request Timeout", "it did not arrive in time"],
   HPE_HEADER_OVERFLOW: [
@@ -373,12 +408,12 @@ const REFUSALS: Readonly<Record<string, readonly [status: string, state: string]
   ],
 };
 
-/** Bytes that are no HTTP, headers without end, or a request that dribbles. */
-function refuseBytes(error: Error & { code?: string }, socket: Socket): void {
+/** Refuses input that is not HTTP, has oversized headers, or arrives too slowly. */
+function refuseInvalidInput(error: Error & { code?: string }, socket: Socket): void {
   if (!socket.writable || error.code === "ECONNRESET") return void socket.destroy();
-  const [status, state] = REFUSALS[error.code ?? ""] ??
-    ["400 Bad Request", "its bytes are not HTTP/1.1"];
-  const { body } = failure(unreadable(state));
+  const [status, reason] = REFUSALS[error.code ?? ""] ??
+    ["400 Bad Request", "it is not valid HTTP/1.1"];
+  const { body } = failure(unreadableRequestError(reason));
   socket.end(
     `HTTP/1.1 ${status}\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n` +
       `Connection: close\r\n\r\n${body}`,
@@ -386,34 +421,37 @@ function refuseBytes(error: Error & { code?: string }, socket: Socket): void {
   );
 }
 
-/** Time for a connection to be taken. */
+/** The time within which a probe's connection must be accepted. */
 const PROBE_MS = 1_000;
-/** A timer that is later than this says that the process was held up. */
+/** A timer that fires this late indicates that the process was stalled. */
 const LATE_MS = 100;
 
-/** Whether a connection to the server's port is taken, or closed because there are too many. */
+/**
+ * Returns whether a connection to the server's port is accepted, or closed because of the
+ * connection limit.
+ */
 function isAccepting(server: Listener, clock: Clock): Promise<boolean> {
   const { address, port } = server.address() as AddressInfo;
-  const beganMs = clock.monotonicMs();
+  const startMs = clock.monotonicMs();
   return new Promise((resolve) => {
     const probe = connect(port, address);
-    // Either side may hear of the connection first.
+    // Either side may see the connection first.
     const ports = new Set<number | undefined>();
     const settle = (accepting: boolean) => {
       timer.cancel();
-      server.off("connection", taken);
+      server.off("connection", onConnection);
       probe.destroy();
       resolve(accepting);
     };
-    const taken = (socket: Socket) => {
+    const onConnection = (socket: Socket) => {
       ports.add(socket.remotePort);
       if (ports.has(probe.localPort)) settle(true);
     };
     const timer = clock.after(PROBE_MS, () => {
-      // A process that got no processor has heard of no connection, either.
-      settle(clock.monotonicMs() - beganMs > PROBE_MS + LATE_MS);
+      // If the process was stalled, it could not have accepted the probe, so this is no failure.
+      settle(clock.monotonicMs() - startMs > PROBE_MS + LATE_MS);
     });
-    server.on("connection", taken);
+    server.on("connection", onConnection);
     probe.on("connect", () => ports.has(probe.localPort) && settle(true));
     probe.on("end", () => settle(true));
     probe.on("error", () => settle(true));

@@ -1,15 +1,16 @@
 /**
- * An accepted connection as Node's HTTP server wants it: a stream that knows its other side. Whoever
- * accepted the connection closes it.
+ * This module serves HTTP on a port that is shared with other protocols. It wraps an accepted
+ * connection in the stream interface that Node's HTTP server expects. The listener that accepted
+ * the connection also closes it.
  */
 
 import { Duplex } from "node:stream";
 import { parseAddress } from "../../consensus/net/address.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import {
-  isWord,
   type OtherConnection,
   type OtherProtocol,
+  startsWithLetter,
 } from "../../consensus/net/other_protocols.ts";
 import type { HttpServer } from "./system_server.ts";
 
@@ -19,7 +20,7 @@ class AcceptedStream extends Duplex {
   readonly remoteAddress: string;
   readonly remotePort: number;
 
-  /** `firstBytes`: what was read from the socket before. */
+  /** `firstBytes` holds the bytes that were already read from the socket. */
   constructor(private readonly accepted: Socket, private firstBytes: Uint8Array | null) {
     super({ allowHalfOpen: true });
     const { hostname, port } = accepted.remote === ""
@@ -51,26 +52,29 @@ class AcceptedStream extends Duplex {
   }
 
   private async send(bytes: Uint8Array): Promise<void> {
-    for (let rest = bytes; rest.length > 0;) {
-      rest = rest.subarray(await this.accepted.write(rest));
+    for (let remaining = bytes; remaining.length > 0;) {
+      remaining = remaining.subarray(await this.accepted.write(remaining));
     }
   }
 }
 
-/** HTTP on a port that other protocols share: each connection that begins with a word is its own. */
-export class HttpDoor implements OtherProtocol {
-  /** `server`: one that does not listen. */
+/**
+ * The protocol adapter for HTTP. It accepts every connection that begins with a word, such as
+ * `GET`.
+ */
+export class HttpAdapter implements OtherProtocol {
+  /** `server` must not have a listener of its own. */
   constructor(private readonly server: HttpServer) {}
 
   accepts(firstBytes: Uint8Array): boolean {
-    return isWord(firstBytes);
+    return startsWithLetter(firstBytes);
   }
 
   async serve(connection: OtherConnection): Promise<void> {
-    // Each request proves by itself who sends it, and must arrive in time.
+    // Each request carries its own credentials, and the HTTP server enforces its own timeouts.
     connection.admit({ kind: "anonymous" });
     const stream = new AcceptedStream(connection.socket, connection.firstBytes);
-    connection.judgeIdle(() => this.server.isIdle(stream));
-    await this.server.take(stream);
+    connection.setIdleCheck(() => this.server.isIdle(stream));
+    await this.server.adopt(stream);
   }
 }

@@ -1,61 +1,67 @@
 /**
- * Kafka's access control lists as the rights of `trilog grant`: READ is `consume`, WRITE is `produce`, ALL
- * is `admin`. What follows from these is accepted without an effect, all else is refused by name: an entry
- * never gives more than it says.
+ * This module handles DescribeAcls, CreateAcls and DeleteAcls. It maps Kafka's ACLs to the
+ * permissions of `trilog grant`: READ is `consume`, WRITE is `produce` and ALL is `admin`. An ACL
+ * that these permissions already imply, such as DESCRIBE on a topic, is accepted and has no effect.
+ * Any other ACL is refused with a reason, so an ACL never grants more than it states.
  */
 
 import { listUsersMethod } from "../protocol/mod.ts";
-import { type Grant, grantMethod, type Right } from "../protocol/users.ts";
-import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
+import { type Grant, grantMethod, type Permission } from "../protocol/users.ts";
+import { CHANGE_TIMEOUT_MS, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts } from "./parts.ts";
-import { asOfCluster } from "./scram_users.ts";
+import { mapInSlices } from "./time_slicing.ts";
+import { withClusterAuthError } from "./scram_users.ts";
 
 const ANY = 1;
 const Resource = { topic: 2, group: 3, cluster: 4 } as const;
 const Pattern = { match: 2, literal: 3, prefixed: 4 } as const;
 const Operation = { all: 2, read: 3, write: 4, describe: 8, describeConfigs: 10, idempotent: 12 };
 const ALLOW = 3;
-const EVERYONE_HERE = "*";
+const ANY_HOST = "*";
 const USER = "User:";
 
-const operationOf: Readonly<Record<Right, number>> = {
+const operationOf: Readonly<Record<Permission, number>> = {
   admin: Operation.all,
   consume: Operation.read,
   produce: Operation.write,
 };
 
-/** An entry of a list. */
-type Entry = Omit<KafkaRequest<"CreateAcls">["creations"][number], "resourcePatternType"> & {
+/** One entry of an access control list. */
+type AclEntry = Omit<KafkaRequest<"CreateAcls">["creations"][number], "resourcePatternType"> & {
   readonly patternType: number;
 };
 
-type Filter = KafkaRequest<"DescribeAcls">;
+type AclFilter = KafkaRequest<"DescribeAcls">;
 
-function entryOf(user: string, { right, topics }: Grant): Entry {
+function entryOf(user: string, { right, topics }: Grant): AclEntry {
   const isPrefix = topics.length > 1 && topics.endsWith("*");
   return {
     resourceType: Resource.topic,
     resourceName: isPrefix ? topics.slice(0, -1) : topics,
     patternType: isPrefix ? Pattern.prefixed : Pattern.literal,
     principal: USER + user,
-    host: EVERYONE_HERE,
+    host: ANY_HOST,
     operation: operationOf[right],
     permissionType: ALLOW,
   };
 }
 
-/** The rights of all users. Throws where there are no users: every client may do all then. */
-async function knownTo(
+/**
+ * Returns the permissions of all users. Throws if the cluster has no users, because such a cluster
+ * allows every client to do everything.
+ */
+async function listAcls(
   { managers }: KafkaPeer,
-): Promise<{ user: string; grant: Grant; entry: Entry }[]> {
+): Promise<{ user: string; grant: Grant; entry: AclEntry }[]> {
   const request = { consistency: "linearizable" } as const;
-  const { users } = await managers.request(listUsersMethod, request, CHANGE_MS);
+  const { users } = await managers.request(listUsersMethod, request, CHANGE_TIMEOUT_MS);
   if (users.length === 0) {
-    const message = "Cannot use access control lists: the cluster has no users (trilog user add)";
+    const message =
+      "Cannot use access control lists: the cluster has no users. Create one with trilog " +
+      "user add";
     throw new KafkaRefusal(kafkaError.securityDisabled, message);
   }
   return users.flatMap(({ name: user, grants }) =>
@@ -63,86 +69,105 @@ async function knownTo(
   );
 }
 
-function isMeant(filter: Filter, entry: Entry): boolean {
-  const is = (wanted: number, value: number) => wanted === ANY || wanted === value;
-  const named = (wanted: string | null, value: string) => wanted === null || wanted === value;
-  return is(filter.resourceTypeFilter, entry.resourceType) && isNamed(filter, entry) &&
-    named(filter.principalFilter, entry.principal) && named(filter.hostFilter, entry.host) &&
-    is(filter.operation, entry.operation) && is(filter.permissionType, entry.permissionType);
+function matchesFilter(filter: AclFilter, entry: AclEntry): boolean {
+  const matchesCode = (expected: number, value: number) => expected === ANY || expected === value;
+  const matchesText = (expected: string | null, value: string) =>
+    expected === null || expected === value;
+  return matchesCode(filter.resourceTypeFilter, entry.resourceType) &&
+    matchesResourceName(filter, entry) &&
+    matchesText(filter.principalFilter, entry.principal) &&
+    matchesText(filter.hostFilter, entry.host) &&
+    matchesCode(filter.operation, entry.operation) &&
+    matchesCode(filter.permissionType, entry.permissionType);
 }
 
-function isNamed(
-  { resourceNameFilter: wanted, patternTypeFilter: pattern }: Filter,
-  { resourceName, patternType }: Entry,
+function matchesResourceName(
+  { resourceNameFilter: expected, patternTypeFilter: pattern }: AclFilter,
+  { resourceName, patternType }: AclEntry,
 ): boolean {
-  if (pattern === Pattern.match && wanted !== null) {
-    const isPrefix = patternType === Pattern.prefixed && wanted.startsWith(resourceName);
-    return isPrefix || resourceName === wanted || resourceName === "*";
+  if (pattern === Pattern.match && expected !== null) {
+    const isPrefix = patternType === Pattern.prefixed && expected.startsWith(resourceName);
+    return isPrefix || resourceName === expected || resourceName === "*";
   }
-  const isOfKind = pattern === ANY || pattern === Pattern.match || pattern === patternType;
-  return isOfKind && (wanted === null || wanted === resourceName);
+  const matchesPatternType = pattern === ANY || pattern === Pattern.match ||
+    pattern === patternType;
+  return matchesPatternType && (expected === null || expected === resourceName);
 }
 
-/** The right that an entry asks for; null where it follows from others. Throws what cannot be had. */
-function grantOf(entry: Entry): Grant | null {
+/**
+ * Returns the permission that an ACL entry asks for, or null if other permissions already imply it.
+ * Throws if trilog has no equivalent.
+ */
+function grantOf(entry: AclEntry): Grant | null {
   const { resourceType, resourceName, patternType, operation } = entry;
-  const refuse = (state: string) =>
-    new KafkaRefusal(kafkaError.invalidRequest, `Cannot add to access control list: ${state}`);
+  const refuse = (reason: string) =>
+    new KafkaRefusal(kafkaError.invalidRequest, `Cannot create ACL: ${reason}`);
   if (!entry.principal.startsWith(USER) || entry.principal === `${USER}*`) {
-    throw refuse("rights are for one user each");
+    throw refuse("the principal must be a single user");
   }
-  if (entry.host !== EVERYONE_HERE) throw refuse("rights do not depend on a client's address");
-  if (entry.permissionType !== ALLOW) throw refuse("nothing is denied that is not allowed");
+  if (entry.host !== ANY_HOST) throw refuse("permissions cannot depend on the client's host");
+  if (entry.permissionType !== ALLOW) {
+    throw refuse("only ALLOW is supported, and everything that is not allowed is denied");
+  }
   if (![Pattern.literal, Pattern.prefixed].includes(patternType as 3)) {
-    throw refuse("its pattern is neither a name nor a beginning of names");
+    throw refuse("the pattern type must be LITERAL or PREFIXED");
   }
   const { describe, describeConfigs, idempotent } = Operation;
-  // Who may read or write a topic sees it; a group is open to who may read its topics.
+  // These ACLs are already implied. A user who may read or write a topic may also describe it, and
+  // a user who may read the topics of a group may also use the group.
   if ([describe, describeConfigs, idempotent].includes(operation)) return null;
   if (resourceType === Resource.group && operation === Operation.read) return null;
   const right = (["admin", "consume", "produce"] as const)
     .find((right) => operationOf[right] === operation);
   if (resourceType !== Resource.topic || right === undefined) {
     throw refuse(
-      "users have READ, WRITE and ALL for topics; ALL includes creating and changing them",
+      "only READ, WRITE and ALL on topics are supported; ALL includes creating and " +
+        "altering topics",
     );
   }
   return { right, topics: patternType === Pattern.prefixed ? `${resourceName}*` : resourceName };
 }
 
 export function aclHandlers({ newRequestId, clock }: KafkaHost): Handlers {
-  const change = async ({ managers }: KafkaPeer, user: string, grant: Grant, granted: boolean) => {
+  const setGrant = async (
+    { managers }: KafkaPeer,
+    user: string,
+    grant: Grant,
+    granted: boolean,
+  ) => {
     const request = { requestId: newRequestId(), user, grant, granted };
-    await managers.request(grantMethod, request, CHANGE_MS);
+    await managers.request(grantMethod, request, CHANGE_TIMEOUT_MS);
   };
   return {
     async DescribeAcls(filter, { peer }) {
-      const [outcome, known] = await resultOf(() => knownTo(peer), []);
-      const found = known.map(({ entry }) => entry).filter((entry) => isMeant(filter, entry));
-      const byResource = Map.groupBy(found, (one) => `${one.patternType} ${one.resourceName}`);
+      const [outcome, existing] = await outcomeAndResultOf(() => listAcls(peer), []);
+      const found = existing.map(({ entry }) => entry).filter((entry) =>
+        matchesFilter(filter, entry)
+      );
+      const byResource = Map.groupBy(found, (acl) => `${acl.patternType} ${acl.resourceName}`);
       const resources = [...byResource.values()].map((acls) => ({ ...acls[0], acls }));
-      return { ...asOfCluster(outcome), resources };
+      return { ...withClusterAuthError(outcome), resources };
     },
     CreateAcls: async ({ creations }, { peer }) => ({
-      results: await forParts(clock, creations, async (creation) => {
+      results: await mapInSlices(clock, creations, async (creation) => {
         const outcome = await outcomeOf(async () => {
-          await knownTo(peer);
+          await listAcls(peer);
           const grant = grantOf({ ...creation, patternType: creation.resourcePatternType });
           const user = creation.principal.slice(USER.length);
-          if (grant !== null) await change(peer, user, grant, true);
+          if (grant !== null) await setGrant(peer, user, grant, true);
         });
-        return asOfCluster(outcome);
+        return withClusterAuthError(outcome);
       }),
     }),
     DeleteAcls: async ({ filters }, { peer }) => ({
-      filterResults: await forParts(clock, filters, async (filter) => {
-        const [outcome, known] = await resultOf(() => knownTo(peer), []);
-        const matching = known.filter(({ entry }) => isMeant(filter, entry));
-        const matchingAcls = await forParts(clock, matching, async ({ user, grant, entry }) => ({
+      filterResults: await mapInSlices(clock, filters, async (filter) => {
+        const [outcome, existing] = await outcomeAndResultOf(() => listAcls(peer), []);
+        const matching = existing.filter(({ entry }) => matchesFilter(filter, entry));
+        const matchingAcls = await mapInSlices(clock, matching, async ({ user, grant, entry }) => ({
           ...entry,
-          ...asOfCluster(await outcomeOf(() => change(peer, user, grant, false))),
+          ...withClusterAuthError(await outcomeOf(() => setGrant(peer, user, grant, false))),
         }));
-        return { ...asOfCluster(outcome), matchingAcls };
+        return { ...withClusterAuthError(outcome), matchingAcls };
       }),
     }),
   };

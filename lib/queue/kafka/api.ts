@@ -1,17 +1,23 @@
-/** PURE. An api of Kafka's protocol: its number, its versions, its request and its response. */
+/**
+ * PURE. This module defines how an API of the Kafka protocol is declared: its key, its versions,
+ * and the schemas of its request and response.
+ */
 
 import { type Fields, struct, type Type } from "./schema.ts";
 
 export interface Api<Request extends Type<unknown, never>, Response extends Type<unknown, never>> {
   readonly key: number;
-  /** The versions that are spoken, both included. */
+  /** The inclusive range of supported versions. */
   readonly versions: readonly [from: number, to: number];
   /**
-   * The versions that clusters of the first level offer: a client sees the same at every broker.
-   * Absent where the api came with the second level.
+   * The versions that are offered while the cluster is at feature level 1. Brokers of the first
+   * release may still be running at that level, and a client must see the same range at every
+   * broker. The field is absent if the API requires feature level 2.
    */
   readonly atLevel1?: readonly [from: number, to: number];
-  /** The first flexible version; absent where none of those spoken is. */
+  /**
+   * The first flexible version (KIP-482). The field is absent if no supported version is flexible.
+   */
   readonly flexibleFrom?: number;
   readonly request: Request;
   readonly response: Response;
@@ -22,9 +28,9 @@ export type AnyApi = Api<Type<unknown, never>, Type<unknown, never>>;
 type Struct<F extends Fields> = ReturnType<typeof struct<F>>;
 
 export function api<Request extends Fields, Response extends Fields>(
-  { request, response, ...rest }:
+  { request, response, ...keyAndVersions }:
     & Omit<Api<never, never>, "request" | "response">
     & { readonly request: Request; readonly response: Response },
 ): Api<Struct<Request>, Struct<Response>> {
-  return { ...rest, request: struct(request), response: struct(response) };
+  return { ...keyAndVersions, request: struct(request), response: struct(response) };
 }

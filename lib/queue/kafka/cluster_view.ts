@@ -1,10 +1,12 @@
 /**
- * The cluster as Kafka clients see it: brokers by number, and a leader for every partition. Asked
- * of the managers for each request. While none answers, what they said last is good enough, and
- * only the first request waits in vain: clients give up after a few seconds.
+ * This module provides the cluster as Kafka clients see it: brokers with numeric node ids, and a
+ * leader for every partition. The metadata is fetched from the managers for each request. While no
+ * manager responds, the cached metadata is served. Only the first request of such an outage waits
+ * for the managers to time out. Later requests get the cached metadata immediately, because clients
+ * stop waiting after a few seconds.
  */
 
-import { Chores } from "../../base/chores.ts";
+import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
@@ -17,100 +19,114 @@ import {
   type PartitionMetadata,
   type TopicMetadata,
 } from "../protocol/mod.ts";
-import type { CoordinatorNode, LivingNode } from "./groups/host.ts";
+import type { CoordinatorNode, LiveNode } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import { NO_UUID } from "./schema.ts";
 import { topicIdOf, type TopicIds } from "./topic_ids.ts";
 
-/** A broker with its number. */
+/** A broker with its Kafka node id. */
 export interface KafkaNode extends CoordinatorNode {
   readonly rack: string | null;
   readonly alive: boolean;
   readonly replicaId: string;
 }
 
-export interface KnownLeader {
+export interface ReportedLeader {
   readonly replicaId: string;
-  /** The Raft term in which it leads. */
+  /** The Raft term in which the replica is the leader. */
   readonly epoch: number;
-  /** It does not lead: this broker names itself for want of another. */
-  readonly standsIn?: true;
+  /** True if the real leader is unknown and this broker reports itself as a placeholder. */
+  readonly isPlaceholder?: true;
 }
 
-const ASK_MS = 3_000;
-/** Time after a request without an answer in which what is remembered is given at once. */
-const SILENT_MS = 10_000;
+const MANAGER_TIMEOUT_MS = 3_000;
+/** How long cached metadata is served immediately after a request to the managers has failed. */
+const SERVE_FROM_CACHE_MS = 10_000;
 
 export class ClusterView implements TopicIds {
-  private readonly numbers = new Map<string, number>();
-  private last: ClusterMetadata | null = null;
-  /** All topics that were seen last, by name. */
+  private readonly nodeIds = new Map<string, number>();
+  private lastMetadata: ClusterMetadata | null = null;
+  /** The cached metadata of topics, by name. */
   private readonly topics = new Map<string, TopicMetadata>();
-  /** Their names by id. */
+  /** The names of the cached topics, by topic id. */
   private readonly names = new Map<string, string>();
-  /** The managers did not answer a short time ago: until then no client waits for them again. */
-  private silentUntilMs = -Infinity;
-  /** A request for which no client waits. */
-  private readonly aside: Chores;
+  /** The time until which clients do not wait for the managers, because a recent request failed. */
+  private serveFromCacheUntilMs = -Infinity;
+  /** Runs the metadata requests that no client waits for. */
+  private readonly backgroundRefresh: BackgroundTasks;
 
   constructor(private readonly host: KafkaHost) {
-    this.aside = new Chores(host.logger, "the managers do not answer yet");
+    this.backgroundRefresh = new BackgroundTasks(
+      host.logger,
+      "the managers are still not responding",
+    );
   }
 
-  /** The topics of these names that exist, or all. Rejects where no manager ever answered. */
-  async read(asked: readonly string[] | null): Promise<ClusterMetadata> {
-    // The managers refuse a request with a name that no topic can have.
-    const names = asked?.filter(isValidName) ?? null;
-    const isKnown = names?.every((name) => this.topics.has(name)) ?? true;
-    const isSilent = this.host.clock.monotonicMs() < this.silentUntilMs;
-    const remembered = isSilent && isKnown ? this.remembered(names) : null;
-    if (remembered !== null) {
-      // To learn when the managers answer again.
-      this.aside.begin(() => this.ask(names));
-      return remembered;
+  /**
+   * Returns the metadata of the named topics, or of all topics if the list is null. Topics that do
+   * not exist are omitted. Rejects if no manager has ever responded.
+   */
+  async read(requestedNames: readonly string[] | null): Promise<ClusterMetadata> {
+    // The managers refuse a request that contains an invalid topic name.
+    const names = requestedNames?.filter(isValidName) ?? null;
+    const areAllCached = names?.every((name) => this.topics.has(name)) ?? true;
+    const prefersCache = this.host.clock.monotonicMs() < this.serveFromCacheUntilMs;
+    const cached = prefersCache && areAllCached ? this.cached(names) : null;
+    if (cached !== null) {
+      // This background request detects when the managers respond again.
+      this.backgroundRefresh.start(() => this.fetchMetadata(names));
+      return cached;
     }
     try {
-      return await this.ask(names);
+      return await this.fetchMetadata(names);
     } catch (thrown) {
-      const remembered = this.remembered(names);
-      if (remembered === null || !toTrilogError(thrown).retryable) throw thrown;
-      return remembered;
+      const cached = this.cached(names);
+      if (cached === null || !toTrilogError(thrown).retryable) throw thrown;
+      return cached;
     }
   }
 
-  private async ask(names: readonly string[] | null): Promise<ClusterMetadata> {
+  private async fetchMetadata(names: readonly string[] | null): Promise<ClusterMetadata> {
     const { clock, managers } = this.host;
     const request = { topics: names, consistency: "linearizable" } as const;
     try {
-      const metadata = await managers.request(metadataMethod, request, ASK_MS);
-      this.silentUntilMs = -Infinity;
-      this.keep(metadata, names);
-      await this.numberNodes(metadata.brokers);
+      const metadata = await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS);
+      this.serveFromCacheUntilMs = -Infinity;
+      this.updateCache(metadata, names);
+      await this.fetchNodeIds(metadata.brokers);
       return metadata;
     } catch (thrown) {
-      if (toTrilogError(thrown).retryable) this.silentUntilMs = clock.monotonicMs() + SILENT_MS;
+      if (toTrilogError(thrown).retryable) {
+        this.serveFromCacheUntilMs = clock.monotonicMs() + SERVE_FROM_CACHE_MS;
+      }
       throw thrown;
     }
   }
 
-  /** What the managers said last; null where that is not enough for an answer. */
-  private remembered(names: readonly string[] | null): ClusterMetadata | null {
-    if (this.last === null || !this.areNumbered(this.last.brokers)) return null;
-    const named = names === null ? null : new Set(names);
-    const topics = [...this.topics.values()].filter(({ name }) => named?.has(name) ?? true);
-    return { ...this.last, topics };
+  /** Returns the cached metadata, or null if the cache is too incomplete for a response. */
+  private cached(names: readonly string[] | null): ClusterMetadata | null {
+    if (this.lastMetadata === null || !this.haveNodeIds(this.lastMetadata.brokers)) return null;
+    const nameSet = names === null ? null : new Set(names);
+    const topics = [...this.topics.values()].filter(({ name }) => nameSet?.has(name) ?? true);
+    return { ...this.lastMetadata, topics };
   }
 
-  /** Whether a client takes this broker for another one, or one of another cluster. */
-  isAnother({ clusterId, nodeId }: { readonly clusterId: string | null; readonly nodeId: number }) {
-    const { last, ownNumber } = this;
-    const isOtherCluster = clusterId !== null && last !== null && clusterId !== last.clusterId;
-    return isOtherCluster || (nodeId >= 0 && ownNumber !== null && nodeId !== ownNumber);
+  /**
+   * Returns whether the client meant to connect to a different broker or a different cluster than
+   * this one.
+   */
+  isMisrouted(
+    { clusterId, nodeId }: { readonly clusterId: string | null; readonly nodeId: number },
+  ) {
+    const { lastMetadata, ownNodeId } = this;
+    const isOtherCluster = clusterId !== null && lastMetadata !== null &&
+      clusterId !== lastMetadata.clusterId;
+    return isOtherCluster || (nodeId >= 0 && ownNodeId !== null && nodeId !== ownNodeId);
   }
 
-  /** The id of a topic under which later versions name it; none where it has none. */
+  /** Returns the id by which newer API versions identify a topic, or `NO_UUID` if it has none. */
   idOf({ partitions: [first] }: TopicMetadata): string {
-    return topicIdOf(this.last?.clusterId ?? "", first?.groupId ?? "");
+    return topicIdOf(this.lastMetadata?.clusterId ?? "", first?.raftGroupId ?? "");
   }
 
   async namesOf(ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
@@ -126,7 +142,9 @@ export class ClusterView implements TopicIds {
   async raftGroupsOf(names: readonly string[]): Promise<ReadonlyMap<string, readonly string[]>> {
     const { topics } = names.length === 0 ? { topics: [] } : await this.read(names);
     return new Map(
-      topics.map(({ name, partitions }) => [name, partitions.map(({ groupId }) => groupId)]),
+      topics.map((
+        { name, partitions },
+      ) => [name, partitions.map(({ raftGroupId }) => raftGroupId)]),
     );
   }
 
@@ -134,14 +152,20 @@ export class ClusterView implements TopicIds {
     return (await this.read(null)).topics.map(({ name }) => name);
   }
 
-  /** This broker, and all that live. Rejects where they are not known. */
+  /**
+   * Returns this broker and all live brokers. Rejects if this broker is not registered with the
+   * managers yet.
+   */
   async coordinators(
     origin?: ClientOrigin,
-  ): Promise<{ self: KafkaNode; alive: (KafkaNode & LivingNode)[] }> {
+  ): Promise<{ self: KafkaNode; alive: (KafkaNode & LiveNode)[] }> {
     const nodes = this.nodes(await this.read([]), origin);
-    const self = nodes.find(({ nodeId }) => nodeId === this.ownNumber);
+    const self = nodes.find(({ nodeId }) => nodeId === this.ownNodeId);
     if (self === undefined) {
-      throw new TrilogError("unavailable", "Cannot name the coordinator: it is not registered yet");
+      throw new TrilogError(
+        "unavailable",
+        "Cannot find the coordinator: this broker has not registered with the managers yet",
+      );
     }
     const alive = nodes.filter(({ alive }) => alive).map((node) => ({
       ...node,
@@ -150,58 +174,75 @@ export class ClusterView implements TopicIds {
     return { self, alive };
   }
 
-  /** All brokers. A response that contains their addresses needs the `origin` of its client. */
+  /**
+   * Returns all brokers. If the result is for a client, pass the client's `origin`, which selects
+   * the addresses that are advertised to that client.
+   */
   nodes({ brokers }: ClusterMetadata, origin?: ClientOrigin): KafkaNode[] {
     return brokers.map((broker) => {
       const { id, address, rack, alive, replicaId } = broker;
-      // Below level 3 the managers store no public address, but this broker knows its own.
+      // Below feature level 3, the managers store no public addresses. This broker therefore takes
+      // its own public address from its configuration.
       const { publicAddress } = id === this.host.name ? this.host.addresses() : broker;
       const announced = origin ? announcedAddress({ address, publicAddress }, origin) : address;
       const { hostname: host, port } = parseAddress(announced);
-      const nodeId = this.numbers.get(id)!;
+      const nodeId = this.nodeIds.get(id)!;
       return { nodeId, host, port, rack: rack === "" ? null : rack, alive, replicaId };
     });
   }
 
-  /** The name of the broker with a number; undefined where there is none. */
+  /** Returns the name of the broker with the given node id, or undefined if there is none. */
   nameOf(nodeId: number): string | undefined {
-    return [...this.numbers].find(([, number]) => number === nodeId)?.[0];
+    return [...this.nodeIds].find(([, number]) => number === nodeId)?.[0];
   }
 
   /**
-   * This broker's number; null until it is registered. It serves as the controller, since it
-   * certainly lives and any broker passes changes on.
+   * This broker's node id, which is null until the broker is registered. The node id is also
+   * reported as the controller id, because this broker is certainly alive and any broker can
+   * forward changes.
    */
-  get ownNumber(): number | null {
-    return this.numbers.get(this.host.name) ?? null;
+  get ownNodeId(): number | null {
+    return this.nodeIds.get(this.host.name) ?? null;
   }
 
   /**
-   * The leader that this broker's replica follows, or the one that the managers have. While there is
-   * none, such as during an election, this broker names itself: it answers that it does not lead,
-   * and the client asks again. The last leader may be dead, and some clients go on
-   * trying to connect to it. So a leader counts as lost from the moment at which its connections
-   * break, before the replica here gives it up. Epochs never fall meanwhile: clients would not believe it.
+   * Returns the leader that the local replica follows, or else the leader that the managers report.
+   *
+   * While there is no leader, for example during an election, this broker reports itself as a
+   * placeholder. This broker then refuses the client's request as a non-leader, and the client
+   * refreshes its metadata. The previous leader is not reported, because it may be dead and some
+   * clients keep trying to connect to it. For the same reason, a leader counts as lost as soon as
+   * its connections to this broker close, even before the local replica's election timeout expires.
+   * The reported epoch never decreases, because clients ignore metadata with a lower epoch.
    */
-  leaderOf(topic: string, partition: PartitionMetadata): KnownLeader | null {
+  leaderOf(topic: string, partition: PartitionMetadata): ReportedLeader | null {
     const { leader, leaderTerm } = partition;
-    const served = this.host.served(topic, partition.partition);
-    // The terms of a deleted topic of this name, or from before a recovery, are not this partition's.
-    const isCurrent = served?.groupId === partition.groupId && served.epoch >= partition.epoch;
-    const raft = isCurrent ? served.replica.raft : undefined;
-    const isFresher = raft !== undefined && raft.term >= leaderTerm;
-    const own = this.last?.brokers.find(({ id }) => id === this.host.name)?.replicaId;
-    if (isFresher && raft.leader !== null) {
-      const isThere = raft.leader === own || this.host.hasConnection(raft.leader);
-      if (isThere) return { replicaId: raft.leader, epoch: raft.term };
+    const localReplica = this.host.served(topic, partition.partition);
+    // Ignore the term of a replica that belongs to a deleted topic of the same name, or that
+    // predates an unclean recovery. `served.epoch` and `partition.epoch` count unclean recoveries
+    // and are not leader epochs.
+    const isCurrent = localReplica?.raftGroupId === partition.raftGroupId &&
+      localReplica.epoch >= partition.epoch;
+    const raft = isCurrent ? localReplica.replica.raft : undefined;
+    const isLocalTermCurrent = raft !== undefined && raft.term >= leaderTerm;
+    const ownReplicaId = this.lastMetadata?.brokers.find(({ id }) => id === this.host.name)
+      ?.replicaId;
+    if (isLocalTermCurrent && raft.leader !== null) {
+      const isReachable = raft.leader === ownReplicaId || this.host.hasConnection(raft.leader);
+      if (isReachable) return { replicaId: raft.leader, epoch: raft.term };
     }
     if (leader === null) return null;
-    if (isFresher && own !== undefined) return { replicaId: own, epoch: raft.term, standsIn: true };
+    if (isLocalTermCurrent && ownReplicaId !== undefined) {
+      return { replicaId: ownReplicaId, epoch: raft.term, isPlaceholder: true };
+    }
     return { replicaId: leader, epoch: leaderTerm };
   }
 
-  /** Replicas that lack entries and do not get them in order, as far as this broker leads and knows. */
-  laggingOf(topic: string, partition: number): readonly string[] {
+  /**
+   * Returns the replicas that lack committed entries and are not in Raft's `replicate` state. The
+   * list is empty unless this broker is the leader.
+   */
+  laggingReplicas(topic: string, partition: number): readonly string[] {
     const replica = this.host.served(topic, partition)?.replica;
     if (replica === undefined || !replica.isLeader) return [];
     const { progress, commit } = replica.status();
@@ -209,11 +250,11 @@ export class ClusterView implements TopicIds {
       .map(({ id }) => id);
   }
 
-  private keep(metadata: ClusterMetadata, names: readonly string[] | null): void {
-    this.last = metadata;
+  private updateCache(metadata: ClusterMetadata, names: readonly string[] | null): void {
+    this.lastMetadata = metadata;
     for (const name of names ?? [...this.topics.keys()]) {
-      const former = this.topics.get(name);
-      if (former !== undefined) this.names.delete(this.idOf(former));
+      const previous = this.topics.get(name);
+      if (previous !== undefined) this.names.delete(this.idOf(previous));
       this.topics.delete(name);
     }
     for (const topic of metadata.topics) {
@@ -223,16 +264,16 @@ export class ClusterView implements TopicIds {
     }
   }
 
-  private areNumbered(brokers: readonly BrokerMetadata[]): boolean {
-    return brokers.every(({ id }) => this.numbers.has(id));
+  private haveNodeIds(brokers: readonly BrokerMetadata[]): boolean {
+    return brokers.every(({ id }) => this.nodeIds.has(id));
   }
 
-  /** Numbers never change, so they are asked for only where a broker is new. */
-  private async numberNodes(brokers: readonly BrokerMetadata[]): Promise<void> {
-    if (this.areNumbered(brokers)) return;
-    const { nodes } = await this.host.managers.request(nodeNumbersMethod, {}, ASK_MS);
-    for (const { id, number } of nodes) this.numbers.set(id, number);
-    if (this.areNumbered(brokers)) return;
-    throw new TrilogError("unavailable", "Cannot name the brokers: one has no number yet");
+  /** Fetches the node ids if a broker is new. Node ids never change, so they are cached. */
+  private async fetchNodeIds(brokers: readonly BrokerMetadata[]): Promise<void> {
+    if (this.haveNodeIds(brokers)) return;
+    const { nodes } = await this.host.managers.request(nodeNumbersMethod, {}, MANAGER_TIMEOUT_MS);
+    for (const { id, number } of nodes) this.nodeIds.set(id, number);
+    if (this.haveNodeIds(brokers)) return;
+    throw new TrilogError("unavailable", "Cannot list the brokers: a broker has no node id yet");
   }
 }

@@ -1,8 +1,11 @@
-/** Reads and changes the settings of topics for Kafka clients, and describes those of brokers. */
+/**
+ * This module handles DescribeConfigs, AlterConfigs and IncrementalAlterConfigs (KIP-339). The
+ * settings of topics and share groups can be changed. The settings of brokers are read-only.
+ */
 
 import { alterTopicMethod, configureTopicMethod } from "../protocol/mod.ts";
 import { existingTopic } from "./administration.ts";
-import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import { withOptions } from "./topic_creation.ts";
 import { describeBroker } from "./broker_settings.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -12,25 +15,30 @@ import {
   type DescribedSetting,
   describeSettings,
   differences,
-  givenSettings,
+  effectiveValue,
+  explicitSettings,
   NO_CONFIG,
   type Setting,
   type TopicConfig,
-  valueOf,
 } from "./configs.ts";
-import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
+import {
+  type Handler,
+  type Handlers,
+  type RequestContext,
+  requirePermission,
+} from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { homesFor } from "./groups/host.ts";
+import { coordinatorAccessFor } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts } from "./parts.ts";
+import { mapInSlices } from "./time_slicing.ts";
 import { changeShareGroup, describeShareGroup } from "./share_settings.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { listOf, settingOf, SettingType } from "./topic_settings.ts";
 
-/** Kinds of resources that have settings in Kafka. */
+/** The types of resources that have settings in Kafka. */
 export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;
-/** What an incremental change does to a setting; the last two are for lists. */
+/** The operations of IncrementalAlterConfigs. The last two apply only to lists. */
 const ConfigOperation = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 interface Resource {
@@ -41,8 +49,8 @@ interface Resource {
 function requireTopic({ resourceType, resourceName }: Resource): void {
   if (resourceType === ResourceType.topic) return;
   const message =
-    `Cannot change settings of ${resourceName}: only topics and share groups have settings here; those ` +
-    "of brokers are flags of their command";
+    `Cannot change settings of ${resourceName}: only topics and share groups can be ` +
+    "altered. Configure brokers with command-line flags";
   throw new KafkaRefusal(kafkaError.invalidRequest, message);
 }
 
@@ -55,57 +63,59 @@ export function configHandlers(
   const alter = async (
     context: RequestContext,
     resource: Resource,
-    changesOf: (present: TopicConfig) => readonly Setting[],
+    changesOf: (current: TopicConfig) => readonly Setting[],
     validateOnly: boolean,
   ) => {
     const { resourceType, resourceName: name } = resource;
     const outcome = await outcomeOf(async () => {
-      // Tools take limits of replication back that they never set.
+      // Kafka's tools remove a broker's replication throttles even if no throttle was ever set. A
+      // request that only resets broker settings therefore succeeds and has no effect.
       const isReset = () => changesOf(NO_CONFIG).every(({ value }) => value === null);
       if (resourceType === ResourceType.broker && isReset()) return;
       if (resourceType === ResourceType.group) {
-        requireRight(context, "admin", "*");
+        requirePermission(context, "admin", "*");
         if (!validateOnly) await changeShareGroup(host, name, changesOf(NO_CONFIG));
         return;
       }
       requireTopic(resource);
-      requireRight(context, "admin", name);
-      const present = await configs.read(await existingTopic(view, name));
-      const wanted = changedConfig(present, changesOf(present));
+      requirePermission(context, "admin", name);
+      const current = await configs.read(await existingTopic(view, name));
+      const requested = changedConfig(current, changesOf(current));
       if (validateOnly) return;
       const { managers } = context.peer;
-      const request = { requestId: newRequestId(), name, ...wanted.settings };
-      const alone = () =>
-        managers.request(alterTopicMethod, { ...request, partitions: null }, CHANGE_MS);
-      const options = differences(present, wanted);
-      const both = () => managers.request(configureTopicMethod, { ...request, options }, CHANGE_MS);
-      await withOptions(`alter topic ${name}`, options, both, alone);
+      const request = { requestId: newRequestId(), name, ...requested.settings };
+      const alterRetentionOnly = () =>
+        managers.request(alterTopicMethod, { ...request, partitions: null }, CHANGE_TIMEOUT_MS);
+      const options = differences(current, requested);
+      const alterWithOptions = () =>
+        managers.request(configureTopicMethod, { ...request, options }, CHANGE_TIMEOUT_MS);
+      await withOptions(`alter topic ${name}`, options, alterWithOptions, alterRetentionOnly);
     });
     return { resourceType, resourceName: name, ...outcome };
   };
   return {
     DescribeConfigs: describeHandler(host, view, configs),
     AlterConfigs: async ({ resources, validateOnly }, context) => ({
-      responses: await forParts(clock, resources, (resource) => {
-        // What is not named goes back to its default.
-        const changes = (present: TopicConfig) => [
-          ...[...givenSettings(present).keys()].map((name) => ({ name, value: null })),
+      responses: await mapInSlices(clock, resources, (resource) => {
+        // A setting that the request omits is reset to its default.
+        const changes = (current: TopicConfig) => [
+          ...[...explicitSettings(current).keys()].map((name) => ({ name, value: null })),
           ...resource.configs,
         ];
         return alter(context, resource, changes, validateOnly);
       }),
     }),
     IncrementalAlterConfigs: async ({ resources, validateOnly }, context) => ({
-      responses: await forParts(clock, resources, (resource) => {
-        const changes = (present: TopicConfig) =>
-          resource.configs.map((change) => settingAfter(present, change));
+      responses: await mapInSlices(clock, resources, (resource) => {
+        const changes = (current: TopicConfig) =>
+          resource.configs.map((change) => settingAfter(current, change));
         return alter(context, resource, changes, validateOnly);
       }),
     }),
   };
 }
 
-type Description = KafkaRequest<"DescribeConfigs">;
+type DescribeConfigsRequest = KafkaRequest<"DescribeConfigs">;
 
 function describeHandler(
   host: KafkaHost,
@@ -114,27 +124,30 @@ function describeHandler(
 ): Handler<"DescribeConfigs"> {
   const settingsOf = async (context: RequestContext, { resourceType, resourceName }: Resource) => {
     if (resourceType === ResourceType.broker) {
-      // "" are the defaults of all brokers that can be changed while they run: there are none.
+      // The empty name stands for the cluster-wide dynamic broker defaults. trilog has none.
       if (resourceName === "") return [];
       const nodes = view.nodes(await view.read([]), context.peer.origin);
       const node = nodes.find(({ nodeId }) => `${nodeId}` === resourceName);
-      if (node !== undefined) return describeBroker(node, host.makesTopics);
-      const message = `Cannot describe broker ${resourceName}: there is none of that number`;
+      if (node !== undefined) return describeBroker(node, host.autoCreatesTopics);
+      const message = `Cannot describe broker ${resourceName}: no broker has that node id`;
       throw new KafkaRefusal(kafkaError.invalidRequest, message);
     }
     if (resourceType === ResourceType.group) {
-      return await describeShareGroup({ queue: homesFor(host, context.peer) }, resourceName);
+      return await describeShareGroup(
+        { queue: coordinatorAccessFor(host, context.peer) },
+        resourceName,
+      );
     }
     if (resourceType !== ResourceType.topic) return [];
-    requireRight(context, "consume", resourceName);
+    requirePermission(context, "consume", resourceName);
     return describeSettings(await topicConfigs.read(await existingTopic(view, resourceName)));
   };
-  return async ({ resources, ...wanted }, context) => {
-    const results = await forParts(host.clock, resources, async (resource) => {
+  return async ({ resources, ...requested }, context) => {
+    const results = await mapInSlices(host.clock, resources, async (resource) => {
       const { resourceType, resourceName, configurationKeys: names } = resource;
-      const [outcome, settings] = await resultOf(() => settingsOf(context, resource), []);
+      const [outcome, settings] = await outcomeAndResultOf(() => settingsOf(context, resource), []);
       const configs = settings.filter(({ name }) => names === null || names.includes(name))
-        .map((setting) => describedConfig(resourceType, setting, wanted));
+        .map((setting) => describedConfig(resourceType, setting, requested));
       return { resourceType, resourceName, configs, ...outcome };
     }, context.peer.signal);
     return { results };
@@ -143,12 +156,12 @@ function describeHandler(
 
 function describedConfig(
   resourceType: number,
-  { name, value, byDefault, isDefault, type, documentation }: DescribedSetting,
-  { includeSynonyms, includeDocumentation }: Omit<Description, "resources">,
+  { name, value, defaultValue, isDefault, type, documentation }: DescribedSetting,
+  { includeSynonyms, includeDocumentation }: Omit<DescribeConfigsRequest, "resources">,
 ) {
-  const ofDefault = { name, value: byDefault, source: ConfigSource.default };
+  const defaultSynonym = { name, value: defaultValue, source: ConfigSource.default };
   const source = resourceType === ResourceType.group ? ConfigSource.group : ConfigSource.topic;
-  const synonyms = isDefault ? [ofDefault] : [{ name, value, source }, ofDefault];
+  const synonyms = isDefault ? [defaultSynonym] : [{ name, value, source }, defaultSynonym];
   return {
     name,
     value,
@@ -163,17 +176,19 @@ function describedConfig(
 }
 
 function settingAfter(
-  present: TopicConfig,
+  current: TopicConfig,
   { name, configOperation, value }: Setting & { readonly configOperation: number },
 ): Setting {
   if (configOperation === ConfigOperation.set) return { name, value };
   if (configOperation === ConfigOperation.delete) return { name, value: null };
   if (settingOf(name)?.type === SettingType.list) {
     const changed = listOf(value ?? "");
-    const others = listOf(valueOf(present, name)).filter((item) => !changed.includes(item));
+    const unchangedItems = listOf(effectiveValue(current, name)).filter((item) =>
+      !changed.includes(item)
+    );
     const isAdded = configOperation === ConfigOperation.append;
-    return { name, value: (isAdded ? [...others, ...changed] : others).join(",") };
+    return { name, value: (isAdded ? [...unchangedItems, ...changed] : unchangedItems).join(",") };
   }
-  const message = `Cannot add to or subtract from ${name}: it is no list`;
+  const message = `Cannot append to or subtract from ${name}: the setting is not a list`;
   throw new KafkaRefusal(kafkaError.invalidConfig, message);
 }

@@ -1,17 +1,18 @@
 /**
- * PURE. The settings of a topic under Kafka's names, and what the managers keep of them: retention as
- * numbers, which all of trilog works with, and the others as texts. Where these numbers do not say what
- * was set (a topic that is only compacted has no limits), the text is kept as well.
+ * PURE. This module converts between a topic's settings under Kafka's names and the form in which
+ * the managers store them. Retention limits are stored as numbers, which the rest of trilog uses,
+ * and all other settings as strings. If a number cannot represent the configured value (for
+ * example, a topic that is only compacted has no retention limit), the string is stored too.
  */
 
 import type { TopicSettings } from "../protocol/metadata.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { formerSettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";
+import { legacySettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";
 
-/** Where a value comes from, in Kafka's numbers. */
+/** Kafka's codes for the source of a setting's value. */
 export const ConfigSource = { topic: 1, broker: 4, default: 5, group: 8 } as const;
 
-/** What the managers keep. */
+/** The configuration of a topic as the managers store it. */
 export interface TopicConfig {
   readonly settings: TopicSettings;
   readonly options: ReadonlyMap<string, string>;
@@ -22,106 +23,129 @@ export const NO_CONFIG: TopicConfig = {
   options: new Map(),
 };
 
-/** Kafka's names of the limits that all of trilog knows; its value for "no limit" is -1, ours is 0. */
+/** The retention settings by their Kafka names. "No limit" is -1 in Kafka and 0 in trilog. */
 const retention: Readonly<Record<string, keyof TopicSettings>> = {
   "retention.bytes": "retentionBytes",
   "retention.ms": "retentionMs",
 };
 
-/** A setting that is given or taken back (null); others stay as they are. */
+/** A change to one setting. A null value resets the setting to its default. */
 export interface Setting {
   readonly name: string;
   readonly value: string | null;
 }
 
-/** What follows from `changes`. Throws {@link KafkaRefusal}. */
-export function changedConfig(present: TopicConfig, changes: readonly Setting[]): TopicConfig {
-  const given = givenSettings(present);
+/** Returns the configuration that results from applying `changes`. Throws {@link KafkaRefusal}. */
+export function changedConfig(current: TopicConfig, changes: readonly Setting[]): TopicConfig {
+  const configured = explicitSettings(current);
   for (const { name, value } of changes) {
     const setting = settingOf(name);
-    if (setting === undefined) throw refused(name, "there is no such setting");
-    if (value === null) given.delete(name);
-    else if (setting.accepts(value)) given.set(name, value);
-    else throw refused(name, `${JSON.stringify(value.slice(0, 100))} cannot be had`);
+    if (setting === undefined) throw invalidConfigError(name, "there is no such setting");
+    if (value === null) configured.delete(name);
+    else if (setting.accepts(value)) configured.set(name, value);
+    else {throw invalidConfigError(
+        name,
+        `the value ${JSON.stringify(value.slice(0, 100))} is not supported`,
+      );}
   }
-  const ofOthers = [...present.options].filter(([name]) => settingOf(name) === undefined);
-  const options = new Map([...ofOthers, ...given]);
-  const limitsOf = (name: string) => isDeleting(given) ? limitOf(given.get(name)) : 0;
+  const unrelatedOptions = [...current.options].filter(([name]) => settingOf(name) === undefined);
+  const options = new Map([...unrelatedOptions, ...configured]);
+  const effectiveLimit = (name: string) =>
+    deletesOldMessages(configured) ? parseLimit(configured.get(name)) : 0;
   const settings = {
-    retentionBytes: limitsOf("retention.bytes"),
-    retentionMs: limitsOf("retention.ms"),
+    retentionBytes: effectiveLimit("retention.bytes"),
+    retentionMs: effectiveLimit("retention.ms"),
   };
   for (const [name, field] of Object.entries(retention)) {
-    if (given.get(name) === textOf(settings[field])) options.delete(name);
+    if (configured.get(name) === limitToText(settings[field])) options.delete(name);
   }
   return { settings, options };
 }
 
-/** The settings that differ, for the managers. */
-export function differences(present: TopicConfig, wanted: TopicConfig): Setting[] {
-  const names = new Set([...present.options.keys(), ...wanted.options.keys()]);
+/**
+ * Returns the changes that the managers must apply to turn the options of `current` into the
+ * options of `requested`. Options are the settings that are stored as strings.
+ */
+export function differences(current: TopicConfig, requested: TopicConfig): Setting[] {
+  const names = new Set([...current.options.keys(), ...requested.options.keys()]);
   return [...names]
-    .filter((name) => present.options.get(name) !== wanted.options.get(name))
-    .map((name) => ({ name, value: wanted.options.get(name) ?? null }));
+    .filter((name) => current.options.get(name) !== requested.options.get(name))
+    .map((name) => ({ name, value: requested.options.get(name) ?? null }));
 }
 
-/** All that was set, by name. */
-export function givenSettings({ settings, options }: TopicConfig): Map<string, string> {
-  const given = new Map([...options].filter(([name]) => settingOf(name) !== undefined));
+/** Returns the explicitly configured settings, by name. */
+export function explicitSettings({ settings, options }: TopicConfig): Map<string, string> {
+  const configured = new Map([...options].filter(([name]) => settingOf(name) !== undefined));
   for (const [name, field] of Object.entries(retention)) {
     const limit = settings[field];
-    const keptLimit = isDeleting(options) ? limitOf(options.get(name)) : 0;
-    // The limit was changed by a client that does not know the text.
-    if (limit !== keptLimit) given.set(name, textOf(limit));
+    const storedLimit = deletesOldMessages(options) ? parseLimit(options.get(name)) : 0;
+    // The number and the stored string differ if a client changed only the number. The number then
+    // takes precedence.
+    if (limit !== storedLimit) configured.set(name, limitToText(limit));
   }
-  return given;
+  return configured;
 }
 
-/** Whether old messages go. */
-function isDeleting(given: ReadonlyMap<string, string>): boolean {
-  const policy = given.get("cleanup.policy");
+/** Returns whether the cleanup policy deletes old messages. */
+function deletesOldMessages(configured: ReadonlyMap<string, string>): boolean {
+  const policy = configured.get("cleanup.policy");
   return policy === undefined || listOf(policy).includes("delete");
 }
 
-function textOf(limit: number): string {
+function limitToText(limit: number): string {
   return String(limit || -1);
 }
 
-/** Kafka keeps nothing with 0, the smallest limit here is 1; what no number can say is no limit. */
-function limitOf(text: string | undefined): number {
+/**
+ * Converts a Kafka retention value to a trilog limit. Kafka's 0 (retain nothing) becomes 1, the
+ * smallest limit. A value that is negative or not a safe integer becomes 0 (no limit).
+ */
+function parseLimit(text: string | undefined): number {
   const limit = Number(text ?? -1);
   if (limit < 0 || !Number.isSafeInteger(limit)) return 0;
   return Math.max(1, limit);
 }
 
-/** What holds of a setting, whether it is set or not. */
-export function valueOf(config: TopicConfig, name: string): string {
+/** Returns the effective value of a setting, whether or not it was set explicitly. */
+export function effectiveValue(config: TopicConfig, name: string): string {
   const setting = settingOf(name);
-  const given = givenSettings(config).get(name);
-  return given === undefined ? setting?.byDefault ?? "" : setting?.holds?.(given) ?? given;
+  const configured = explicitSettings(config).get(name);
+  return configured === undefined
+    ? setting?.defaultValue ?? ""
+    : setting?.effectiveValue?.(configured) ?? configured;
 }
 
-function refused(name: string, state: string): KafkaRefusal {
-  const shown = name.slice(0, 100);
-  return new KafkaRefusal(kafkaError.invalidConfig, `Cannot set ${shown} of a topic: ${state}`);
+function invalidConfigError(name: string, reason: string): KafkaRefusal {
+  const truncatedName = name.slice(0, 100);
+  return new KafkaRefusal(
+    kafkaError.invalidConfig,
+    `Cannot change the topic setting ${truncatedName}: ${reason}`,
+  );
 }
 
-/** A setting as clients read it. */
+/** A setting as DescribeConfigs reports it. */
 export interface DescribedSetting {
   readonly name: string;
   readonly value: string;
-  readonly byDefault: string;
+  readonly defaultValue: string;
   readonly isDefault: boolean;
   readonly type: number;
   readonly documentation: string;
 }
 
 export function describeSettings(config: TopicConfig): DescribedSetting[] {
-  const given = givenSettings(config);
-  const former = Object.keys(formerSettings).filter((name) => given.has(name));
-  return [...Object.keys(topicSettings), ...former].map((name) => {
-    const { byDefault, type, documentation } = settingOf(name)!;
-    const isDefault = !given.has(name);
-    return { name, value: valueOf(config, name), byDefault, isDefault, type, documentation };
+  const configured = explicitSettings(config);
+  const legacyNames = Object.keys(legacySettings).filter((name) => configured.has(name));
+  return [...Object.keys(topicSettings), ...legacyNames].map((name) => {
+    const { defaultValue, type, documentation } = settingOf(name)!;
+    const isDefault = !configured.has(name);
+    return {
+      name,
+      value: effectiveValue(config, name),
+      defaultValue,
+      isDefault,
+      type,
+      documentation,
+    };
   });
 }

@@ -1,7 +1,8 @@
 /**
- * One connection of a Kafka client. Responses go out in the order of their requests. Requests that
- * produce are begun as they arrive, so that a client may have many under way; all others wait until
- * those before them are answered, as in Kafka itself. So at most one large response is in memory.
+ * This module serves one connection of a Kafka client. Responses are sent in the order of their
+ * requests. Produce requests start as soon as they arrive, so a client can have many in flight.
+ * Every other request waits until all earlier ones have been answered, as in Kafka. As a result, a
+ * connection holds at most one large response in memory.
  */
 
 import { releaseBuffer } from "../../base/buffer_pool.ts";
@@ -11,205 +12,234 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
-import type { UnreadAnswers } from "./fetching.ts";
+import type { UnreadResponses } from "./fetching.ts";
 import { FrameReader, frameTooLarge } from "./frame_reader.ts";
-import { type Begun, takeLargeProduce } from "./large_produce.ts";
+import { type StartedRequest, streamLargeProduce } from "./large_produce.ts";
 import { apis } from "./messages/mod.ts";
 import { ConnectionTickets, type RequestTickets } from "./tickets.ts";
 
-/** A connection without a request for this long is closed. */
+/** A connection is closed after this long without a request. */
 const IDLE_MS = 10 * 60_000;
-/** Requests, and their bytes, that may wait for their response before no more are read. */
-const MOST_WAITING = 64;
-const MOST_WAITING_BYTES = 2 * limits.kafkaRequestBytes;
-/** A request that is longer names thousands of things: read, it takes many times its bytes. */
-const LONG_BYTES = 64 * 1024;
-const PARSED_FACTOR = 16;
-/** From this version on ApiVersions names the software of the client (KIP-511). */
-const CLIENT_NAME_SINCE = 3;
+/** Reading pauses when the number or total size of unanswered requests reaches these limits. */
+const MAX_PENDING_REQUESTS = 64;
+const MAX_PENDING_BYTES = 2 * limits.kafkaRequestBytes;
+/**
+ * A request above this size lists thousands of items. Once parsed, such a request occupies about
+ * `PARSED_SIZE_FACTOR` times its size in memory.
+ */
+const LARGE_REQUEST_BYTES = 64 * 1024;
+const PARSED_SIZE_FACTOR = 16;
+/** The first version of ApiVersions that contains the name of the client software (KIP-511). */
+const CLIENT_NAME_MIN_VERSION = 3;
 
 export interface KafkaConnectionOptions {
   readonly socket: Pick<Socket, "read" | "write">;
-  /** What was read from the socket before. */
+  /** The bytes that were already read from the socket. */
   readonly firstBytes: Uint8Array;
   readonly clock: Clock;
   readonly dispatcher: Dispatcher;
   readonly peer: KafkaPeer;
-  readonly unread: UnreadAnswers;
-  /** See `OtherConnection.hold`. */
+  readonly unreadResponses: UnreadResponses;
+  /** Reports how much memory the connection uses. See `OtherConnection.hold`. */
   readonly hold: (bytes: number) => void;
 }
 
 export class KafkaConnection {
   private readonly reader: FrameReader;
   private readonly tickets = new ConnectionTickets();
-  private readonly over = deferred<void>();
-  /** Settled when the last request so far is answered. */
-  private answered: Promise<void> = Promise.resolve();
-  private waiting = 0;
-  private waitingBytes = 0;
-  /** Of those that are not begun before their turn. */
-  private laterBytes = 0;
-  /** Of the answer that goes out. */
+  private readonly failure = deferred<void>();
+  /** Settles when the most recent request has been answered. */
+  private lastResponseSent: Promise<void> = Promise.resolve();
+  private pendingRequests = 0;
+  private pendingBytes = 0;
+  /** The memory used by requests that have been read but are still queued. */
+  private queuedBytes = 0;
+  /** The size of the response that is being written. */
   private unreadBytes = 0;
-  /** Of answers that are ready and wait for those before them. */
+  /** The total size of the responses that are complete but wait for earlier responses. */
   private readyBytes = 0;
-  private roomMade: (() => void) | null = null;
-  private idle: Timer | null = null;
-  /** When the last request was read. A timer for each would cost as much as a small request. */
-  private askedMs = 0;
+  private resumeReading: (() => void) | null = null;
+  private idleTimer: Timer | null = null;
+  /**
+   * The time at which the last request was read. The idle timer checks this time periodically,
+   * because resetting the timer for each request would cost as much as serving a small request.
+   */
+  private lastRequestMs = 0;
 
   constructor(private readonly options: KafkaConnectionOptions) {
-    this.reader = new FrameReader(options.socket, options.firstBytes, () => this.account());
+    this.reader = new FrameReader(options.socket, options.firstBytes, () => this.reportMemoryUse());
   }
 
   /**
-   * Requests that produce do not count once they are begun: until they are answered it is the broker
-   * that is slow, and then only their answers are held. All others are small where the client means
-   * well.
+   * Reports the connection's memory use. A Produce request no longer counts once it has started,
+   * because any further delay is caused by the broker and not by the client, and because the
+   * connection retains only the response. Other requests count while they are queued, but a
+   * well-behaved client queues only small requests.
    */
-  private account(): void {
-    const { unreadBytes, readyBytes, laterBytes, reader } = this;
-    this.options.hold(reader.heldBytes + unreadBytes + readyBytes + laterBytes);
+  private reportMemoryUse(): void {
+    const { unreadBytes, readyBytes, queuedBytes, reader } = this;
+    this.options.hold(reader.extraBufferBytes + unreadBytes + readyBytes + queuedBytes);
   }
 
-  /** Serves until the client leaves or is idle; rejects with what it did wrong. */
+  /**
+   * Serves requests until the client disconnects or is idle. Rejects if the client violates the
+   * protocol.
+   */
   async serve(): Promise<void> {
     try {
-      await Promise.race([this.readRequests(), this.over.promise]);
+      await Promise.race([this.readRequests(), this.failure.promise]);
     } finally {
-      this.idle?.cancel();
+      this.idleTimer?.cancel();
     }
   }
 
   private async readRequests(): Promise<void> {
     const { login } = this.options.peer;
-    this.watchIdleness(IDLE_MS);
+    this.scheduleIdleCheck(IDLE_MS);
     for (;;) {
-      this.askedMs = this.options.clock.monotonicMs();
+      this.lastRequestMs = this.options.clock.monotonicMs();
       const length = await this.reader.nextLength();
       if (length === null) return;
-      if (login.isMissing && length > limits.kafkaLoginBytes) {
+      if (login.isRequired && length > limits.kafkaLoginBytes) {
         throw frameTooLarge(length, limits.kafkaLoginBytes);
       }
-      if (length > limits.kafkaRequestBytes) await this.takeLarge(length);
+      if (length > limits.kafkaRequestBytes) await this.handleLargeRequest(length);
       else {
         const frame = await this.reader.take(length);
         if (frame === null) return;
-        await this.take(frame);
+        await this.handleRequest(frame);
       }
-      this.account();
-      while (this.waiting >= MOST_WAITING || this.waitingBytes > MOST_WAITING_BYTES) {
-        await new Promise<void>((resolve) => this.roomMade = resolve);
+      this.reportMemoryUse();
+      while (
+        this.pendingRequests >= MAX_PENDING_REQUESTS || this.pendingBytes > MAX_PENDING_BYTES
+      ) {
+        await new Promise<void>((resolve) => this.resumeReading = resolve);
       }
     }
   }
 
-  private async take(frame: Uint8Array): Promise<void> {
+  private async handleRequest(frame: Uint8Array): Promise<void> {
     const { dispatcher, peer } = this.options;
     const { length } = frame;
     const tickets = this.tickets.forNextRequest();
-    if (isProduce(frame)) return this.answerBegun(length, await this.produce(frame, tickets));
-    if (namesClient(frame)) this.tickets.hasClientName = true;
-    const bytes = length > LONG_BYTES ? length * PARSED_FACTOR : length;
-    this.laterBytes += bytes;
-    this.answerInTurn(length, async () => {
+    if (isProduce(frame)) {
+      return this.queueProduceResponse(length, await this.produce(frame, tickets));
+    }
+    if (hasClientSoftwareName(frame)) this.tickets.hasClientName = true;
+    const bytes = length > LARGE_REQUEST_BYTES ? length * PARSED_SIZE_FACTOR : length;
+    this.queuedBytes += bytes;
+    this.respondInOrder(length, async () => {
       const response = await dispatcher.respond(frame, peer, tickets);
-      this.laterBytes -= bytes;
+      this.queuedBytes -= bytes;
       return response;
     });
   }
 
-  private async takeLarge(length: number): Promise<void> {
+  private async handleLargeRequest(length: number): Promise<void> {
     const tickets = this.tickets.forNextRequest();
-    const begin = (request: Uint8Array) => this.produce(request, tickets);
-    this.answerBegun(limits.kafkaRequestBytes, await takeLargeProduce(this.reader, length, begin));
+    const startRequest = (request: Uint8Array) => this.produce(request, tickets);
+    this.queueProduceResponse(
+      limits.kafkaRequestBytes,
+      await streamLargeProduce(this.reader, length, startRequest),
+    );
   }
 
-  /** Resolves when all batches of a request are begun: no more is read before. */
-  private async produce(frame: Uint8Array, tickets: RequestTickets): Promise<Begun> {
+  /**
+   * Starts a Produce request and resolves when the broker has started to append all its batches.
+   * The connection reads nothing more until then.
+   */
+  private async produce(frame: Uint8Array, tickets: RequestTickets): Promise<StartedRequest> {
     const { dispatcher, peer } = this.options;
     const response = dispatcher.respond(frame, peer, tickets);
-    // Its failure is met when its turn has come.
+    // A rejection is handled when it is time to send this response.
     response.catch(() => {});
-    const { unbegun } = peer.order;
-    if (unbegun !== null) {
-      this.laterBytes += frame.length;
-      this.account();
-      await unbegun;
-      this.laterBytes -= frame.length;
+    const { allStarted } = peer.order;
+    if (allStarted !== null) {
+      this.queuedBytes += frame.length;
+      this.reportMemoryUse();
+      await allStarted;
+      this.queuedBytes -= frame.length;
     }
     return { response };
   }
 
-  /** The request itself must not be within reach here: it would be held until its answer goes out. */
-  private answerBegun(bytes: number, { response }: Begun): void {
+  /**
+   * Queues the response of a Produce request that has started. The closures here must not reference
+   * the request, or it would stay in memory until the response is sent.
+   */
+  private queueProduceResponse(bytes: number, { response }: StartedRequest): void {
     let readyBytes = 0;
-    const note = (answer: Uint8Array | null) => {
-      readyBytes = answer?.length ?? 0;
+    const recordSize = (responseFrame: Uint8Array | null) => {
+      readyBytes = responseFrame?.length ?? 0;
       this.readyBytes += readyBytes;
-      this.account();
+      this.reportMemoryUse();
     };
-    // Its failure is met when its turn has come.
-    response.then(note, () => {});
-    this.answerInTurn(bytes, async () => {
-      const answer = await response;
+    // A rejection is handled when it is time to send this response.
+    response.then(recordSize, () => {});
+    this.respondInOrder(bytes, async () => {
+      const responseFrame = await response;
       this.readyBytes -= readyBytes;
-      return answer;
+      return responseFrame;
     });
   }
 
-  /** `bytes`: what the request holds. */
-  private answerInTurn(bytes: number, respond: () => Promise<Uint8Array | null>): void {
-    this.waiting += 1;
-    this.waitingBytes += bytes;
-    this.answered = this.answered.then(async () => {
+  /**
+   * Calls `respond` after all earlier requests have been answered, and sends its result. `bytes` is
+   * the size of the request.
+   */
+  private respondInOrder(bytes: number, respond: () => Promise<Uint8Array | null>): void {
+    this.pendingRequests += 1;
+    this.pendingBytes += bytes;
+    this.lastResponseSent = this.lastResponseSent.then(async () => {
       const response = await respond();
       this.tickets.countResponse();
       if (response !== null) await this.write(response);
-      this.waiting -= 1;
-      this.waitingBytes -= bytes;
-      this.roomMade?.();
+      this.pendingRequests -= 1;
+      this.pendingBytes -= bytes;
+      this.resumeReading?.();
     });
-    this.answered.catch((thrown) => this.over.reject(thrown));
+    this.lastResponseSent.catch((thrown) => this.failure.reject(thrown));
   }
 
   private async write(response: Uint8Array): Promise<void> {
-    const { socket, unread } = this.options;
-    const note = (bytes: number) => {
-      unread.add(bytes - this.unreadBytes);
+    const { socket, unreadResponses } = this.options;
+    const recordSize = (bytes: number) => {
+      unreadResponses.add(bytes - this.unreadBytes);
       this.unreadBytes = bytes;
-      this.account();
+      this.reportMemoryUse();
     };
-    note(response.buffer.byteLength);
+    recordSize(response.buffer.byteLength);
     try {
-      for (let rest = response; rest.length > 0;) {
-        rest = rest.subarray(await socket.write(rest));
+      for (let unwritten = response; unwritten.length > 0;) {
+        unwritten = unwritten.subarray(await socket.write(unwritten));
       }
       releaseBuffer(response);
     } finally {
-      note(0);
+      recordSize(0);
     }
   }
 
-  private watchIdleness(afterMs: number): void {
+  private scheduleIdleCheck(afterMs: number): void {
     const { clock } = this.options;
-    this.idle = clock.after(afterMs, () => {
-      const leftMs = this.askedMs + IDLE_MS - clock.monotonicMs();
-      if (leftMs > 0) return this.watchIdleness(Math.ceil(leftMs));
-      if (this.waiting > 0) return this.watchIdleness(IDLE_MS);
-      const message = "Cannot keep connection: the Kafka client is idle";
-      this.over.reject(new TrilogError("connection_closed", message));
+    this.idleTimer = clock.after(afterMs, () => {
+      const remainingMs = this.lastRequestMs + IDLE_MS - clock.monotonicMs();
+      if (remainingMs > 0) return this.scheduleIdleCheck(Math.ceil(remainingMs));
+      if (this.pendingRequests > 0) return this.scheduleIdleCheck(IDLE_MS);
+      const message = "Cannot keep the connection open: the Kafka client is idle";
+      this.failure.reject(new TrilogError("connection_closed", message));
     });
   }
 }
 
-/** A request begins with the key of its api, an int16. */
+/** Returns whether a frame is a Produce request. A request begins with its API key, an int16. */
 function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === apis.Produce.key;
 }
 
-/** The version of a request follows its key, as another int16. */
-function namesClient(frame: Uint8Array): boolean {
-  return frame[0] === 0 && frame[1] === apis.ApiVersions.key && frame[3] >= CLIENT_NAME_SINCE;
+/**
+ * Returns whether a frame is an ApiVersions request that names the client software. The version is
+ * the int16 after the API key.
+ */
+function hasClientSoftwareName(frame: Uint8Array): boolean {
+  return frame[0] === 0 && frame[1] === apis.ApiVersions.key && frame[3] >= CLIENT_NAME_MIN_VERSION;
 }

@@ -1,19 +1,29 @@
-/** Attaches a connection's tickets to the transactional requests that a broker forwards. */
+/**
+ * This module attaches tickets to the transactional requests that a broker forwards. A ticket is a
+ * token from the coordinator that distinguishes a current request from a delayed one; see
+ * `tickets.ts`.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
-import { askerOf } from "../access/delegation.ts";
-import { askHomeOf } from "../client/homes.ts";
+import { requesterOf } from "../access/delegation.ts";
+import { callCoordinatorOf } from "../client/coordinators.ts";
 import { type TicketResponse, transactionalIdsMethod } from "../protocol/transactional_ids.ts";
 import type { RequestContext } from "./dispatcher.ts";
-import { type GroupsHost, REQUEST_MS } from "./groups/host.ts";
+import { type GroupsHost, REQUEST_TIMEOUT_MS } from "./groups/host.ts";
 
-/** Coordinators of earlier releases would reject a request that carries a ticket. */
+/**
+ * Returns whether the feature level allows tickets. Coordinators of earlier releases would reject a
+ * request that carries one.
+ */
 export function usesTickets({ level }: Pick<GroupsHost, "level">): boolean {
   return (level?.() ?? HIGHEST_LEVEL) >= THIRD_LEVEL;
 }
 
-/** The subject of the tickets that the coordinator of a transactional id issues. */
+/**
+ * Returns the subject (the lookup key) under which a connection stores the tickets for a
+ * transactional id.
+ */
 export function subjectOfId(id: string): string {
   return `id ${id}`;
 }
@@ -25,7 +35,10 @@ export class TicketRejected extends TrilogError {
   }
 }
 
-/** Forwards a request with its ticket and keeps the next one; rejects with {@link TicketRejected}. */
+/**
+ * Forwards a request with its ticket, and stores the next ticket from the response. Rejects with
+ * {@link TicketRejected} if the ticket is stale.
+ */
 export async function withTicket<Response extends TicketResponse>(
   host: GroupsHost,
   { tickets }: RequestContext,
@@ -42,9 +55,11 @@ export async function withTicket<Response extends TicketResponse>(
 }
 
 /**
- * kafkajs never retries EndTxn or AddOffsetsToTxn, but sends FindCoordinator before each of them. That
- * response grants the ticket, so that a change of broker costs no rejection. Returns whether the
- * client should send its next request on this connection.
+ * Obtains a ticket while FindCoordinator is handled. kafkajs never retries EndTxn or
+ * AddOffsetsToTxn, but it sends FindCoordinator before each of these requests. Granting the ticket
+ * at that point prevents a rejection when the client switches brokers. kafkajs never sends its
+ * software name in ApiVersions, so a client that has sent one gets no ticket in advance. Returns
+ * whether the client should send its next request on this connection.
  */
 export async function grantTicketInAdvance(
   host: GroupsHost,
@@ -52,9 +67,15 @@ export async function grantTicketInAdvance(
   id: string,
 ): Promise<boolean> {
   if (tickets === undefined || tickets.hasClientName || !usesTickets(host)) return false;
-  const request = { asker: askerOf(peer.login.principal!, peer.host), id };
+  const request = { asker: requesterOf(peer.login.principal!, peer.host), id };
   try {
-    const response = await askHomeOf(host.queue, id, transactionalIdsMethod, request, REQUEST_MS);
+    const response = await callCoordinatorOf(
+      host.queue,
+      id,
+      transactionalIdsMethod,
+      request,
+      REQUEST_TIMEOUT_MS,
+    );
     const { nextTicket = null } = response;
     if (nextTicket !== null) tickets.grant(subjectOfId(id), nextTicket, null);
     return true;

@@ -1,6 +1,6 @@
 /**
- * From the frame of a request to the frame of its response: each api has one handler, and the
- * versions that are offered to clients are those of the apis that have one.
+ * This module decodes a request frame, calls the handler of its API, and encodes the response
+ * frame. It also answers ApiVersions, which offers exactly the APIs that have a handler.
  */
 
 import { releaseBuffer } from "../../base/buffer_pool.ts";
@@ -13,127 +13,151 @@ import type { AnyApi } from "./api.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import {
   apiNameOf,
-  isSpoken,
+  isSupported,
   readRequestBody,
   readRequestHeader,
   type RequestHeader,
   writeResponse,
 } from "./frames.ts";
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
-import type { TopicRight } from "./host.ts";
+import type { TopicPermission } from "./host.ts";
 import type { Login } from "./login.ts";
-import type { ProduceOrder } from "./parts.ts";
+import type { ProduceOrder } from "./time_slicing.ts";
 import type { RequestTickets } from "./tickets.ts";
 import { WireReader, WireWriter } from "./wire.ts";
 
-/** What a client may ask for before it has logged in. */
-const openApis: readonly ApiName[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];
+/** The APIs that a client may use before it has logged in. */
+const apisBeforeLogin: readonly ApiName[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];
 
-/** The connection that a request came on. */
+/** The client connection on which a request arrived. */
 export interface KafkaPeer {
   /** The client's address, without its port. */
   readonly host: string;
-  /** Decides which addresses of the brokers the client is told. */
+  /** Determines which addresses of the brokers are advertised to the client. */
   readonly origin: ClientOrigin;
-  /** Aborted when the connection ends: nothing needs to be awaited for it then. */
+  /** Aborted when the connection closes, so that handlers can stop waiting. */
   readonly signal: AbortSignal;
   readonly login: Login;
-  /** Of what it produces. */
+  /** Keeps the connection's Produce requests in order. */
   readonly order: ProduceOrder;
-  /** The managers as the client reaches them: they judge by its rights, and note its acts. */
+  /**
+   * Sends requests to the managers on behalf of the client. The managers check the client's
+   * permissions and record its operations in the audit log.
+   */
   readonly managers: ManagerRequests;
-  /** Who coordinates groups, in the same way. */
+  /** Sends requests to the group coordinators on behalf of the client. */
   readonly groups: ManagerRequests;
-  /** Whether the client has a right for a topic; `*` is the whole cluster. */
-  allows(right: TopicRight, topic: string): boolean;
-  /** Enters what the broker did for the client by itself into the audit log; never rejects. */
-  note(act: string, outcome: "done" | "not_authorized"): Promise<void>;
+  /**
+   * Returns whether the client has a permission for a topic. The topic `*` means the whole cluster.
+   */
+  allows(right: TopicPermission, topic: string): boolean;
+  /**
+   * Records an operation in the audit log. It is used for operations that the broker itself
+   * performed for the client. Never rejects.
+   */
+  audit(action: string, outcome: "done" | "not_authorized"): Promise<void>;
 }
 
-/** Throws a refusal where the client lacks a right for a topic. */
-export function requireRight({ peer }: RequestContext, right: TopicRight, topic: string): void {
+/** Throws a {@link KafkaRefusal} if the client lacks the permission for the topic. */
+export function requirePermission(
+  { peer }: RequestContext,
+  right: TopicPermission,
+  topic: string,
+): void {
   if (peer.allows(right, topic)) return;
-  const state = `the user has no right ${right} for it`;
-  throw new KafkaRefusal(kafkaError.topicAuthorizationFailed, `Cannot use ${topic}: ${state}`);
+  const reason = `the user does not have the ${right} permission for this topic`;
+  throw new KafkaRefusal(kafkaError.topicAuthorizationFailed, `Cannot use ${topic}: ${reason}`);
 }
 
-/** Closes the connection if its login has ended while a request waited; the client then logs in again. */
+/**
+ * Throws if the client is not logged in, for example because its login was revoked while a request
+ * waited. The error closes the connection, and the client logs in again.
+ */
 export function requireLogin({ login }: KafkaPeer): void {
-  if (!login.isMissing) return;
-  throw new TrilogError("unauthorized", "Cannot answer Kafka client: it has to log in, by SASL");
+  if (!login.isRequired) return;
+  throw new TrilogError(
+    "unauthorized",
+    "Cannot answer Kafka client: the client must log in with SASL",
+  );
 }
 
 export interface RequestContext {
   readonly version: number;
-  /** What the client calls itself; null where it has no name. */
+  /** The client id from the request header, or null if the client sent none. */
   readonly clientId: string | null;
   readonly peer: KafkaPeer;
-  /** Takes bytes that were read for this response alone: their buffers are used again after it. */
-  readonly spent?: Uint8Array[];
-  /** Undefined where the request did not come through a connection. */
+  /**
+   * Collects the buffers that were read only for this response. They are returned to the pool once
+   * the response is encoded.
+   */
+  readonly buffersToRelease?: Uint8Array[];
+  /**
+   * The request's tickets, which distinguish a current transactional request from a delayed one
+   * (see `tickets.ts`). The field is undefined if the request did not arrive on a connection.
+   */
   readonly tickets?: RequestTickets | undefined;
 }
 
 /**
- * Carries a request out. Failures that the protocol can express are part of the response; a throw
- * closes the connection. Null where the client expects no response.
+ * Handles a request and returns its response, or null if the client expects none. Errors that the
+ * protocol can express belong in the response. A thrown error closes the connection.
  */
 export type Handler<Name extends ApiName> = (
   request: KafkaRequest<Name>,
   context: RequestContext,
 ) => Promise<KafkaResponse<Name> | null> | KafkaResponse<Name> | null;
 
-/** ApiVersions is answered by the dispatcher itself. */
+/** The handlers by API name. The dispatcher itself answers ApiVersions. */
 export type Handlers = { readonly [Name in Exclude<ApiName, "ApiVersions">]?: Handler<Name> };
 
 export class Dispatcher {
   private readonly handlers: { readonly [Name in ApiName]?: Handler<Name> };
 
   /**
-   * `level`: the cluster's, default: that of this build. Clients must be offered the same versions by every
-   * broker. `isAnother`: whether a client takes this broker for another one, and has to look for it again.
+   * `level` returns the cluster's feature level and defaults to the highest one that this build
+   * supports. The offered API versions depend on this level, so that every broker offers the same
+   * versions. `isMisrouted` returns whether the client meant to connect to a different broker and
+   * must therefore bootstrap again.
    */
   constructor(
     handlers: Handlers,
     private readonly level = () => HIGHEST_LEVEL,
-    isAnother: (meant: KafkaRequest<"ApiVersions">) => boolean = () => false,
+    isMisrouted: (request: KafkaRequest<"ApiVersions">) => boolean = () => false,
   ) {
     const { rebootstrapRequired, none } = kafkaError;
     this.handlers = {
       ...handlers,
-      ApiVersions: (meant) => this.apiVersions(isAnother(meant) ? rebootstrapRequired : none),
+      ApiVersions: (request) => this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none),
     };
   }
 
   /**
-   * The response to a request, as a frame with its length; null where the client expects none.
-   * Throws `malformed`, `unsupported_version` or `unauthorized` for what no response can answer: the
-   * connection is to be closed then, as Kafka does.
+   * Returns the response to a request as a length-prefixed frame, or null if the client expects
+   * none. Throws `malformed`, `unsupported_version` or `unauthorized` if no response is possible.
+   * The caller must then close the connection, as Kafka does.
    */
   async respond(
     frame: Uint8Array,
     peer: KafkaPeer,
     tickets?: RequestTickets,
   ): Promise<Uint8Array | null> {
-    if (peer.login.takesBareMessages) return bareFrame(await peer.login.answer(frame));
+    if (peer.login.expectsRawSasl) return rawSaslFrame(await peer.login.response(frame));
     const reader = new WireReader(frame, limits.clientFrameValues);
     const header = readRequestHeader(reader);
     const name = apiNameOf(header.key);
-    if (name === "ApiVersions" && !isSpoken(name, header.version)) {
+    if (name === "ApiVersions" && !isSupported(name, header.version)) {
       const response = this.apiVersions(kafkaError.unsupportedVersion);
       return writeResponse(name, { ...header, version: 0 }, response);
     }
-    if (name === undefined || !(name in this.handlers) || !isSpoken(name, header.version)) {
-      const state = `version ${header.version} of ${
-        name ?? `api ${header.key}`
-      } is not spoken here`;
-      throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${state}`);
+    if (name === undefined || !(name in this.handlers) || !isSupported(name, header.version)) {
+      const reason = `version ${header.version} of ${name ?? `API ${header.key}`} is not supported`;
+      throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${reason}`);
     }
-    if (!openApis.includes(name)) requireLogin(peer);
-    return await this.carryOut(name, header, reader, peer, tickets);
+    if (!apisBeforeLogin.includes(name)) requireLogin(peer);
+    return await this.runHandler(name, header, reader, peer, tickets);
   }
 
-  private async carryOut(
+  private async runHandler(
     name: ApiName,
     header: RequestHeader,
     reader: WireReader,
@@ -142,11 +166,11 @@ export class Dispatcher {
   ): Promise<Uint8Array | null> {
     const { clientId, request } = readRequestBody(reader, name, header.version);
     const handler = this.handlers[name] as Handler<ApiName>;
-    const spent: Uint8Array[] = [];
-    const context = { version: header.version, clientId, peer, spent, tickets };
+    const buffersToRelease: Uint8Array[] = [];
+    const context = { version: header.version, clientId, peer, buffersToRelease, tickets };
     const response = await handler(request, context);
     const frame = response === null ? null : writeResponse(name, header, response);
-    spent.forEach(releaseBuffer);
+    buffersToRelease.forEach(releaseBuffer);
     return frame;
   }
 
@@ -164,8 +188,8 @@ export class Dispatcher {
   }
 }
 
-/** A message of a login, with its length and nothing more. */
-function bareFrame(message: Uint8Array): Uint8Array {
+/** Returns a frame that contains only a length and a SASL message, without a Kafka header. */
+function rawSaslFrame(message: Uint8Array): Uint8Array {
   const writer = new WireWriter();
   writer.raw(message);
   return writer.finishFrame();

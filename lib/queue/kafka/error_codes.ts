@@ -1,7 +1,9 @@
-/** PURE. The error codes of Kafka's protocol that are used here, and ours in their terms. */
+/**
+ * PURE. This module lists the Kafka error codes that trilog uses, and maps trilog's errors to them.
+ */
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { DamagedBatch, NotInTransaction, TimestampOutOfRange } from "../batch/varint.ts";
+import { CorruptBatchError, NotInTransaction, TimestampOutOfRange } from "../batch/varint.ts";
 
 export const kafkaError = {
   none: 0,
@@ -90,7 +92,7 @@ export const kafkaError = {
 
 export type KafkaErrorCode = (typeof kafkaError)[keyof typeof kafkaError];
 
-/** What Kafka clients understand by our failures; all others are `unknown`. */
+/** The Kafka error code for each trilog error code. Codes that are not listed map to `unknown`. */
 const codes: Partial<Record<ErrorCode, KafkaErrorCode>> = {
   not_leader: kafkaError.notLeaderOrFollower,
   unknown_group: kafkaError.notLeaderOrFollower,
@@ -119,31 +121,36 @@ const codes: Partial<Record<ErrorCode, KafkaErrorCode>> = {
   invalid_argument: kafkaError.invalidRequest,
   unauthorized: kafkaError.clusterAuthorizationFailed,
   not_authorized: kafkaError.topicAuthorizationFailed,
-  // Not a wrong password, which would end some clients: none was looked at.
+  // The broker refused this login without checking the password. The code must therefore not
+  // indicate a wrong password, which some clients treat as fatal.
   too_many_attempts: kafkaError.notEnoughReplicas,
 };
 
-/** A request that is refused for a reason that only Kafka's protocol has. */
+/**
+ * An error that specifies its Kafka error code directly, because no trilog error code maps to that
+ * code.
+ */
 export class KafkaRefusal extends TrilogError {
   constructor(readonly kafkaCode: KafkaErrorCode, message: string) {
     super("invalid_argument", message);
   }
 }
 
-/** The code for anything that was thrown. */
+/** Returns the Kafka error code for any thrown value. */
 export function kafkaErrorOf(thrown: unknown): KafkaErrorCode {
   if (thrown instanceof KafkaRefusal) return thrown.kafkaCode;
-  if (thrown instanceof DamagedBatch) return kafkaError.corruptMessage;
+  if (thrown instanceof CorruptBatchError) return kafkaError.corruptMessage;
   if (thrown instanceof TimestampOutOfRange) return kafkaError.invalidTimestamp;
   if (thrown instanceof NotInTransaction) return kafkaError.invalidTransactionState;
   return codes[toTrilogError(thrown).code] ?? kafkaError.unknown;
 }
 
 /**
- * The code for what was thrown while reading. Java's consumer ends its program by any code that a reader
- * does not expect, so what may be over soon is a leader that moves: all clients ask again then.
+ * Returns the Kafka error code for an error during a read. The Java consumer treats any unexpected
+ * code as fatal. Every temporary error is therefore reported as NOT_LEADER_OR_FOLLOWER, which all
+ * clients retry.
  */
-export function readingErrorOf(thrown: unknown): KafkaErrorCode {
-  const isOver = toTrilogError(thrown).retryable && !(thrown instanceof KafkaRefusal);
-  return isOver ? kafkaError.notLeaderOrFollower : kafkaErrorOf(thrown);
+export function readErrorCodeOf(thrown: unknown): KafkaErrorCode {
+  const isTemporary = toTrilogError(thrown).retryable && !(thrown instanceof KafkaRefusal);
+  return isTemporary ? kafkaError.notLeaderOrFollower : kafkaErrorOf(thrown);
 }

@@ -1,81 +1,108 @@
 /**
- * Hands stored batches to Kafka clients: whole, with offset and epoch patched, never decoded. A
- * fetch that finds too little waits until there is more in any of its partitions.
+ * This module handles Fetch. Stored batches are sent whole and are never decoded; only their base
+ * offset and leader epoch are patched. A fetch that finds too little data waits until more arrives
+ * in any of its partitions.
  */
 
 import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
-import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
+import { BatchReader, FetchService, type Isolation, needsReadBarrier } from "../broker/fetching.ts";
 import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
-import { kafkaError, readingErrorOf } from "./error_codes.ts";
+import { kafkaError, readErrorCodeOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { forPartitions } from "./parts.ts";
-import { nameOf, partitionFor } from "./producing.ts";
-import type { NamedTopic } from "./topic_ids.ts";
+import { mapPartitions } from "./time_slicing.ts";
+import { partitionFor, topicNameOf } from "./producing.ts";
+import type { TopicRef } from "./topic_ids.ts";
 
 type Request = KafkaRequest<"Fetch">;
 type PartitionRequest = Request["topics"][number]["partitions"][number];
 type PartitionResponse = KafkaResponse<"Fetch">["responses"][number]["partitions"][number];
 
-/** A partition that is wanted: what can be read there, or the code of the failure. */
-interface Wanted {
+/** A requested partition, with either the reader that collects its batches or an error code. */
+interface RequestedPartition {
   readonly request: PartitionRequest;
-  readonly outcome: Gathering | number;
+  readonly outcome: BatchReader | number;
 }
 
-/** Beyond a quarter of what all clients may hold, slow readers get little at a time. */
-const MANY_BYTES = limits.clientsBufferBytes / 4;
+/**
+ * When unread responses exceed this size (a quarter of the memory for all clients), fetch responses
+ * are kept small.
+ */
+const UNREAD_BYTES_THRESHOLD = limits.clientsBufferBytes / 4;
 
-/** What all Kafka clients of a broker have not read yet of their answers. */
-export class UnreadAnswers {
+/** Tracks the total size of the responses that a broker's Kafka clients have not read yet. */
+export class UnreadResponses {
   private bytes = 0;
 
-  /** Bytes of messages for the next answer; a partition that is begun below this may go beyond it. */
-  get mostBytes(): number {
-    return this.bytes < MANY_BYTES ? limits.peerFrameBytes : limits.messageBytes / 4;
+  /**
+   * The maximum bytes of messages in the next response. The last partition that is added may exceed
+   * the limit.
+   */
+  get maxResponseBytes(): number {
+    return this.bytes < UNREAD_BYTES_THRESHOLD ? limits.peerFrameBytes : limits.messageBytes / 4;
   }
 
-  /** An answer of so many bytes goes out; negative: it is read. */
+  /**
+   * Adds the size of a response that is being sent. A negative value subtracts the size of a
+   * response that the client has read.
+   */
   add(bytes: number): void {
     this.bytes += bytes;
   }
 }
 
-export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"Fetch"> {
-  // A connection has one fetch at a time, so the limit of connections bounds those that wait.
-  const fetching = new Fetching(host.clock, Infinity);
-  const epochs = new EpochCheck(host.clock);
+export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses): Handler<"Fetch"> {
+  // A connection has one fetch at a time, so the connection limit also bounds the waiting fetches.
+  const fetchService = new FetchService(host.clock, Infinity);
+  const epochCheck = new EpochCheck(host.clock);
   return async (request, context) => {
-    // Sessions are not kept: the client is to name all its partitions each time (KIP-227). One that only
-    // begins or ends a session, or has none, names them.
+    // Fetch sessions (KIP-227) are not supported, so an incremental fetch, which lists only the
+    // changed partitions, is refused. A request that opens or closes a session, or has no session,
+    // lists all its partitions and can be served.
     if (request.sessionId !== 0 && request.sessionEpoch > 0) {
       return { errorCode: kafkaError.fetchSessionIdNotFound, responses: [] };
     }
-    const maxBytes = Math.min(request.maxBytes, unread.mostBytes);
-    const reads = readsAt(request.isolationLevel);
-    const named = new Set<string>();
+    const maxBytes = Math.min(request.maxBytes, unreadResponses.maxResponseBytes);
+    const isolation = isolationOf(request.isolationLevel);
+    const seenPartitions = new Set<string>();
     const { signal } = context.peer;
-    const topics = await forPartitions(host.clock, request.topics, async (partition, topic) => {
+    const topics = await mapPartitions(host.clock, request.topics, async (partition, topic) => {
       const { topic: name, topicId } = topic;
       const label = `${name}${topicId}/${partition.partition}`;
-      // Named a hundred thousand times, it would be looked at as often for each new message.
-      if (named.has(label)) return { request: partition, outcome: kafkaError.invalidRequest };
-      named.add(label);
-      const opened = open(host, epochs, context, { name, topicId }, partition, maxBytes, reads);
-      return { request: partition, outcome: await opened.catch(readingErrorOf) };
+      // Refuse duplicates. Otherwise, a partition that is listed 100,000 times would be checked
+      // 100,000 times for each new message.
+      if (seenPartitions.has(label)) {
+        return { request: partition, outcome: kafkaError.invalidRequest };
+      }
+      seenPartitions.add(label);
+      const opened = openPartition(
+        host,
+        epochCheck,
+        context,
+        { name, topicId },
+        partition,
+        maxBytes,
+        isolation,
+      );
+      return { request: partition, outcome: await opened.catch(readErrorCodeOf) };
     }, signal);
     const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome));
     const readable = outcomes.filter((outcome) => typeof outcome !== "number");
     const maxWaitMs = readable.length < outcomes.length ? 0 : request.maxWaitMs;
-    await fetching.gather(readable, { ...request, maxBytes, maxWaitMs, signal: () => signal });
+    await fetchService.readUntilEnough(readable, {
+      ...request,
+      maxBytes,
+      maxWaitMs,
+      signal: () => signal,
+    });
     return {
       responses: topics.map(({ topic, topicId, partitions }) => {
         const name = partitions.flatMap(({ outcome }) =>
           typeof outcome === "number" ? [] : outcome.partition.topic
         )[0];
-        // The right may be gone since the request began to wait.
+        // The permission may have been revoked while the request waited.
         const mayRead = name === undefined || context.peer.allows("consume", name);
         if (mayRead && name !== undefined) {
           requireLogin(context.peer);
@@ -84,8 +111,8 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
         return {
           topic,
           topicId,
-          partitions: partitions.map((wanted) =>
-            respond(host, mayRead ? wanted : { ...wanted, ...refused }, context)
+          partitions: partitions.map((requested) =>
+            partitionResponse(host, mayRead ? requested : { ...requested, ...refused }, context)
           ),
         };
       }),
@@ -93,44 +120,44 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
   };
 }
 
-/** What a client may see at an isolation level: 1 is `read_committed`. */
-export function readsAt(isolationLevel: number): Reads {
+/** Returns which messages a client may read at an isolation level. Level 1 is `read_committed`. */
+export function isolationOf(isolationLevel: number): Isolation {
   return isolationLevel === 1 ? "committed" : "all";
 }
 
-async function open(
+async function openPartition(
   host: KafkaHost,
-  epochs: EpochCheck,
+  epochCheck: EpochCheck,
   context: RequestContext,
-  named: NamedTopic,
+  topicRef: TopicRef,
   { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes }: PartitionRequest,
   maxBytes: number,
-  reads: Reads,
-): Promise<Gathering> {
-  const topic = nameOf(host, named, index);
+  isolation: Isolation,
+): Promise<BatchReader> {
+  const topic = topicNameOf(host, topicRef, index);
   const partition = partitionFor(host, context, "consume", topic, index);
-  const confirmation = epochs.require(context.peer, partition, currentLeaderEpoch);
+  const confirmation = epochCheck.require(context.peer, partition, currentLeaderEpoch);
   if (confirmation !== null) await confirmation;
-  if (mayLag(partition, fetchOffset)) await partition.replica.readBarrier();
-  return new Gathering(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), reads);
+  if (needsReadBarrier(partition, fetchOffset)) await partition.replica.readBarrier();
+  return new BatchReader(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), isolation);
 }
 
-function respond(
+function partitionResponse(
   host: KafkaHost,
-  { request, outcome }: Wanted,
-  { clientId, peer, spent }: RequestContext,
+  { request, outcome }: RequestedPartition,
+  { clientId, peer, buffersToRelease }: RequestContext,
 ): PartitionResponse {
   const { partition: partitionIndex, fetchOffset } = request;
   if (typeof outcome === "number" || outcome.failure !== null) {
-    const errorCode = typeof outcome === "number" ? outcome : readingErrorOf(outcome.failure);
+    const errorCode = typeof outcome === "number" ? outcome : readErrorCodeOf(outcome.failure);
     return { partitionIndex, errorCode, highWatermark: -1, lastStableOffset: -1, records: [] };
   }
   const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
-  trace.fetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
+  trace.recordFetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
   if (reportsCurrentTerm(host, outcome.partition)) {
     for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
   }
-  for (const batch of batches) spent?.push(batch);
+  for (const batch of batches) buffersToRelease?.push(batch);
   const { endOffset } = machine;
   return {
     partitionIndex,
@@ -145,11 +172,12 @@ function respond(
 }
 
 /**
- * Whether no message lies between `offset` and the end, because a recovery with loss has left these
- * offsets out. A client that reads to the end must get there.
+ * Returns whether an unclean recovery skipped all offsets from `offset` to the end of the
+ * partition, so that no message lies in that range. A client must still be able to reach the end
+ * offset.
  */
-function isGap({ partition, bytes }: Gathering, offset: number): boolean {
+function isGap({ partition, bytes }: BatchReader, offset: number): boolean {
   const { startOffset, machine, replica } = partition;
-  if (bytes > 0 || !replica.divergence.mayShow) return false;
+  if (bytes > 0 || !replica.divergence.mayExposeState) return false;
   return startOffset <= offset && offset < machine.endOffset && machine.locate(offset) === null;
 }

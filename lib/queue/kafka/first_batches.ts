@@ -1,7 +1,9 @@
 /**
- * Keeps the order of a producer's first batches. A partition that does not know a Kafka client's producer
- * takes any sequence, since it may have forgotten it. So where it had to refuse a batch for a moment, it
- * would take the one that is under way behind it, and then call the repeat of the first out of order.
+ * This module preserves the order of an idempotent producer's first batches. A partition accepts
+ * any sequence number from an unknown Kafka producer, because the partition may have discarded that
+ * producer's state. Suppose that the first batch is refused with a temporary error while the second
+ * is already in flight. The partition would accept the second batch, and then reject the retry of
+ * the first as out of order. This module therefore refuses the second batch too.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -11,69 +13,81 @@ import { RecentMap } from "../../base/lru.ts";
 import { NO_PRODUCER, readBatchHeader } from "../batch/batch_header.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
-import type { NamedTopic } from "./topic_ids.ts";
+import type { TopicRef } from "./topic_ids.ts";
 
-/** What was under way behind a batch has arrived by then; a client may also give the batch up. */
-const MEMORY_MS = 10_000;
-/** For each connection. */
-const MOST_REFUSED = 1_000;
+/**
+ * How long a refusal is remembered. By then the batches that were in flight have arrived, and the
+ * client may have abandoned the refused batch.
+ */
+const REFUSAL_TTL_MS = 10_000;
+/** The maximum number of refusals that are remembered per connection. */
+const MAX_REFUSALS = 1_000;
 
-/** A batch on its way. */
-export interface Sent {
+/** A batch from a Produce request, with its connection and destination. */
+export interface IncomingBatch {
   readonly peer: KafkaPeer;
-  readonly named: NamedTopic;
+  readonly topicRef: TopicRef;
   readonly index: number;
   readonly batch: Uint8Array;
 }
 
-interface Refused {
+interface RefusedBatch {
   readonly sequence: number;
   readonly untilMs: number;
 }
 
-export class FirstBatches {
-  private readonly refused = new WeakMap<KafkaPeer, RecentMap<string, Refused>>();
+export class FirstBatchOrder {
+  private readonly refused = new WeakMap<KafkaPeer, RecentMap<string, RefusedBatch>>();
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
-  /** The client is going to repeat this one. */
-  noteRefusal(sent: Sent): void {
-    const numbered = numberOf(sent);
-    if (numbered === null || this.isBehind(sent.peer, numbered)) return;
-    const refused = this.refused.get(sent.peer) ?? new RecentMap<string, Refused>(MOST_REFUSED);
-    this.refused.set(sent.peer, refused);
-    const { key, sequence } = numbered;
-    refused.set(key, { sequence, untilMs: this.clock.monotonicMs() + MEMORY_MS });
+  /** Records that a batch was refused with an error that the client will retry. */
+  recordRefusal(incoming: IncomingBatch): void {
+    const batchSequence = sequenceOf(incoming);
+    if (batchSequence === null || this.followsRefusedBatch(incoming.peer, batchSequence)) return;
+    const refused = this.refused.get(incoming.peer) ??
+      new RecentMap<string, RefusedBatch>(MAX_REFUSALS);
+    this.refused.set(incoming.peer, refused);
+    const { key, sequence } = batchSequence;
+    refused.set(key, { sequence, untilMs: this.clock.monotonicMs() + REFUSAL_TTL_MS });
   }
 
-  /** Throws `unavailable` for a batch that would overtake a refused one. */
-  requireTurn(sent: Sent, { machine, label }: ServedPartition): void {
-    const refused = this.refused.get(sent.peer);
-    const numbered = refused === undefined ? null : numberOf(sent);
-    if (numbered === null) return;
-    if (!this.isBehind(sent.peer, numbered) || machine.knowsProducer(numbered.producerId)) {
-      return void refused!.delete(numbered.key);
+  /** Throws `unavailable` if the batch would overtake an earlier batch that was refused. */
+  requireInOrder(incoming: IncomingBatch, { machine, label }: ServedPartition): void {
+    const refused = this.refused.get(incoming.peer);
+    const batchSequence = refused === undefined ? null : sequenceOf(incoming);
+    if (batchSequence === null) return;
+    if (
+      !this.followsRefusedBatch(incoming.peer, batchSequence) ||
+      machine.hasProducer(batchSequence.producerId)
+    ) {
+      return void refused!.delete(batchSequence.key);
     }
-    const state = "an earlier batch of the producer was refused, and has to come first";
-    throw new TrilogError("unavailable", `Cannot produce to ${label}: ${state}`);
+    const reason = "an earlier batch of this producer was refused and must be retried first";
+    throw new TrilogError("unavailable", `Cannot produce to ${label}: ${reason}`);
   }
 
-  private isBehind(peer: KafkaPeer, { key, sequence }: Numbered): boolean {
+  private followsRefusedBatch(peer: KafkaPeer, { key, sequence }: BatchSequence): boolean {
     const first = this.refused.get(peer)?.get(key);
     if (first === undefined) return false;
     return first.sequence < sequence && this.clock.monotonicMs() < first.untilMs;
   }
 }
 
-interface Numbered {
-  /** Of its producer in its partition. */
+interface BatchSequence {
+  /** Identifies the producer, its epoch and the partition. */
   readonly key: string;
   readonly producerId: number;
   readonly sequence: number;
 }
 
-/** Null for a batch without a producer, and for what is no batch. */
-function numberOf({ named: { name, topicId }, index, batch }: Sent): Numbered | null {
+/**
+ * Returns the producer and sequence number of a batch, or null if it has no producer id or is
+ * malformed.
+ */
+function sequenceOf(
+  { topicRef: { name, topicId }, index, batch }: IncomingBatch,
+): BatchSequence | null {
   try {
     const { producerId, producerEpoch, baseSequence: sequence } = readBatchHeader(batch);
     if (producerId === NO_PRODUCER || name.length > limits.nameCharacters) return null;

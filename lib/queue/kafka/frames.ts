@@ -1,16 +1,16 @@
 /**
- * PURE. Requests and responses with their headers, in both directions. A frame that is read comes
- * without its length, one that is written has it.
+ * PURE. This module encodes and decodes requests and responses with their headers. Functions that
+ * read expect a frame without its length prefix. Functions that write include the prefix.
  */
 
 import type { Api } from "./api.ts";
 import {
   type ApiName,
   apis,
-  type Asked,
+  type DecodedKafkaResponse,
   type KafkaRequest,
+  type KafkaRequestInput,
   type KafkaResponse,
-  type KafkaResponseRead,
 } from "./messages/mod.ts";
 import { type Format, nullable, skipTaggedFields, string, type Type } from "./schema.ts";
 import { malformedMessage, WireReader, WireWriter } from "./wire.ts";
@@ -19,7 +19,7 @@ import { malformedMessage, WireReader, WireWriter } from "./wire.ts";
 export interface RequestHeader {
   readonly key: number;
   readonly version: number;
-  /** The response carries it back. */
+  /** The id that the response repeats, so that the client can match it to the request. */
   readonly correlationId: number;
 }
 
@@ -28,21 +28,21 @@ type AnyApi = Api<Type<unknown, unknown>, Type<unknown, unknown>>;
 
 const namesByKey = new Map(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]));
 const clientIdType = nullable(string);
-/** The client id has a length of 16 bits in flexible requests, too. */
+/** The format of the client id, which has a 16-bit length even in flexible requests. */
 const INFLEXIBLE: Format = { version: 0, flexible: false };
 
-/** The api with a number; undefined where it is not spoken. */
+/** Returns the name of the API with the given key, or undefined if it is not supported. */
 export function apiNameOf(key: number): ApiName | undefined {
   return namesByKey.get(key);
 }
 
-/** Whether a version of an api is spoken. */
-export function isSpoken(name: ApiName, version: number): boolean {
+/** Returns whether a version of an API is supported. */
+export function isSupported(name: ApiName, version: number): boolean {
   const [from, to] = apis[name].versions;
   return version >= from && version <= to;
 }
 
-/** How a version of an api is written. */
+/** Returns the wire format of a version of an API. */
 export function formatOf(name: ApiName, version: number): Format {
   return { version, flexible: version >= ((apis[name] as AnyApi).flexibleFrom ?? Infinity) };
 }
@@ -51,7 +51,7 @@ export function readRequestHeader(reader: WireReader): RequestHeader {
   return { key: reader.int16(), version: reader.int16(), correlationId: reader.int32() };
 }
 
-/** The rest of a request whose header was read. Bytes that follow it are ignored. */
+/** Reads the rest of a request after its header. Trailing bytes are ignored. */
 export function readRequestBody<Name extends ApiName>(
   reader: WireReader,
   name: Name,
@@ -67,7 +67,7 @@ export function readRequestBody<Name extends ApiName>(
 export function writeRequest<Name extends ApiName>(
   name: Name,
   { version, correlationId, clientId }: Call & { readonly clientId: string | null },
-  request: Asked<Name>,
+  request: KafkaRequestInput<Name>,
 ): Uint8Array {
   const format = formatOf(name, version);
   const writer = new WireWriter();
@@ -93,22 +93,25 @@ export function writeResponse<Name extends ApiName>(
   return writer.finishFrame();
 }
 
-/** The response to the request of that number. */
+/** Decodes a response. Throws if its correlation id is not the expected one. */
 export function readResponse<Name extends ApiName>(
   name: Name,
   { version, correlationId }: Call,
   frame: Uint8Array,
-): KafkaResponseRead<Name> {
+): DecodedKafkaResponse<Name> {
   const format = formatOf(name, version);
   const reader = new WireReader(frame);
   if (reader.int32() !== correlationId) {
-    throw malformedMessage("it answers another request than the one sent");
+    throw malformedMessage("the response has a different correlation id than the request");
   }
   if (hasTaggedHeader(name, format)) skipTaggedFields(reader);
-  return apis[name].response.read(reader, format) as KafkaResponseRead<Name>;
+  return apis[name].response.read(reader, format) as DecodedKafkaResponse<Name>;
 }
 
-/** A client reads this answer before it has the versions, so its header never changes. */
+/**
+ * Returns whether a response header has tagged fields. The header of ApiVersions never has them,
+ * because a client reads that response before it knows the broker's versions.
+ */
 function hasTaggedHeader(name: ApiName, { flexible }: Format): boolean {
   return flexible && name !== "ApiVersions";
 }

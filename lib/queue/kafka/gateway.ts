@@ -1,27 +1,30 @@
-/** Kafka's protocol on a broker's port: the handler of each request. */
+/**
+ * This module is the entry point of the Kafka protocol on a broker's port. It registers the handler
+ * of each API, and sets up login and permissions for each connection.
+ */
 
 import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
-import { within } from "../../base/retry.ts";
+import { withTimeout } from "../../base/retry.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
-import { LEAST_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
+import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
 import type { OtherConnection, OtherProtocol } from "../../consensus/net/other_protocols.ts";
 import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
-import { nameOf } from "../access/access.ts";
-import { askerOf, delegated } from "../access/delegation.ts";
-import { noteActMethod } from "../protocol/users.ts";
+import { principalName } from "../access/access.ts";
+import { delegated, requesterOf } from "../access/delegation.ts";
+import { recordAuditMethod } from "../protocol/users.ts";
 import { aclHandlers } from "./acls.ts";
 import { administrationHandlers } from "./administration.ts";
 import { kafkaError } from "./error_codes.ts";
-import { CHANGE_MS, resultOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, outcomeAndResultOf } from "./outcomes.ts";
 import { ClusterView } from "./cluster_view.ts";
 import { configHandlers } from "./config_handlers.ts";
 import { KafkaConnection } from "./connection.ts";
 import { Dispatcher, type Handlers, type KafkaPeer } from "./dispatcher.ts";
-import { fetchHandler, UnreadAnswers } from "./fetching.ts";
+import { fetchHandler, UnreadResponses } from "./fetching.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { Login } from "./login.ts";
@@ -30,8 +33,8 @@ import {
   describeTopicPartitionsHandler,
   metadataHandler,
 } from "./metadata.ts";
-import { offsetHandlers } from "./offsets.ts";
-import { ProduceOrder } from "./parts.ts";
+import { offsetHandlers } from "./list_offsets.ts";
+import { ProduceOrder } from "./time_slicing.ts";
 import { TopicConfigs } from "./topic_configs.ts";
 import { operationHandlers } from "./operations.ts";
 import { shareHandlers } from "./share.ts";
@@ -40,29 +43,38 @@ import { scramUserHandlers } from "./scram_users.ts";
 import { produceHandler } from "./producing.ts";
 import { transactionHandlers } from "./transactions.ts";
 
-/** Kafka clients can show the token for clients as this user's password only. */
+/**
+ * The user name with which a Kafka client presents the cluster's client token. The client sends the
+ * token as the password.
+ */
 const TOKEN_USER = "token";
-/** The first clients wait so long at most for the cluster's level: serving needs no manager. */
-const LEVEL_MS = 3_000;
+/**
+ * How long the first clients wait for the cluster's feature level. The wait is bounded because a
+ * broker must be able to serve without the managers.
+ */
+const FEATURE_LEVEL_WAIT_MS = 3_000;
 
 export const loginHandlers: Handlers = {
   SaslHandshake({ mechanism }, { version, peer: { login } }) {
     return { errorCode: login.begin(mechanism, version === 0), mechanisms: login.mechanisms };
   },
   async SaslAuthenticate({ authBytes }, { peer: { login } }) {
-    if (!login.isUnderWay) {
+    if (!login.isInProgress) {
       return { errorCode: kafkaError.illegalSaslState, authBytes: EMPTY_BYTES };
     }
-    const [outcome, answer] = await resultOf(() => login.answer(authBytes), EMPTY_BYTES);
-    return { ...outcome, authBytes: answer };
+    const [outcome, saslResponse] = await outcomeAndResultOf(
+      () => login.response(authBytes),
+      EMPTY_BYTES,
+    );
+    return { ...outcome, authBytes: saslResponse };
   },
 };
 
 export class KafkaGateway implements OtherProtocol {
   private readonly dispatcher: Dispatcher;
-  private readonly unread = new UnreadAnswers();
+  private readonly unreadResponses = new UnreadResponses();
   private tokenVerifiers: UserVerifiers | null = null;
-  private levelKnown: Promise<void> | null = null;
+  private featureLevelWait: Promise<void> | null = null;
   private readonly saltOf: (name: string) => Uint8Array;
 
   constructor(private readonly host: KafkaHost) {
@@ -75,7 +87,7 @@ export class KafkaGateway implements OtherProtocol {
     this.dispatcher = new Dispatcher(
       {
         Produce: produceHandler(host, configs),
-        Fetch: fetchHandler(host, this.unread),
+        Fetch: fetchHandler(host, this.unreadResponses),
         ...offsetHandlers(host),
         Metadata: metadata,
         DescribeTopicPartitions: describeTopicPartitionsHandler(metadata),
@@ -92,20 +104,24 @@ export class KafkaGateway implements OtherProtocol {
         ...loginHandlers,
       },
       host.level,
-      (meant) => view.isAnother(meant),
+      (request) => view.isMisrouted(request),
     );
   }
 
   private verifiersOf(token: string): UserVerifiers {
     const newSalt = () => this.saltOf(TOKEN_USER).slice(0, SALT_BYTES);
-    return this.tokenVerifiers ??= verifiersOf(token, newSalt, LEAST_ITERATIONS);
+    return this.tokenVerifiers ??= verifiersOf(token, newSalt, MIN_ITERATIONS);
   }
 
   announcedAddress(origin: ClientOrigin): string {
     return announcedAddress(this.host.addresses(), origin);
   }
 
-  /** After the length comes the key of an api, an int16 below 256. */
+  /**
+   * Returns whether a connection uses the Kafka protocol. A Kafka request begins with a four-byte
+   * length whose first byte is zero. The API key follows, which is an int16 below 256, so its first
+   * byte is also zero.
+   */
   accepts(firstBytes: Uint8Array): boolean {
     return firstBytes[0] === 0 && firstBytes[4] === 0;
   }
@@ -121,22 +137,27 @@ export class KafkaGateway implements OtherProtocol {
       directory: users,
       users: {
         find: (name) => isToken(name) ? this.verifiersOf(token) : users.find(name),
-        olderShare: users.olderShare ?? 0,
+        legacyFraction: users.legacyFraction ?? 0,
       },
       principalOf: (name) => isToken(name) ? { kind: "client" } : { kind: "user", name },
-      judge: attempts.from(socket.remote),
+      checkAttempt: attempts.checkerFor(socket.remote),
       newNonce: () => newRequestId() + newRequestId(),
       saltOf: this.saltOf,
-      withPlain: socket.encrypted || isLoopback(host),
+      allowsPlain: socket.encrypted || isLoopback(host),
       admit: (principal) => connection.admit(principal),
     });
-    if (anonymous) login.become({ kind: "anonymous" });
-    const note: KafkaPeer["note"] = async (act, outcome) => {
-      const entry = { who: nameOf(login.principal!), from: socket.remote, act, outcome };
+    if (anonymous) login.setPrincipal({ kind: "anonymous" });
+    const audit: KafkaPeer["audit"] = async (action, outcome) => {
+      const entry = {
+        who: principalName(login.principal!),
+        from: socket.remote,
+        act: action,
+        outcome,
+      };
       const request = { requestId: newRequestId(), ...entry };
-      await managers.request(noteActMethod, request, CHANGE_MS).catch((thrown) => {
+      await managers.request(recordAuditMethod, request, CHANGE_TIMEOUT_MS).catch((thrown) => {
         const reason = toTrilogError(thrown).message;
-        logger.warn("the audit log lacks an act", { ...entry, reason });
+        logger.warn("cannot record an operation in the audit log", { ...entry, reason });
       });
     };
     const peer: KafkaPeer = {
@@ -146,27 +167,37 @@ export class KafkaGateway implements OtherProtocol {
       login,
       order: new ProduceOrder(clock, signal),
       allows: (right, topic) => this.host.allows(login.principal!, right, topic),
-      note,
+      audit,
       get managers() {
         return delegated(managers, login.principal!, socket.remote);
       },
       get groups() {
-        return groups.of(askerOf(login.principal!, socket.remote));
+        return groups.onBehalfOf(requesterOf(login.principal!, socket.remote));
       },
     };
-    const { dispatcher, unread } = this;
-    const hold = connection.hold.bind(connection);
-    const options = { socket, firstBytes, clock, dispatcher, peer, unread, hold };
+    const { dispatcher, unreadResponses } = this;
+    const hold = connection.reportBufferedBytes.bind(connection);
+    const options = { socket, firstBytes, clock, dispatcher, peer, unreadResponses, hold };
     await this.whenLevelIsKnown();
     await new KafkaConnection(options).serve();
   }
 
-  /** A client asks for the versions once, and would find no transactions on this connection. */
+  /**
+   * Waits until the feature level is known. A client requests the API versions only once per
+   * connection. Before the level is known, the response would list only the APIs of feature level
+   * 1, and the client could not use transactions.
+   */
   private whenLevelIsKnown(): Promise<void> | null {
-    const { clock, level, levelHeard } = this.host;
-    if (levelHeard === undefined || level?.() === HIGHEST_LEVEL) return null;
-    const late = () => new TrilogError("unavailable", "Cannot learn the level: no manager answers");
-    return this.levelKnown ??= within(clock, LEVEL_MS, levelHeard, late).catch(() => {});
+    const { clock, level, levelReceived } = this.host;
+    if (levelReceived === undefined || level?.() === HIGHEST_LEVEL) return null;
+    const timeoutError = () =>
+      new TrilogError("unavailable", "Cannot determine the feature level: no manager responds");
+    return this.featureLevelWait ??= withTimeout(
+      clock,
+      FEATURE_LEVEL_WAIT_MS,
+      levelReceived,
+      timeoutError,
+    ).catch(() => {});
   }
 }
 

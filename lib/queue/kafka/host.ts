@@ -1,4 +1,4 @@
-/** What the gateway needs of the broker that it belongs to. */
+/** This module defines what the Kafka gateway needs from the broker in which it runs. */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -9,46 +9,76 @@ import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Client } from "../client/client.ts";
 import type { GroupRequests } from "../client/group_requests.ts";
 import type { Managers } from "../client/managers.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
 
-/** `admin` holds the others. */
-export type TopicRight = "produce" | "consume" | "admin";
+/** A permission for a topic. `admin` includes the other two. */
+export type TopicPermission = "produce" | "consume" | "admin";
 
 export interface KafkaHost {
   /** The broker's own name. */
   readonly name: string;
-  /** Its own addresses, which it knows before the managers do. */
+  /**
+   * Returns the broker's own addresses. They are available even before the managers have stored
+   * them.
+   */
   addresses(): ServerAddresses;
-  /** Whether a topic that a client asks for is made where there is none. */
-  readonly makesTopics: boolean;
-  /** The cluster's level, as this broker has heard; default: that of this build. */
+  /** Whether a topic is created automatically when a client requests one that does not exist. */
+  readonly autoCreatesTopics: boolean;
+  /**
+   * Returns the cluster's feature level as last reported to this broker. The default is the highest
+   * level that this build supports.
+   */
   readonly level?: () => number;
-  /** Until it resolves, that may be too low. */
-  readonly levelHeard?: Promise<void>;
-  /** Where its logs are, and what room is left there; null where that is not known. */
+  /**
+   * Resolves when the feature level has been received. Until then, `level` may return too low a
+   * value.
+   */
+  readonly levelReceived?: Promise<void>;
+  /**
+   * The directory of the broker's logs. `freeBytes` returns its free space, or null if that is
+   * unknown.
+   */
   readonly logDirectory: string;
   freeBytes(): number | null;
-  /** Last and last committed entry of the managers' log; null where that is not known. */
+  /**
+   * Returns the last index and the commit index of the managers' log, or null if they are unknown.
+   */
   managersLog(): Promise<{ readonly last: number; readonly commit: number } | null>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly managers: Pick<Managers, "request">;
-  /** Who coordinates groups. */
-  readonly groups: Pick<GroupRequests, "request" | "of">;
-  /** Whether a caller has a right for a topic; `*` is the whole cluster. */
-  allows(principal: Principal, right: TopicRight, topic: string): boolean;
-  /** Reaches the leaders of all partitions, this broker's own among them. */
+  /** Sends requests to the group coordinators. */
+  readonly groups: Pick<GroupRequests, "request" | "onBehalfOf">;
+  /**
+   * Returns whether a caller has a permission for a topic. The topic `*` means the whole cluster.
+   */
+  allows(principal: Principal, right: TopicPermission, topic: string): boolean;
+  /**
+   * Sends requests to the leader of any partition, including the partitions that this broker leads.
+   */
   readonly queue: Pick<Client, "partitionRequest" | "topic">;
-  /** Makes the ids by which repeated changes are recognised. */
+  /**
+   * Returns a new request id. The managers use request ids to recognise a change that is retried.
+   */
   readonly newRequestId: () => string;
-  /** The id of the cluster; null before this broker belongs to one. */
+  /** Returns the id of the cluster, or null before this broker has joined one. */
   clusterId(): string | null;
-  /** The topic that has this group, of which a replica is wanted here; undefined where none is. */
-  topicOf(groupId: string): string | undefined;
-  /** The replica here of a topic's partition; undefined where this broker has none. */
-  served(topic: string, partition: number): ServedPartition | undefined;
-  /** Raises a partition that is led here from level 1, if the cluster has a higher one. */
-  leaveFirstLevel(partition: ServedPartition): Promise<void>;
-  /** Whether this broker has a connection with the one of that replica id, in either direction. */
+  /**
+   * Returns the topic that a Raft group belongs to, or undefined if the Raft group is not assigned
+   * to this broker.
+   */
+  topicOf(raftGroupId: string): string | undefined;
+  /** Returns the local replica of a partition, or undefined if this broker has none. */
+  served(topic: string, partition: number): ServedReplica | undefined;
+  /**
+   * Raises the feature level of a partition that is still at level 1, if this broker leads the
+   * partition and the cluster's level is higher.
+   */
+  upgradeFromLevel1(partition: ServedPartition): Promise<void>;
+  /**
+   * Returns whether this broker has a connection, in either direction, with the broker that has
+   * this replica id.
+   */
   hasConnection(replicaId: string): boolean;
 }

@@ -1,37 +1,42 @@
 /**
- * Appends the batches of Kafka clients. One whose records have no room in a stored batch is divided
- * into several, a piece of work in each turn of the event loop. Meanwhile the later batches of its
- * connection for that partition wait, so that all keep their order.
+ * This module appends the batches of Kafka clients. A batch whose uncompressed records exceed the
+ * size limit of a stored batch is split into several batches. The splitting is spread over many
+ * event-loop turns. Meanwhile, later batches from the same connection to the same partition wait,
+ * which preserves their order.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { type BatchHeader, readBatchHeader } from "../batch/batch_header.ts";
-import { divideBatch, isDivisible } from "../batch/division.ts";
+import { isSplittable, splitBatch } from "../batch/split.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
 import { appendChecked, checkBatch, requireKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
-import { clientLeft } from "./parts.ts";
+import { clientDisconnected } from "./time_slicing.ts";
 
-/** Batches of all connections that wait for a division, or for one before them; more are refused. */
-const MOST_WAITING = 64;
+/**
+ * The maximum number of waiting batches over all connections. A batch waits either to be split or
+ * behind a batch that must be split. Further batches are refused.
+ */
+const MAX_WAITING_BATCHES = 64;
 
-type Answer = Awaited<ReturnType<typeof appendChecked>>;
+type AppendResult = Awaited<ReturnType<typeof appendChecked>>;
 
 export class LargeBatches {
-  /** By connection and group. */
-  private readonly lanes = new WeakMap<KafkaPeer, KeyedMutex<string>>();
-  /** One division at a time holds its records in memory. */
-  private readonly divisions = new KeyedMutex<"division">(MOST_WAITING);
-  private waiting = 0;
+  /** The queues of waiting batches, by connection and Raft group id. */
+  private readonly queues = new WeakMap<KafkaPeer, KeyedMutex<string>>();
+  /** Only one batch is split at a time, because splitting holds all its records in memory. */
+  private readonly splitMutex = new KeyedMutex<"split">(MAX_WAITING_BATCHES);
+  private waitingBatchCount = 0;
 
   constructor(private readonly clock: Clock) {}
 
   /**
-   * Appends one batch; resolves when it is committed. A batch that need not wait is proposed before
-   * this returns. `signal`: ends a division for whose answer no client waits any more.
+   * Appends one batch and resolves when it is committed. A batch that does not have to wait is
+   * proposed before this method returns. `signal` cancels a split when the client no longer waits
+   * for the response.
    */
   async produce(
     peer: KafkaPeer,
@@ -39,62 +44,65 @@ export class LargeBatches {
     batch: Uint8Array,
     signal: AbortSignal | null,
     ticket: BatchTicket | null = null,
-  ): Promise<Answer> {
-    const { groupId } = partition;
-    const divide = () => this.divide(partition, batch, signal);
-    if (this.lanes.get(peer)?.has(groupId) !== true) {
-      const header = checkUndivided(partition, batch);
+  ): Promise<AppendResult> {
+    const { raftGroupId } = partition;
+    const split = () => this.split(partition, batch, signal);
+    if (this.queues.get(peer)?.has(raftGroupId) !== true) {
+      const header = validateUnsplit(partition, batch);
       if (header !== null) return await append(partition, batch, header, ticket);
-      return await this.inLane(peer, groupId, divide);
+      return await this.enqueue(peer, raftGroupId, split);
     }
-    return await this.inLane(peer, groupId, () => {
-      const header = checkUndivided(partition, batch);
-      return header === null ? divide() : append(partition, batch, header, ticket);
+    return await this.enqueue(peer, raftGroupId, () => {
+      const header = validateUnsplit(partition, batch);
+      return header === null ? split() : append(partition, batch, header, ticket);
     });
   }
 
-  private async inLane(
+  private async enqueue(
     peer: KafkaPeer,
-    groupId: string,
-    run: () => Promise<Answer>,
-  ): Promise<Answer> {
-    if (this.waiting >= MOST_WAITING) {
-      const state = `${MOST_WAITING} batches wait for large ones to be unpacked`;
-      throw new TrilogError("overloaded", `Cannot produce: ${state}`);
+    raftGroupId: string,
+    run: () => Promise<AppendResult>,
+  ): Promise<AppendResult> {
+    if (this.waitingBatchCount >= MAX_WAITING_BATCHES) {
+      const reason =
+        `${MAX_WAITING_BATCHES} batches are already waiting for large batches to be decompressed`;
+      throw new TrilogError("overloaded", `Cannot produce: ${reason}`);
     }
-    const lanes = this.lanes.get(peer) ?? new KeyedMutex<string>(MOST_WAITING);
-    this.lanes.set(peer, lanes);
-    this.waiting += 1;
-    return await lanes.run(groupId, run).finally(() => this.waiting -= 1);
+    const queues = this.queues.get(peer) ?? new KeyedMutex<string>(MAX_WAITING_BATCHES);
+    this.queues.set(peer, queues);
+    this.waitingBatchCount += 1;
+    return await queues.run(raftGroupId, run).finally(() => this.waitingBatchCount -= 1);
   }
 
-  /** The parts are proposed together: they follow each other in the log. */
-  private async divide(
+  /** Splits a batch and proposes all parts together, so that they are adjacent in the log. */
+  private async split(
     partition: ServedPartition,
     batch: Uint8Array,
     signal: AbortSignal | null,
-  ): Promise<Answer> {
-    const pause = async () => {
+  ): Promise<AppendResult> {
+    const yieldToEventLoop = async () => {
       await sleep(this.clock, 0);
-      if (signal?.aborted) throw clientLeft("produce");
+      if (signal?.aborted) throw clientDisconnected("produce");
     };
-    const parts = await this.divisions.run("division", async () => {
-      await pause();
-      return await divideBatch(batch, pause);
+    const parts = await this.splitMutex.run("split", async () => {
+      await yieldToEventLoop();
+      return await splitBatch(batch, yieldToEventLoop);
     });
     partition.requireLeader("produce to");
     for (const part of parts) requireKeys(partition, part);
-    const answers = parts.map((part) => append(partition, part, readBatchHeader(part)));
-    return (await Promise.all(answers))[0];
+    const results = parts.map((part) => append(partition, part, readBatchHeader(part)));
+    return (await Promise.all(results))[0];
   }
 }
 
-/** The header of a batch that can be stored as it is; null for one that is to be divided. */
-function checkUndivided(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
+/**
+ * Validates a batch. Returns its header if it can be stored unchanged, or null if it must be split.
+ */
+function validateUnsplit(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
   try {
     return checkBatch(partition, batch);
   } catch (thrown) {
-    if (toTrilogError(thrown).code === "message_too_large" && isDivisible(batch)) return null;
+    if (toTrilogError(thrown).code === "message_too_large" && isSplittable(batch)) return null;
     throw thrown;
   }
 }
@@ -104,6 +112,6 @@ function append(
   batch: Uint8Array,
   header: BatchHeader,
   ticket: BatchTicket | null = null,
-): Promise<Answer> {
+): Promise<AppendResult> {
   return appendChecked(partition, { batch, acks: "quorum" }, header, ticket);
 }

@@ -1,71 +1,82 @@
 /**
- * Requests that produce and are larger than all others may be, such as one with a batch for each of
- * many partitions. Each partition is taken as a request of its own while the next ones still arrive,
- * so no more of such a request is in memory than of others.
+ * This module streams Produce requests that exceed the size limit of other requests, such as a
+ * request with one batch for each of many partitions. Each partition is handled as a separate
+ * request while the rest is still arriving, so a large request uses no more memory than a normal
+ * one.
  */
 
 import { limits } from "../../base/limits.ts";
 import { kafkaError } from "./error_codes.ts";
 import { type FrameReader, frameTooLarge } from "./frame_reader.ts";
-import { formatOf, isSpoken, readResponse, writeRequest, writeResponse } from "./frames.ts";
+import { formatOf, isSupported, readResponse, writeRequest, writeResponse } from "./frames.ts";
 import { apis } from "./messages/mod.ts";
-import { clientLeft } from "./parts.ts";
+import { clientDisconnected } from "./time_slicing.ts";
 import type { PartitionResponse } from "./producing.ts";
 import { NO_UUID } from "./schema.ts";
-import type { NamedTopic } from "./topic_ids.ts";
+import type { TopicRef } from "./topic_ids.ts";
 import { FRAME_LENGTH_BYTES, malformedMessage, WireReader } from "./wire.ts";
 
-/** From this version on topics are named by their ids. */
-const IDS_FROM = 13;
-/** Read at a time of what is skipped. */
-const SKIPPED_BYTES = 64 * 1024;
+/** The first version of Produce that identifies topics by id. */
+const TOPIC_IDS_MIN_VERSION = 13;
+/** The size of the chunks in which skipped bytes are read. */
+const SKIP_CHUNK_BYTES = 64 * 1024;
 
-/** A request that is begun: the frame of its response, if any, may come later. */
-export interface Begun {
+/** A request that has started. `response` resolves later, with the response frame or with null. */
+export interface StartedRequest {
   readonly response: Promise<Uint8Array | null>;
 }
 
-/** Begins a request, which comes without its length. */
-type Begin = (request: Uint8Array) => Promise<Begun>;
+/** Starts a request, which is passed without its length prefix. */
+type StartRequest = (request: Uint8Array) => Promise<StartedRequest>;
 
-/** The answers for the partitions of one topic; null where the client expects none. */
-interface Topic extends NamedTopic {
-  readonly answers: Promise<PartitionResponse | null>[];
+/**
+ * The responses for the partitions of one topic. Each is null if the client expects no response.
+ */
+interface Topic extends TopicRef {
+  readonly pendingResponses: Promise<PartitionResponse | null>[];
 }
 
-/** Resolves when all of the request has been read; its response may come later. */
-export async function takeLargeProduce(
+/**
+ * Reads a large Produce request and starts to append the batch of each partition. Resolves when the
+ * whole request has been read, which may be before the response is ready.
+ */
+export async function streamLargeProduce(
   reader: FrameReader,
   length: number,
-  begin: Begin,
-): Promise<Begun> {
-  const body = new Body(reader, length);
+  start: StartRequest,
+): Promise<StartedRequest> {
+  const body = new StreamedBody(reader, length);
   const fields = await readFields(body, length);
-  const parts = new Parts(fields, begin);
+  const partitionRequests = new PartitionRequests(fields, start);
   const topics: Topic[] = [];
   for (let topicsLeft = await body.count(); topicsLeft > 0; topicsLeft -= 1) {
-    const topic = { ...await readTopic(body, fields.header.version), answers: [] };
+    const topic = { ...await readTopic(body, fields.header.version), pendingResponses: [] };
     topics.push(topic);
-    for (let left = await body.count(); left > 0; left -= 1) await parts.begin(topic, body);
+    for (let remaining = await body.count(); remaining > 0; remaining -= 1) {
+      await partitionRequests.start(topic, body);
+    }
     await body.skipTaggedFields();
   }
-  await body.skip(body.left);
+  await body.skip(body.remaining);
   return { response: responseOf(fields, topics) };
 }
 
 type Fields = Awaited<ReturnType<typeof readFields>>;
 
-async function readTopic(body: Body, version: number): Promise<NamedTopic> {
-  if (version < IDS_FROM) return { name: await body.text() ?? "", topicId: NO_UUID };
+async function readTopic(body: StreamedBody, version: number): Promise<TopicRef> {
+  if (version < TOPIC_IDS_MIN_VERSION) return { name: await body.text() ?? "", topicId: NO_UUID };
   return { name: "", topicId: (await body.take(NO_UUID.length / 2)).toHex() };
 }
 
-/** What comes before the topics. Throws `frame_too_large` for any other request. */
-async function readFields(body: Body, length: number) {
+/**
+ * Reads the fields that precede the topics. Throws `frame_too_large` if the request is not a
+ * Produce request or exceeds its limit.
+ */
+async function readFields(body: StreamedBody, length: number) {
   const [key, version] = [await body.int16(), await body.int16()];
-  const isProduce = key === apis.Produce.key && isSpoken("Produce", version);
-  const most = isProduce ? limits.kafkaProduceBytes : limits.kafkaRequestBytes;
-  if (length > most) throw frameTooLarge(length, most);
+  const isProduce = key === apis.Produce.key && isSupported("Produce", version);
+  const maxBytes = isProduce ? limits.kafkaProduceBytes : limits.kafkaRequestBytes;
+  if (length > maxBytes) throw frameTooLarge(length, maxBytes);
   const header = { version, correlationId: await body.int32(), clientId: await body.text() };
   body.isFlexible = formatOf("Produce", version).flexible;
   await body.skipTaggedFields();
@@ -73,55 +84,64 @@ async function readFields(body: Body, length: number) {
   return { header, transactionalId, acks: await body.int16(), timeoutMs: await body.int32() };
 }
 
-async function responseOf({ header, acks }: Fields, topics: readonly Topic[]): Begun["response"] {
-  const responses = await Promise.all(topics.map(async ({ name, topicId, answers }) => ({
+async function responseOf(
+  { header, acks }: Fields,
+  topics: readonly Topic[],
+): StartedRequest["response"] {
+  const responses = await Promise.all(topics.map(async ({ name, topicId, pendingResponses }) => ({
     name,
     topicId,
-    partitionResponses: (await Promise.all(answers)).filter((answer) => answer !== null),
+    partitionResponses: (await Promise.all(pendingResponses)).filter((partitionResponse) =>
+      partitionResponse !== null
+    ),
   })));
   return acks === 0 ? null : writeResponse("Produce", header, { responses });
 }
 
-/** The partitions of one request, each a request of its own. */
-class Parts {
-  private underWay: Promise<unknown>[] = [];
-  private underWayBytes = 0;
+/** Starts each partition of a large request as a separate request. */
+class PartitionRequests {
+  private inFlight: Promise<unknown>[] = [];
+  private inFlightBytes = 0;
 
-  constructor(private readonly fields: Fields, private readonly beginRequest: Begin) {}
+  constructor(private readonly fields: Fields, private readonly startRequest: StartRequest) {}
 
-  /** Reads the next partition and begins to store it. Waits where much is under way. */
-  async begin({ answers, ...topic }: Topic, body: Body): Promise<void> {
+  /**
+   * Reads the next partition and starts to append its batch. Waits if too many bytes are in flight.
+   */
+  async start({ pendingResponses, ...topic }: Topic, body: StreamedBody): Promise<void> {
     const index = await body.int32();
-    const bytes = await body.longLength();
+    const bytes = await body.arrayOrBytesLength();
     if (bytes > limits.batchBytes) {
       await body.skip(bytes);
       await body.skipTaggedFields();
       const refused = { index, errorCode: kafkaError.messageTooLarge, baseOffset: -1 };
-      answers.push(Promise.resolve(refused));
+      pendingResponses.push(Promise.resolve(refused));
       return;
     }
     const records = bytes === -1 ? null : await body.take(bytes);
     await body.skipTaggedFields();
-    const { response } = await this.beginRequest(this.requestOf(topic, index, records));
-    const answer = response.then((frame) => this.answerOf(frame));
-    answers.push(answer);
-    this.underWay.push(answer);
-    this.underWayBytes += bytes;
-    // Its failure is met where all answers are awaited.
-    answer.catch(() => {});
-    if (this.underWayBytes < limits.kafkaRequestBytes) return;
-    await Promise.all(this.underWay);
-    this.underWay = [];
-    this.underWayBytes = 0;
+    const { response } = await this.startRequest(this.requestOf(topic, index, records));
+    const partitionResponse = response.then((frame) => this.decodeResponse(frame));
+    pendingResponses.push(partitionResponse);
+    this.inFlight.push(partitionResponse);
+    this.inFlightBytes += bytes;
+    // A rejection is handled later, when all responses are awaited.
+    partitionResponse.catch(() => {});
+    if (this.inFlightBytes < limits.kafkaRequestBytes) return;
+    await Promise.all(this.inFlight);
+    this.inFlight = [];
+    this.inFlightBytes = 0;
   }
 
-  private requestOf(topic: NamedTopic, index: number, records: Uint8Array | null): Uint8Array {
-    const { header, ...rest } = this.fields;
+  private requestOf(topic: TopicRef, index: number, records: Uint8Array | null): Uint8Array {
+    const { header, ...produceFields } = this.fields;
     const topicData = [{ ...topic, partitionData: [{ index, records }] }];
-    return writeRequest("Produce", header, { ...rest, topicData }).subarray(FRAME_LENGTH_BYTES);
+    return writeRequest("Produce", header, { ...produceFields, topicData }).subarray(
+      FRAME_LENGTH_BYTES,
+    );
   }
 
-  private answerOf(frame: Uint8Array | null): PartitionResponse | null {
+  private decodeResponse(frame: Uint8Array | null): PartitionResponse | null {
     if (frame === null) return null;
     const bytes = frame.subarray(FRAME_LENGTH_BYTES);
     const { responses } = readResponse("Produce", this.fields.header, bytes);
@@ -129,13 +149,16 @@ class Parts {
   }
 }
 
-/** The bytes of one request, as they arrive. */
-class Body {
-  /** Whether lengths are varints of one more, and structs end in tagged fields. */
+/** Reads the fields of one request as its bytes arrive. */
+class StreamedBody {
+  /**
+   * Whether the version is flexible. If so, a length is encoded as a varint of the length plus one,
+   * and structs end with tagged fields.
+   */
   isFlexible = false;
   private elements = 0;
 
-  constructor(private readonly reader: FrameReader, public left: number) {}
+  constructor(private readonly reader: FrameReader, public remaining: number) {}
 
   async int16(): Promise<number> {
     return new WireReader(await this.take(2)).int16();
@@ -156,38 +179,38 @@ class Body {
     return length === -1 ? null : new WireReader(await this.take(length)).text(length);
   }
 
-  /** Of an array or of bytes; -1 for null. */
-  async longLength(): Promise<number> {
+  /** Reads the length of an array or a byte string. The length -1 means null. */
+  async arrayOrBytesLength(): Promise<number> {
     return this.isFlexible ? await this.varint() - 1 : await this.int32();
   }
 
-  /** The length of an array. */
+  /** Reads the length of an array, and enforces the limit on the total number of elements. */
   async count(): Promise<number> {
-    const count = await this.longLength();
+    const count = await this.arrayOrBytesLength();
     this.elements += Math.max(0, count);
     if (this.elements <= limits.partitions) return count;
     throw malformedMessage("an array is longer than the limit");
   }
 
   async take(bytes: number): Promise<Uint8Array> {
-    if (bytes < 0 || bytes > this.left) throw malformedMessage("it ends too early");
-    this.left -= bytes;
-    const taken = await this.reader.take(bytes);
-    if (taken !== null) return taken;
-    throw clientLeft("read Kafka request");
+    if (bytes < 0 || bytes > this.remaining) throw malformedMessage("it is truncated");
+    this.remaining -= bytes;
+    const consumed = await this.reader.take(bytes);
+    if (consumed !== null) return consumed;
+    throw clientDisconnected("read Kafka request");
   }
 
   async skipTaggedFields(): Promise<void> {
     if (!this.isFlexible) return;
-    for (let left = await this.varint(); left > 0; left -= 1) {
+    for (let remaining = await this.varint(); remaining > 0; remaining -= 1) {
       await this.varint();
       await this.skip(await this.varint());
     }
   }
 
   async skip(bytes: number): Promise<void> {
-    for (let left = bytes; left > 0; left -= SKIPPED_BYTES) {
-      await this.take(Math.min(left, SKIPPED_BYTES));
+    for (let remaining = bytes; remaining > 0; remaining -= SKIP_CHUNK_BYTES) {
+      await this.take(Math.min(remaining, SKIP_CHUNK_BYTES));
     }
   }
 }

@@ -1,9 +1,10 @@
 /**
- * Leader epochs (KIP-320) as Kafka clients see them. An epoch is a Raft term.
+ * This module implements leader epochs (KIP-320) for Kafka clients. A leader epoch is a Raft term.
  *
- * Clients order positions by epoch first, so the epochs that a reader sees must never fall. The term
- * of a batch's log entry does not guarantee that, because compaction appends old messages again in a
- * later term. Batches and offsets therefore carry the current term of the leader that serves them.
+ * Clients order positions by epoch first, so the epochs that a reader sees must never decrease. The
+ * term of a batch's log entry does not guarantee that, because compaction appends old messages
+ * again in a later term. Batches and offsets therefore carry the current term of the leader that
+ * serves them.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -13,13 +14,19 @@ import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 
-/** A client sends this where it knows no epoch, and a broker where it reports none. */
+/** The value that a client or a broker sends if it does not know the epoch. */
 export const NO_EPOCH = -1;
 
-/** How long a connection gets error 75 for one epoch before a confirmed leader serves it. */
+/**
+ * How long a connection receives UNKNOWN_LEADER_EPOCH for the same epoch. After this time, the
+ * leader confirms its leadership with a majority and serves the request anyway.
+ */
 export const UNKNOWN_EPOCH_MS = 2_000;
 
-/** The newer epoch that a connection names, against the replica's term. */
+/**
+ * An epoch from a client that is higher than the replica's term, and the time at which it was first
+ * seen.
+ */
 interface UnknownEpoch {
   readonly epoch: number;
   readonly term: number;
@@ -27,61 +34,70 @@ interface UnknownEpoch {
 }
 
 /**
- * Checks the `currentLeaderEpoch` of requests. A client can keep the epoch of a deleted topic with the
- * same name, or of the cluster from which a backup was restored: librdkafka ignores a lower epoch even
- * when the topic's id has changed. Error 75 would stop such a client for ever. So if it persists, a
- * leader asks a majority to confirm that there is no later one, and then serves it.
+ * Checks the `currentLeaderEpoch` of requests. A client can retain the epoch of a deleted topic
+ * with the same name, or an epoch of the original cluster after a backup was restored, because
+ * librdkafka ignores a lower epoch even when the topic id has changed. UNKNOWN_LEADER_EPOCH would
+ * block such a client forever. If the mismatch persists, the leader therefore confirms with a
+ * majority that there is no newer leader, and then serves the client.
  */
 export class EpochCheck {
-  private readonly unknown = new WeakMap<KafkaPeer, WeakMap<ServedPartition, UnknownEpoch>>();
+  private readonly unknownEpochs = new WeakMap<KafkaPeer, WeakMap<ServedPartition, UnknownEpoch>>();
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
   /**
-   * Throws error 74 if the client's epoch is older than this replica's, and 75 if it is newer. Returns
-   * a confirmation that the caller must await, or null.
+   * Throws FENCED_LEADER_EPOCH if the client's epoch is older than this replica's term, and
+   * UNKNOWN_LEADER_EPOCH if it is newer. Returns either null or a leadership confirmation that the
+   * caller must await.
    */
   require(peer: KafkaPeer, partition: ServedPartition, epoch: number): Promise<unknown> | null {
     const { term } = partition.replica.raft;
     if (epoch === NO_EPOCH || epoch === term) return null;
-    if (epoch > term && this.persists(peer, partition, epoch)) {
+    if (epoch > term && this.mismatchPersists(peer, partition, epoch)) {
       return partition.replica.readBarrier();
     }
-    const reason = `the request names leader epoch ${epoch}, this broker has ${term}`;
+    const reason = `the request has leader epoch ${epoch}, but this broker is at epoch ${term}`;
     throw new KafkaRefusal(
       epoch < term ? kafkaError.fencedLeaderEpoch : kafkaError.unknownLeaderEpoch,
       `Cannot serve ${partition.label}: ${reason}`,
     );
   }
 
-  private persists(peer: KafkaPeer, partition: ServedPartition, epoch: number): boolean {
+  private mismatchPersists(peer: KafkaPeer, partition: ServedPartition, epoch: number): boolean {
     const { term } = partition.replica.raft;
     const nowMs = this.clock.monotonicMs();
-    const ofPeer = this.unknown.get(peer) ?? new WeakMap<ServedPartition, UnknownEpoch>();
-    this.unknown.set(peer, ofPeer);
-    const known = ofPeer.get(partition);
-    if (known?.epoch === epoch && known.term === term) {
-      return nowMs - known.sinceMs >= UNKNOWN_EPOCH_MS;
+    const byPartition = this.unknownEpochs.get(peer) ??
+      new WeakMap<ServedPartition, UnknownEpoch>();
+    this.unknownEpochs.set(peer, byPartition);
+    const previous = byPartition.get(partition);
+    if (previous?.epoch === epoch && previous.term === term) {
+      return nowMs - previous.sinceMs >= UNKNOWN_EPOCH_MS;
     }
-    ofPeer.set(partition, { epoch, term, sinceMs: nowMs });
+    byPartition.set(partition, { epoch, term, sinceMs: nowMs });
     return false;
   }
 }
 
 /**
- * Whether messages are reported with the leader's current term, and not with that of their entries.
- * Below feature level 3 the next leader may run an earlier release, which reports the entries' terms,
- * and a reader's epochs would fall there. In a compacted partition they fall there in any case.
+ * Returns whether messages are reported with the leader's current term instead of the terms of
+ * their log entries. Below feature level 3, the terms of the entries are normally reported, because
+ * the next leader may run an earlier release that reports those terms. A reader's epochs would
+ * otherwise decrease after a leader change. Compacted partitions always report the current term,
+ * because compaction leaves the terms of their entries out of order, so those terms would decrease
+ * too.
  */
 export function reportsCurrentTerm(
   host: Pick<KafkaHost, "level">,
-  { machine: { places } }: ServedPartition,
+  { machine: { compactedBatches } }: ServedPartition,
 ): boolean {
   const level = host.level?.() ?? HIGHEST_LEVEL;
-  return level >= THIRD_LEVEL || places.last !== null || !places.isEmpty;
+  return level >= THIRD_LEVEL || compactedBatches.last !== null || !compactedBatches.isEmpty;
 }
 
-/** The epoch with which a fetch reports the message at `offset`, or the next one that is written. */
+/**
+ * Returns the epoch that a fetch reports for the message at `offset`, or for the next message to be
+ * written.
+ */
 export function epochAt(
   host: Pick<KafkaHost, "level">,
   partition: ServedPartition,

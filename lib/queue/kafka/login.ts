@@ -1,94 +1,116 @@
-/** The principal of a Kafka client's connection. */
+/**
+ * This module tracks the SASL login of one Kafka connection and the principal that results from it.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
+  AuthenticatedLogin,
   type Principal,
-  ProvenLogin,
   type UserDirectory,
 } from "../../consensus/net/credentials.ts";
-import { refusedLate } from "../../consensus/net/login_attempts.ts";
+import { withDelayedRefusal } from "../../consensus/net/login_attempts.ts";
 import { kafkaError } from "./error_codes.ts";
 import { mechanisms, type SaslExchange, type SaslOptions } from "./sasl.ts";
 
 export interface LoginOptions extends SaslOptions {
-  /** The users of the cluster; `users` has the client token beside them. */
+  /**
+   * The users of the cluster. Unlike `users`, the directory does not include the special user whose
+   * password is the client token.
+   */
   readonly directory: UserDirectory;
   readonly clock: Clock;
-  /** Whether passwords may come as they are: they cannot be read on the way. */
-  readonly withPlain: boolean;
-  /** What a client has proved that logged in under a name. */
+  /**
+   * Whether the PLAIN mechanism is allowed. It is allowed only on connections that cannot be
+   * intercepted.
+   */
+  readonly allowsPlain: boolean;
+  /** Returns the principal of a client that has logged in with this user name. */
   readonly principalOf: (user: string) => Principal;
-  /** Called with each new owner of the connection; throws where there is no room for it. */
+  /**
+   * Called whenever the connection gets a new principal. Throws if a connection limit is reached.
+   */
   readonly admit: (principal: Principal) => void;
 }
 
-/** The login of one connection. */
+/** The login state of one connection. */
 export class Login {
-  private owner: ProvenLogin | null = null;
+  private authenticatedLogin: AuthenticatedLogin | null = null;
   private exchange: SaslExchange | null = null;
-  /** After a handshake of version 0 the client's messages come without requests around them. */
-  takesBareMessages = false;
+  /**
+   * Whether SASL messages arrive without Kafka request headers, as they do after SaslHandshake
+   * version 0.
+   */
+  expectsRawSasl = false;
 
   constructor(private readonly options: LoginOptions) {}
 
-  /** Null: the client has to log in. */
+  /** The client's principal, or null if the client has not logged in. */
   get principal(): Principal | null {
-    return this.owner?.principal ?? null;
+    return this.authenticatedLogin?.principal ?? null;
   }
 
-  /** Whether the client has to log in, also because its user has changed since it did. */
-  get isMissing(): boolean {
-    return this.owner === null || !this.owner.isValid;
+  /**
+   * Whether the client must log in. This is also true if its user account has been changed since
+   * the login.
+   */
+  get isRequired(): boolean {
+    return this.authenticatedLogin === null || !this.authenticatedLogin.isValid;
   }
 
-  /** PLAIN shows the password to the network. */
+  /**
+   * The SASL mechanisms on offer. PLAIN is offered only if allowed, because it sends the password
+   * unencrypted.
+   */
   get mechanisms(): string[] {
-    return Object.keys(mechanisms).filter((name) => this.options.withPlain || name !== "PLAIN");
+    return Object.keys(mechanisms).filter((name) => this.options.allowsPlain || name !== "PLAIN");
   }
 
-  become(principal: Principal): void {
+  setPrincipal(principal: Principal): void {
     this.options.admit(principal);
-    this.owner = new ProvenLogin(this.options.directory, principal);
+    this.authenticatedLogin = new AuthenticatedLogin(this.options.directory, principal);
   }
 
-  /** Begins an exchange; returns the code of the refusal. */
-  begin(mechanism: string, isBare: boolean): number {
-    // A client that needs no login may log in all the same, once.
+  /** Starts a SASL exchange. Returns a Kafka error code, which is `none` on success. */
+  begin(mechanism: string, isRawSasl: boolean): number {
+    // A client that does not need to log in may still do so, but only once.
     if ((this.principal?.kind ?? "anonymous") !== "anonymous") return kafkaError.illegalSaslState;
     if (!this.mechanisms.includes(mechanism)) return kafkaError.unsupportedSaslMechanism;
     this.exchange = mechanisms[mechanism](this.options);
-    this.takesBareMessages = isBare;
+    this.expectsRawSasl = isRawSasl;
     return kafkaError.none;
   }
 
-  /** The answer to the client's next message. Rejects with what ends the exchange. */
-  async answer(message: Uint8Array): Promise<Uint8Array> {
+  /** Returns the response to the client's next SASL message. Rejects if the exchange fails. */
+  async response(message: Uint8Array): Promise<Uint8Array> {
     const { exchange } = this;
     this.exchange = null;
-    const judge = () => this.judge(exchange!, message);
-    const { answer, user } = await refusedLate(this.options.clock, judge);
+    const runStep = () => this.runStep(exchange!, message);
+    const { response, user } = await withDelayedRefusal(this.options.clock, runStep);
     if (user === null) this.exchange = exchange;
     else {
-      this.become(this.options.principalOf(user));
-      this.takesBareMessages = false;
+      this.setPrincipal(this.options.principalOf(user));
+      this.expectsRawSasl = false;
     }
-    return answer;
+    return response;
   }
 
-  /** A password that cannot be judged yet is not wrong, which would end some clients. */
-  private judge(exchange: SaslExchange, message: Uint8Array): ReturnType<SaslExchange> {
+  /**
+   * Runs one step of the exchange. If the broker's list of users is not up to date, a failure is
+   * reported as temporary, because some clients treat a wrong password as fatal.
+   */
+  private runStep(exchange: SaslExchange, message: Uint8Array): ReturnType<SaslExchange> {
     try {
       return exchange(message);
     } catch (thrown) {
       const { ready, current } = this.options.directory;
       if (ready && current !== false) throw thrown;
-      const state = "this broker has not heard yet which users there are";
-      throw new TrilogError("unavailable", `Cannot log in: ${state}`);
+      const reason = "this broker has not received the list of users yet";
+      throw new TrilogError("unavailable", `Cannot log in: ${reason}`);
     }
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.exchange !== null;
   }
 }

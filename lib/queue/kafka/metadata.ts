@@ -1,4 +1,7 @@
-/** Brokers and topics for Kafka clients, and the topics that are made because a client asks. */
+/**
+ * This module handles Metadata, DescribeCluster and DescribeTopicPartitions. It also creates
+ * missing topics automatically when a client requests them.
+ */
 
 import { sleep } from "../../base/clock.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -11,62 +14,77 @@ import { kafkaError } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
-import { forParts } from "./parts.ts";
+import { mapInSlices } from "./time_slicing.ts";
 import { NO_UUID } from "./schema.ts";
 
-/** Time for new partitions to find their leaders. */
-const ELECTION_MS = 5_000;
-/** The same where a leader was lost. After a wait in vain, no client is held up for a while. */
-const SUCCESSION_MS = 1_000;
-const NO_WAIT_MS = 10_000;
-/** They are looked for after this time, and then less and less often. */
-const LOOK_MS = 20;
-const LONGEST_LOOK_MS = 320;
+/** How long a response waits for new partitions to elect their leaders. */
+const FIRST_ELECTION_WAIT_MS = 5_000;
+/**
+ * How long a response waits for a lost leader to be replaced. After such a wait has timed out, no
+ * response waits for a replacement for `FAILOVER_WAIT_COOLDOWN_MS`.
+ */
+const FAILOVER_WAIT_MS = 1_000;
+const FAILOVER_WAIT_COOLDOWN_MS = 10_000;
+/**
+ * The initial and the maximum interval between checks for leaders. The interval doubles each time.
+ */
+const MIN_CHECK_INTERVAL_MS = 20;
+const MAX_CHECK_INTERVAL_MS = 320;
 
 export function metadataHandler(
   host: KafkaHost,
   view: ClusterView,
   configs: Pick<TopicConfigs, "creatable">,
 ): Handler<"Metadata"> {
-  const patience = { fromMs: -Infinity };
+  const failoverWait = { fromMs: -Infinity };
   return async (request, { version, peer }) => {
     const isHidden = (name: string) =>
       !peer.allows("consume", name) && !peer.allows("produce", name);
     const byId = [...new Set(request.topics?.filter(isById).map(({ topicId }) => topicId))];
-    const known = byId.length === 0 ? new Map<string, string>() : await view.namesOf(byId);
-    const isSeen = (id: string) => known.has(id) && !isHidden(known.get(id)!);
-    const seen = byId.filter(isSeen).map((id) => known.get(id)!);
-    const asked = namesOf(request, version, seen);
-    const names = asked?.filter((name) => !isHidden(name)) ?? null;
+    const existing = byId.length === 0 ? new Map<string, string>() : await view.namesOf(byId);
+    const isVisible = (id: string) => existing.has(id) && !isHidden(existing.get(id)!);
+    const namesFromIds = byId.filter(isVisible).map((id) => existing.get(id)!);
+    const requestedNames = requestedTopicNames(request, version, namesFromIds);
+    const names = requestedNames?.filter((name) => !isHidden(name)) ?? null;
     const { topicAuthorizationFailed } = kafkaError;
-    const refused = new Map<string, number>();
-    for (const name of asked?.filter(isHidden) ?? []) refused.set(name, topicAuthorizationFailed);
+    const errorCodesByTopic = new Map<string, number>();
+    for (const name of requestedNames?.filter(isHidden) ?? []) {
+      errorCodesByTopic.set(name, topicAuthorizationFailed);
+    }
     let metadata = await view.read(names);
-    if (host.makesTopics && request.allowAutoTopicCreation && names !== null) {
-      const missing = await configs.creatable(missingOf(names, metadata));
-      await forParts(host.clock, missing, async (name) => {
+    if (host.autoCreatesTopics && request.allowAutoTopicCreation && names !== null) {
+      const missing = await configs.creatable(missingTopics(names, metadata));
+      await mapInSlices(host.clock, missing, async (name) => {
         const mayCreate = peer.allows("admin", name);
-        refused.set(name, mayCreate ? await create(host, peer, name) : topicAuthorizationFailed);
+        errorCodesByTopic.set(
+          name,
+          mayCreate ? await create(host, peer, name) : topicAuthorizationFailed,
+        );
       });
       if (missing.length > 0) metadata = await view.read(names);
     }
-    metadata = await settled(host, view, metadata, names, patience);
+    metadata = await waitForLeaders(host, view, metadata, names, failoverWait);
     const nodes = view.nodes(metadata, peer.origin);
-    const missing = asked === null ? [] : missingOf(asked, metadata);
+    const missing = requestedNames === null ? [] : missingTopics(requestedNames, metadata);
     const described = metadata.topics.filter(({ name }) => !isHidden(name))
       .map((topic) => describe(view, topic, nodes));
     const leaders = new Set(
       described.flatMap(({ partitions }) => partitions.map(({ leaderId }) => leaderId)),
     );
     return {
-      // Clients would go on trying to reach a dead one; a leader is named wherever a topic names it.
+      // Dead brokers are omitted, because clients would keep trying to reach them. A broker that is
+      // reported as a leader is always included.
       brokers: nodes.filter(({ nodeId, alive }) => alive || leaders.has(nodeId)),
       clusterId: metadata.clusterId,
-      controllerId: view.ownNumber ?? -1,
+      controllerId: view.ownNodeId ?? -1,
       topics: [
         ...described,
-        ...missing.map((name) => ({ name, partitions: [], errorCode: codeOf(name, refused) })),
-        ...byId.filter((id) => !isSeen(id)).map((topicId) => {
+        ...missing.map((name) => ({
+          name,
+          partitions: [],
+          errorCode: codeOf(name, errorCodesByTopic),
+        })),
+        ...byId.filter((id) => !isVisible(id)).map((topicId) => {
           return { name: null, topicId, partitions: [], errorCode: kafkaError.unknownTopicId };
         }),
       ],
@@ -74,48 +92,60 @@ export function metadataHandler(
   };
 }
 
-/** The topics that are asked for, among them those `seen` by their ids; null for all. */
-function namesOf(
+/**
+ * Returns the names of the requested topics, or null for all topics. `namesFromIds` contains the
+ * names of the topics that were requested by id.
+ */
+function requestedTopicNames(
   { topics }: KafkaRequest<"Metadata">,
   version: number,
-  seen: readonly string[],
+  namesFromIds: readonly string[],
 ): string[] | null {
   if (topics === null || (version === 0 && topics.length === 0)) return null;
-  return [...new Set([...topics.flatMap((topic) => isById(topic) ? [] : topic.name!), ...seen])];
+  return [
+    ...new Set([...topics.flatMap((topic) => isById(topic) ? [] : topic.name!), ...namesFromIds]),
+  ];
 }
 
-/** Java sends an empty name with an id. */
+/** Returns whether a topic is requested by id. The Java client sends an empty name with the id. */
 function isById({ name, topicId }: { readonly name: string | null; readonly topicId: string }) {
   return name === null || (name === "" && topicId !== NO_UUID);
 }
 
-function missingOf(names: readonly string[], { topics }: ClusterMetadata): string[] {
-  const known = new Set(topics.map(({ name }) => name));
-  return names.filter((name) => !known.has(name));
+function missingTopics(names: readonly string[], { topics }: ClusterMetadata): string[] {
+  const existing = new Set(topics.map(({ name }) => name));
+  return names.filter((name) => !existing.has(name));
 }
 
-function codeOf(name: string, refused: ReadonlyMap<string, number>): number {
+function codeOf(name: string, errorCodesByTopic: ReadonlyMap<string, number>): number {
   if (!isValidName(name)) return kafkaError.invalidTopic;
-  return refused.get(name) || kafkaError.unknownTopicOrPartition;
+  return errorCodesByTopic.get(name) || kafkaError.unknownTopicOrPartition;
 }
 
-/** Makes a topic; returns the code of the refusal. Another client may have been quicker. */
+/**
+ * Creates a topic and returns an error code. It is not an error if another client created the topic
+ * first.
+ */
 async function create(host: KafkaHost, peer: KafkaPeer, name: string): Promise<number> {
   const { errorCode } = await outcomeOf(() => createTopic(host, peer, defaultTopic(name)));
   return errorCode === kafkaError.topicAlreadyExists ? kafkaError.none : errorCode;
 }
 
 /**
- * Some clients fail altogether where a partition has no leader, so the metadata of a new topic is
- * held back until all are elected. So is that of a new broker until it is registered. Others
- * stay with a broker that was named in the place of a lost leader, so its successor is waited for.
+ * Waits for a bounded time until the metadata is complete, and returns it. The function waits in
+ * three cases:
+ * - A new topic has no leaders yet. Some clients fail entirely if a partition has no leader.
+ * - This broker is not registered yet.
+ * - A partition has lost its leader, and this broker would report itself as a placeholder. Some
+ *   clients keep using the placeholder. This wait is brief, and is skipped until the time
+ *   `failoverWait.fromMs`.
  */
-async function settled(
+async function waitForLeaders(
   { clock }: KafkaHost,
   view: ClusterView,
   first: ClusterMetadata,
   names: readonly string[] | null,
-  patience: { fromMs: number },
+  failoverWait: { fromMs: number },
 ): Promise<ClusterMetadata> {
   const startMs = clock.monotonicMs();
   let metadata = first;
@@ -124,15 +154,19 @@ async function settled(
     const leaders = metadata.topics.flatMap(({ name, partitions }) =>
       partitions.map((partition) => view.leaderOf(name, partition))
     );
-    if (view.ownNumber === null || leaders.includes(null)) return nowMs < startMs + ELECTION_MS;
-    if (nowMs < patience.fromMs || !leaders.some((leader) => leader?.standsIn)) return false;
-    if (nowMs < startMs + SUCCESSION_MS) return true;
-    patience.fromMs = nowMs + NO_WAIT_MS;
+    if (view.ownNodeId === null || leaders.includes(null)) {
+      return nowMs < startMs + FIRST_ELECTION_WAIT_MS;
+    }
+    if (nowMs < failoverWait.fromMs || !leaders.some((leader) => leader?.isPlaceholder)) {
+      return false;
+    }
+    if (nowMs < startMs + FAILOVER_WAIT_MS) return true;
+    failoverWait.fromMs = nowMs + FAILOVER_WAIT_COOLDOWN_MS;
     return false;
   };
-  for (let pauseMs = LOOK_MS; mustWait();) {
-    await sleep(clock, pauseMs);
-    pauseMs = Math.min(2 * pauseMs, LONGEST_LOOK_MS);
+  for (let delayMs = MIN_CHECK_INTERVAL_MS; mustWait();) {
+    await sleep(clock, delayMs);
+    delayMs = Math.min(2 * delayMs, MAX_CHECK_INTERVAL_MS);
     metadata = await view.read(names);
   }
   return metadata;
@@ -152,75 +186,88 @@ function describe(
     partitions: partitions.map((partition) => {
       const replicas = partition.replicas.flatMap((id) => byReplica.get(id) ?? []);
       const leader = view.leaderOf(name, partition);
-      // Where none is known, the preferred leader says so when it is asked.
+      // If no leader is known, report the preferred replica. If that replica is not the leader, it
+      // refuses the client's request, and the client refreshes its metadata.
       const node = byReplica.get(leader?.replicaId ?? "") ?? replicas[0];
-      const lagging = view.laggingOf(name, partition.partition);
-      const numbersOf = (some: readonly KafkaNode[]) => some.map(({ nodeId }) => nodeId);
+      const lagging = view.laggingReplicas(name, partition.partition);
+      const nodeIdsOf = (subset: readonly KafkaNode[]) => subset.map(({ nodeId }) => nodeId);
       return {
         errorCode: kafkaError.none,
         partitionIndex: partition.partition,
         leaderId: node?.nodeId ?? -1,
-        // Clients hold on to what they know of a higher epoch, but not against an unknown one.
+        // Clients ignore metadata with a lower epoch than they have seen, but accept an unknown
+        // epoch (-1).
         leaderEpoch: leader?.epoch ?? -1,
-        replicaNodes: numbersOf(replicas),
-        isrNodes: numbersOf(
+        replicaNodes: nodeIdsOf(replicas),
+        isrNodes: nodeIdsOf(
           replicas.filter(({ alive, replicaId }) => alive && !lagging.includes(replicaId)),
         ),
-        offlineReplicas: numbersOf(replicas.filter(({ alive }) => !alive)),
+        offlineReplicas: nodeIdsOf(replicas.filter(({ alive }) => !alive)),
       };
     }),
   };
 }
 
-/** The type of the servers that clients talk to here; Kafka's controllers have another one. */
-const BROKERS = 1;
+/** The endpoint type of brokers. Kafka's controllers have a different type. */
+const BROKER_ENDPOINT_TYPE = 1;
 
 export function describeClusterHandler(view: ClusterView): Handler<"DescribeCluster"> {
   return async ({ endpointType, includeFencedBrokers }, { peer }) => {
     const metadata = await view.read([]);
-    const isBrokers = endpointType === BROKERS;
+    const isBrokers = endpointType === BROKER_ENDPOINT_TYPE;
     const nodes = isBrokers ? view.nodes(metadata, peer.origin) : [];
     return {
       errorCode: isBrokers ? kafkaError.none : kafkaError.mismatchedEndpointType,
       endpointType,
       clusterId: metadata.clusterId,
-      controllerId: view.ownNumber ?? -1,
+      controllerId: view.ownNodeId ?? -1,
       brokers: nodes.filter(({ alive }) => alive || includeFencedBrokers)
         .map((node) => ({ ...node, brokerId: node.nodeId, isFenced: !node.alive })),
     };
   };
 }
 
-/** Of one page; Kafka's own limit. */
-const MOST_PARTITIONS = 2_000;
+/** The maximum number of partitions in one page, which is the same as in Kafka. */
+const MAX_PAGE_PARTITIONS = 2_000;
 
-/** What Metadata says of topics, in pages that are sorted by name (KIP-966). */
+/**
+ * Returns the handler of DescribeTopicPartitions (KIP-966). It reports the same topics as Metadata,
+ * in pages sorted by name.
+ */
 export function describeTopicPartitionsHandler(
   metadata: Handler<"Metadata">,
 ): Handler<"DescribeTopicPartitions"> {
-  return async ({ topics: named, responsePartitionLimit, cursor }, context) => {
-    const { topics: all } = (await metadata({
-      topics: named.length === 0 ? null : named.map(({ name }) => ({ name, topicId: NO_UUID })),
+  return async ({ topics: requestedTopics, responsePartitionLimit, cursor }, context) => {
+    const { topics: allTopics } = (await metadata({
+      topics: requestedTopics.length === 0
+        ? null
+        : requestedTopics.map(({ name }) => ({ name, topicId: NO_UUID })),
       allowAutoTopicCreation: false,
       includeClusterAuthorizedOperations: false,
       includeTopicAuthorizedOperations: false,
     }, { ...context, version: apis.Metadata.versions[1] }))!;
-    const left = all.filter(({ name }) => name! >= (cursor?.topicName ?? ""))
-      .sort((one, other) => one.name! < other.name! ? -1 : 1);
+    const remainingTopics = allTopics.filter(({ name }) => name! >= (cursor?.topicName ?? ""))
+      .sort((item, other) => item.name! < other.name! ? -1 : 1);
     const topics: KafkaResponse<"DescribeTopicPartitions">["topics"][number][] = [];
-    let room = Math.max(1, Math.min(responsePartitionLimit, MOST_PARTITIONS));
-    for (const topic of left) {
+    let capacity = Math.max(1, Math.min(responsePartitionLimit, MAX_PAGE_PARTITIONS));
+    for (const topic of remainingTopics) {
       const first = topic.name === cursor?.topicName ? cursor.partitionIndex : 0;
-      const wanted = topic.partitions.filter(({ partitionIndex }) => partitionIndex >= first);
-      // Only replicas that have all messages are ever elected.
-      const noOthers = { eligibleLeaderReplicas: [], lastKnownElr: [] };
-      const partitions = wanted.slice(0, room).map((one) => ({ ...noOthers, ...one }));
-      if (room > 0 || wanted.length === 0) topics.push({ ...topic, partitions });
-      if (wanted.length > room) {
-        const { partitionIndex } = wanted[room];
+      const remainingPartitions = topic.partitions.filter(({ partitionIndex }) =>
+        partitionIndex >= first
+      );
+      // The lists of eligible leader replicas outside the ISR are empty, because Raft elects only a
+      // replica that has all committed messages.
+      const noEligibleReplicas = { eligibleLeaderReplicas: [], lastKnownElr: [] };
+      const partitions = remainingPartitions.slice(0, capacity).map((item) => ({
+        ...noEligibleReplicas,
+        ...item,
+      }));
+      if (capacity > 0 || remainingPartitions.length === 0) topics.push({ ...topic, partitions });
+      if (remainingPartitions.length > capacity) {
+        const { partitionIndex } = remainingPartitions[capacity];
         return { topics, nextCursor: { topicName: topic.name!, partitionIndex } };
       }
-      room -= wanted.length;
+      capacity -= remainingPartitions.length;
     }
     return { topics, nextCursor: null };
   };

@@ -1,47 +1,56 @@
 /**
- * PURE. Matches whole names against a client's pattern, in all ways at once (Thompson's automaton).
- * JavaScript's own patterns try one way after the other: `(.*)*x` would stop a broker for years.
+ * PURE. This module matches whole names against a client's regular expression in linear time, with
+ * a Thompson NFA. JavaScript's `RegExp` backtracks, so a pattern such as `(.*)*x` would block a
+ * broker for years.
  */
 
-import { type Expression, invalidPattern, readPattern } from "./pattern_syntax.ts";
+import { type Expression, invalidPattern, parsePattern } from "./pattern_syntax.ts";
 
-/** Parts of a pattern with its counts written out; a name takes as many steps for each character. */
-const MOST_PARTS = 10_000;
+/**
+ * The maximum number of nodes in a pattern after its counted repetitions are expanded. Matching
+ * takes up to this many steps per character.
+ */
+const MAX_NODES = 10_000;
 
 interface State {
-  /** Null: it leads on without a condition. */
-  readonly test: Extract<Expression, { kind: "character" | "place" }> | null;
+  /** The condition for leaving this state, or null for an unconditional transition. */
+  readonly test: Extract<Expression, { kind: "character" | "assertion" }> | null;
   readonly next: State[];
 }
 
 export class NamePattern {
   private readonly end: State = { test: null, next: [] };
   private readonly start: State;
-  private parts = 0;
+  private nodeCount = 0;
 
-  /** Throws a `KafkaRefusal` for what RE2 would not take. */
+  /** Compiles a pattern. Throws a `KafkaRefusal` if it is not valid RE2 syntax. */
   constructor(text: string) {
-    this.start = this.build(readPattern(text), this.end);
+    this.start = this.build(parsePattern(text), this.end);
   }
 
   matches(name: string): boolean {
-    let states = reached([this.start], name, 0);
-    for (let at = 0; at < name.length && states.size > 0; at += 1) {
-      const taken = [...states].flatMap(({ test, next }) =>
-        test?.kind === "character" && test.takes(name[at]) ? next : []
+    let states = epsilonClosure([this.start], name, 0);
+    for (let position = 0; position < name.length && states.size > 0; position += 1) {
+      const nextStates = [...states].flatMap(({ test, next }) =>
+        test?.kind === "character" && test.matches(name[position]) ? next : []
       );
-      states = reached(taken, name, at + 1);
+      states = epsilonClosure(nextStates, name, position + 1);
     }
     return states.has(this.end);
   }
 
-  /** The state from which `expression` leads to `after`. */
+  /**
+   * Builds the states for `expression` and returns the first state. After `expression` has matched,
+   * matching continues at the state `after`.
+   */
   private build(expression: Expression, after: State): State {
-    this.parts += 1;
-    if (this.parts > MOST_PARTS) throw invalidPattern(`it has more than ${MOST_PARTS} parts`);
+    this.nodeCount += 1;
+    if (this.nodeCount > MAX_NODES) {
+      throw invalidPattern(`the pattern expands to more than ${MAX_NODES} elements`);
+    }
     switch (expression.kind) {
       case "character":
-      case "place":
+      case "assertion":
         return { test: expression, next: [after] };
       case "sequence":
         return expression.parts.reduceRight((next, part) => this.build(part, next), after);
@@ -52,27 +61,30 @@ export class NamePattern {
     }
   }
 
-  private repeat({ part, least, most }: Expression & { kind: "repeat" }, after: State): State {
+  private repeat({ part, min, max }: Expression & { kind: "repeat" }, after: State): State {
     let first = after;
-    if (most === Infinity) {
+    if (max === Infinity) {
       first = { test: null, next: [after] };
       first.next.push(this.build(part, first));
     } else {
-      for (let count = least; count < most; count += 1) {
+      for (let count = min; count < max; count += 1) {
         first = { test: null, next: [after, this.build(part, first)] };
       }
     }
-    for (let count = 0; count < least; count += 1) first = this.build(part, first);
+    for (let count = 0; count < min; count += 1) first = this.build(part, first);
     return first;
   }
 }
 
-/** These states, and all that follow them without a character. */
-function reached(from: readonly State[], name: string, at: number): Set<State> {
+/**
+ * Returns the given states and all states that can be reached from them without consuming a
+ * character.
+ */
+function epsilonClosure(from: readonly State[], name: string, position: number): Set<State> {
   const states = new Set(from);
   for (const { test, next } of states) {
-    const leadsOn = test === null || (test.kind === "place" && test.holds(name, at));
-    if (leadsOn) next.forEach((state) => states.add(state));
+    const canAdvance = test === null || (test.kind === "assertion" && test.holdsAt(name, position));
+    if (canAdvance) next.forEach((state) => states.add(state));
   }
   return states;
 }

@@ -1,4 +1,8 @@
-/** What operators' tools ask for: sizes of logs, moves of partitions, the managers, the producers. */
+/**
+ * This module handles the requests of administration tools: log sizes, partition reassignments,
+ * leader elections, the managers' quorum, active producers, configuration resources and client
+ * quotas.
+ */
 
 import { limits } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
@@ -6,40 +10,48 @@ import { announcedAddress } from "../../consensus/net/client_origin.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
-  hasItsVoters,
+  hasDesiredVoters,
   movePartitionMethod,
   type PartitionStatus,
 } from "../protocol/mod.ts";
-import { CHANGE_MS, outcomeOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, outcomeOf } from "./outcomes.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { ResourceType } from "./config_handlers.ts";
-import { type Handler, type Handlers, requireRight } from "./dispatcher.ts";
+import { type Handler, type Handlers, requirePermission } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { forPartitions, forParts } from "./parts.ts";
+import { mapInSlices, mapPartitions } from "./time_slicing.ts";
 import { partitionFor } from "./producing.ts";
 
-const ASK_MS = 5_000;
-/** Under this name tools ask for what the managers replicate. */
+const MANAGER_TIMEOUT_MS = 5_000;
+/** The topic name under which tools request the state of the managers' Raft group. */
 const MANAGERS_TOPIC = "__cluster_metadata";
-/** Managers have names only; their numbers are beyond those of brokers. */
-const FIRST_MANAGER = 1_000_000;
+/**
+ * Managers have names but no node ids, so they are numbered upwards from this value, which is above
+ * the node ids of brokers.
+ */
+const MANAGER_NODE_ID_BASE = 1_000_000;
 const PREFERRED_ELECTION = 0;
 
-/** `named`: topics and partitions of a request; undefined for all. */
-function isNamed(
-  named: readonly (readonly [string, readonly number[]])[] | undefined,
+/**
+ * Returns a predicate for the partitions that a request lists. If `listed` is undefined, every
+ * partition matches.
+ */
+function partitionFilter(
+  listed: readonly (readonly [string, readonly number[]])[] | undefined,
 ): (topic: string, partition: number) => boolean {
-  if (named === undefined) return () => true;
-  const all = new Set(named.flatMap(([name, indexes]) => indexes.map((at) => `${name}/${at}`)));
+  if (listed === undefined) return () => true;
+  const all = new Set(
+    listed.flatMap(([name, indexes]) => indexes.map((index) => `${name}/${index}`)),
+  );
   return (topic, partition) => all.has(`${topic}/${partition}`);
 }
 
 export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers {
   return {
     DescribeLogDirs: logDirsHandler(host, view),
-    ListPartitionReassignments: listMovesHandler(host, view),
-    AlterPartitionReassignments: moveHandler(host, view),
+    ListPartitionReassignments: listReassignmentsHandler(host, view),
+    AlterPartitionReassignments: alterReassignmentsHandler(host, view),
     ElectLeaders: electLeadersHandler(host, view),
     DescribeQuorum: quorumHandler(host, view),
     DescribeProducers: producersHandler(host),
@@ -53,17 +65,17 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
           resourceType: ResourceType.broker,
         })),
       ];
-      // Version 0 asks for subscriptions to clients' metrics, of which there are none.
-      const isWanted = ({ resourceType }: (typeof all)[number]) =>
+      // Version 0 lists only client metrics subscriptions, which trilog does not have.
+      const isRequested = ({ resourceType }: (typeof all)[number]) =>
         version > 0 && (resourceTypes.length === 0 || resourceTypes.includes(resourceType));
-      return { errorCode: kafkaError.none, configResources: all.filter(isWanted) };
+      return { errorCode: kafkaError.none, configResources: all.filter(isRequested) };
     },
     DescribeClientQuotas: () => ({ errorCode: kafkaError.none, entries: [] }),
     AlterClientQuotas: ({ entries }) => ({
       entries: entries.map(({ entity, ops }) => {
-        // What takes a quota back leaves none, as there was none.
+        // Removing a quota succeeds, because no quota exists.
         if (ops.every(({ remove }) => remove)) return { errorCode: kafkaError.none, entity };
-        const errorMessage = "Cannot set a quota: trilog has no quotas for clients";
+        const errorMessage = "Cannot set a quota: trilog does not support client quotas";
         return { errorCode: kafkaError.invalidRequest, errorMessage, entity };
       }),
     }),
@@ -71,16 +83,18 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
 }
 
 function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLogDirs"> {
-  return async ({ topics: wanted }, { peer }) => {
-    const isWanted = isNamed(wanted?.map(({ topic, partitions }) => [topic, partitions]));
-    const { topics } = await view.read(wanted?.map(({ topic }) => topic) ?? null);
+  return async ({ topics: requested }, { peer }) => {
+    const isRequested = partitionFilter(
+      requested?.map(({ topic, partitions }) => [topic, partitions]),
+    );
+    const { topics } = await view.read(requested?.map(({ topic }) => topic) ?? null);
     const readable = topics.filter(({ name }) => peer.allows("consume", name));
-    const described = await forParts(host.clock, readable, ({ name, partitions }) => {
+    const described = await mapInSlices(host.clock, readable, ({ name, partitions }) => {
       const found = partitions.flatMap(({ partition: partitionIndex }) => {
         const served = host.served(name, partitionIndex);
-        if (served === undefined || !isWanted(name, partitionIndex)) return [];
+        if (served === undefined || !isRequested(name, partitionIndex)) return [];
         const { replica } = served;
-        // What is committed and not here yet.
+        // The lag is the number of committed entries that this replica does not have yet.
         const offsetLag = Math.max(0, replica.status().commit - replica.store.lastIndex());
         return [{ partitionIndex, partitionSize: replica.store.bytes(), offsetLag }];
       });
@@ -92,29 +106,36 @@ function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLo
   };
 }
 
-/** The state of all partitions, as the managers' leader has it. */
+/** Returns the status of the cluster from the managers' leader. */
 async function statusOf({ managers }: Pick<KafkaHost, "managers">): Promise<ClusterStatus> {
-  return await managers.request(clusterStatusMethod, { consistency: "linearizable" }, ASK_MS);
-}
-
-/** Translates replica ids to the numbers of their brokers. */
-async function numbering(view: ClusterView): Promise<(ids: readonly string[]) => number[]> {
-  const numbers = new Map(
-    view.nodes(await view.read([])).map((one) => [one.replicaId, one.nodeId]),
+  return await managers.request(
+    clusterStatusMethod,
+    { consistency: "linearizable" },
+    MANAGER_TIMEOUT_MS,
   );
-  return (ids) => ids.flatMap((id) => numbers.get(id) ?? []);
 }
 
-function listMovesHandler(
+/** Returns a function that converts replica ids to the node ids of their brokers. */
+async function nodeIdLookup(view: ClusterView): Promise<(ids: readonly string[]) => number[]> {
+  const nodeIds = new Map(
+    view.nodes(await view.read([])).map((entry) => [entry.replicaId, entry.nodeId]),
+  );
+  return (ids) => ids.flatMap((id) => nodeIds.get(id) ?? []);
+}
+
+function listReassignmentsHandler(
   host: KafkaHost,
   view: ClusterView,
 ): Handler<"ListPartitionReassignments"> {
-  return async ({ topics: wanted }, { peer }) => {
+  return async ({ topics: requested }, { peer }) => {
     const { partitions } = await statusOf(host);
-    const numbers = await numbering(view);
-    const isWanted = isNamed(wanted?.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
-    const moving = partitions.filter((one) =>
-      isMoving(one) && isWanted(one.topic, one.partition) && peer.allows("consume", one.topic)
+    const nodeIds = await nodeIdLookup(view);
+    const isRequested = partitionFilter(
+      requested?.map(({ name, partitionIndexes }) => [name, partitionIndexes]),
+    );
+    const moving = partitions.filter((entry) =>
+      isMoving(entry) && isRequested(entry.topic, entry.partition) &&
+      peer.allows("consume", entry.topic)
     );
     const topics = Map.groupBy(moving, ({ topic }) => topic);
     return {
@@ -123,115 +144,132 @@ function listMovesHandler(
         name,
         partitions: moved.map(({ partition: partitionIndex, replicas, voters }) => ({
           partitionIndex,
-          replicas: numbers([...new Set([...replicas, ...voters])]),
-          addingReplicas: numbers(replicas.filter((id) => !voters.includes(id))),
-          removingReplicas: numbers(voters.filter((id) => !replicas.includes(id))),
+          replicas: nodeIds([...new Set([...replicas, ...voters])]),
+          addingReplicas: nodeIds(replicas.filter((id) => !voters.includes(id))),
+          removingReplicas: nodeIds(voters.filter((id) => !replicas.includes(id))),
         })),
       })),
     };
   };
 }
 
-function moveHandler(host: KafkaHost, view: ClusterView): Handler<"AlterPartitionReassignments"> {
+function alterReassignmentsHandler(
+  host: KafkaHost,
+  view: ClusterView,
+): Handler<"AlterPartitionReassignments"> {
   return async ({ topics }, { peer }) => {
     const status = await statusOf(host);
     const move = async (topic: string, partition: number, replicas: readonly number[] | null) => {
-      const act = `move ${topic}/${partition}`;
-      const found = partitionIn(status, topic, partition, act);
-      const numbers = await numbering(view);
-      const wanted = replicas ?? numbers(found.voters);
+      const action = `move ${topic}/${partition}`;
+      const found = partitionIn(status, topic, partition, action);
+      const nodeIds = await nodeIdLookup(view);
+      const requested = replicas ?? nodeIds(found.voters);
       if (replicas === null && !isMoving(found)) {
-        const message = `Cannot end the move of ${topic}/${partition}: it does not move`;
+        const message =
+          `Cannot cancel the reassignment of ${topic}/${partition}: none is in progress`;
         throw new KafkaRefusal(kafkaError.noReassignmentInProgress, message);
       }
-      const brokers = wanted.map((number) => view.nameOf(number) ?? String(number));
-      if (wanted.length !== limits.partitionReplicas) {
-        const state = `a partition has ${limits.partitionReplicas} replicas, not ${wanted.length}`;
-        throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${act}: ${state}`);
+      const brokers = requested.map((number) => view.nameOf(number) ?? String(number));
+      if (requested.length !== limits.partitionReplicas) {
+        const reason =
+          `a partition must have ${limits.partitionReplicas} replicas, not ${requested.length}`;
+        throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${action}: ${reason}`);
       }
       const request = { requestId: host.newRequestId(), topic, partition, brokers };
-      await peer.managers.request(movePartitionMethod, request, CHANGE_MS);
+      await peer.managers.request(movePartitionMethod, request, CHANGE_TIMEOUT_MS);
     };
-    const responses = await forPartitions(host.clock, topics, async (wanted, { name }) => ({
-      partitionIndex: wanted.partitionIndex,
-      ...await outcomeOf(() => move(name, wanted.partitionIndex, wanted.replicas)),
+    const responses = await mapPartitions(host.clock, topics, async (requested, { name }) => ({
+      partitionIndex: requested.partitionIndex,
+      ...await outcomeOf(() => move(name, requested.partitionIndex, requested.replicas)),
     }));
     return { errorCode: kafkaError.none, responses };
   };
 }
 
-function partitionIn({ partitions }: ClusterStatus, topic: string, index: number, act: string) {
-  const found = partitions.find((one) => one.topic === topic && one.partition === index);
+function partitionIn({ partitions }: ClusterStatus, topic: string, index: number, action: string) {
+  const found = partitions.find((entry) => entry.topic === topic && entry.partition === index);
   if (found !== undefined) return found;
-  const message = `Cannot ${act}: there is no such partition`;
+  const message = `Cannot ${action}: there is no such partition`;
   throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
 }
 
-/** Whether a partition is on its way to other brokers. */
+/** Returns whether a partition is being reassigned to other brokers. */
 function isMoving(partition: PartitionStatus): boolean {
-  return partition.voters.length > 0 && !hasItsVoters(partition);
+  return partition.voters.length > 0 && !hasDesiredVoters(partition);
 }
 
 /**
- * Preferred leaders take over by themselves, within seconds of being level. What lacks acknowledged
- * messages never leads: that is `trilog cluster recover`.
+ * Returns the handler of ElectLeaders, which only validates the request and starts no election. The
+ * preferred replica becomes the leader automatically, within seconds of catching up with the log.
+ * Unclean elections are refused, because only `trilog cluster recover` may promote a replica that
+ * lacks acknowledged messages.
  */
 function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"ElectLeaders"> {
   return async ({ electionType, topicPartitions }, context) => {
     const status = await statusOf(host);
     const { electionNotNeeded } = kafkaError;
     const elect = (topic: string, partition: number) => {
-      requireRight(context, "admin", topic);
-      const act = `elect a leader of ${topic}/${partition}`;
-      const { leader, replicas: [preferred] } = partitionIn(status, topic, partition, act);
-      const refuse = (code: KafkaRefusal["kafkaCode"], state: string) =>
-        new KafkaRefusal(code, `Cannot ${act}: ${state}`);
+      requirePermission(context, "admin", topic);
+      const action = `elect a leader of ${topic}/${partition}`;
+      const { leader, replicas: [preferred] } = partitionIn(status, topic, partition, action);
+      const refuse = (code: KafkaRefusal["kafkaCode"], reason: string) =>
+        new KafkaRefusal(code, `Cannot ${action}: ${reason}`);
       if (electionType !== PREFERRED_ELECTION) {
-        if (leader !== null) throw refuse(electionNotNeeded, "it has one");
-        const state = "only 'trilog cluster recover' gives up acknowledged messages";
-        throw refuse(kafkaError.eligibleLeadersNotAvailable, state);
+        if (leader !== null) throw refuse(electionNotNeeded, "the partition already has a leader");
+        const reason =
+          "an unclean election can lose acknowledged messages. Use 'trilog cluster recover' " +
+          "instead";
+        throw refuse(kafkaError.eligibleLeadersNotAvailable, reason);
       }
-      if (leader === preferred) throw refuse(electionNotNeeded, "it leads");
+      if (leader === preferred) {
+        throw refuse(electionNotNeeded, "the preferred replica is already the leader");
+      }
       if (status.brokers.some(({ replicaId, alive }) => alive && replicaId === preferred)) return;
-      throw refuse(kafkaError.preferredLeaderNotAvailable, "it is down");
+      throw refuse(kafkaError.preferredLeaderNotAvailable, "the preferred replica is down");
     };
-    const named = topicPartitions ??
+    const listed = topicPartitions ??
       (await view.read(null)).topics.map(({ name, partitions }) => ({
         topic: name,
         partitions: partitions.map(({ partition }) => partition),
       }));
-    const elected = await forPartitions(host.clock, named, async (partitionId, { topic }) => ({
+    const elected = await mapPartitions(host.clock, listed, async (partitionId, { topic }) => ({
       partitionId,
       ...await outcomeOf(() => elect(topic, partitionId)),
     }));
-    // Asked for all, Kafka names those only that had to be elected.
-    const isAll = topicPartitions === null;
+    // If the request covers all partitions, Kafka reports only those that needed an election.
+    const coversAllPartitions = topicPartitions === null;
     const replicaElectionResults = elected.map(({ topic, partitions }) => ({
       topic,
-      partitionResult: partitions.filter((one) => !isAll || one.errorCode !== electionNotNeeded),
-    })).filter(({ partitionResult }) => !isAll || partitionResult.length > 0);
+      partitionResult: partitions.filter((entry) =>
+        !coversAllPartitions || entry.errorCode !== electionNotNeeded
+      ),
+    })).filter(({ partitionResult }) => !coversAllPartitions || partitionResult.length > 0);
     return { errorCode: 0, replicaElectionResults };
   };
 }
 
-/** The managers, as the quorum of Kafka's controllers. */
+/**
+ * Returns the handler of DescribeQuorum, which reports the managers as Kafka's controller quorum.
+ */
 function quorumHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeQuorum"> {
   return async ({ topics }, { peer }) => {
     const { managers, term } = await statusOf(host);
     const { brokers } = await view.read([]);
     const log = await host.managersLog();
     const nowMs = host.clock.wallMs();
-    const known = [...managers].sort((left, right) => left.id < right.id ? -1 : 1)
-      .map((manager, at) => ({ ...manager, replicaNumber: FIRST_MANAGER + at + 1 }));
+    const numberedManagers = [...managers].sort((left, right) => left.id < right.id ? -1 : 1)
+      .map((manager, index) => ({ ...manager, replicaNumber: MANAGER_NODE_ID_BASE + index + 1 }));
+    // `behind` is a manager's lag in log entries, and `lastHeardMs` is the time since it last
+    // responded to the leader.
     const states = (isVoter: boolean) =>
-      known.filter(({ role }) => (role !== "learner") === isVoter)
+      numberedManagers.filter(({ role }) => (role !== "learner") === isVoter)
         .map(({ replicaNumber: replicaId, behind, lastHeardMs, role }) => {
-          const heardMs = role === "leader" ? nowMs : nowMs - (lastHeardMs ?? nowMs + 1);
+          const lastContactMs = role === "leader" ? nowMs : nowMs - (lastHeardMs ?? nowMs + 1);
           return {
             replicaId,
             logEndOffset: Math.max(0, (log?.last ?? 0) - (behind ?? 0)),
-            lastFetchTimestamp: heardMs,
-            lastCaughtUpTimestamp: (behind ?? 0) === 0 ? heardMs : -1,
+            lastFetchTimestamp: lastContactMs,
+            lastCaughtUpTimestamp: (behind ?? 0) === 0 ? lastContactMs : -1,
           };
         });
     return {
@@ -239,20 +277,21 @@ function quorumHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeQuo
       topics: topics.map(({ topicName, partitions }) => ({
         topicName,
         partitions: partitions.map(({ partitionIndex }) => {
-          const isKnown = topicName === MANAGERS_TOPIC && partitionIndex === 0;
+          const isMetadataPartition = topicName === MANAGERS_TOPIC && partitionIndex === 0;
           return {
             partitionIndex,
-            errorCode: isKnown ? kafkaError.none : kafkaError.unknownTopicOrPartition,
-            leaderId: known.find(({ role }) => role === "leader")?.replicaNumber ?? -1,
+            errorCode: isMetadataPartition ? kafkaError.none : kafkaError.unknownTopicOrPartition,
+            leaderId: numberedManagers.find(({ role }) => role === "leader")?.replicaNumber ?? -1,
             leaderEpoch: term,
             highWatermark: log?.commit ?? 0,
-            currentVoters: isKnown ? states(true) : [],
-            observers: isKnown ? states(false) : [],
+            currentVoters: isMetadataPartition ? states(true) : [],
+            observers: isMetadataPartition ? states(false) : [],
           };
         }),
       })),
-      nodes: known.map(({ replicaNumber: nodeId, address }) => {
-        // The manager of a `trilog server` shares the addresses of its broker.
+      nodes: numberedManagers.map(({ replicaNumber: nodeId, address }) => {
+        // `trilog server` runs a manager and a broker in one process, and both have the same
+        // addresses.
         const server = brokers.find((broker) => broker.address === address) ?? { address };
         const { hostname, port } = parseAddress(announcedAddress(server, peer.origin));
         return { nodeId, listeners: [{ name: "CONTROLLER", host: hostname, port }] };
@@ -279,7 +318,7 @@ function producersHandler(host: KafkaHost): Handler<"DescribeProducers"> {
         return { partitionIndex, errorCode: kafkaErrorOf(thrown), activeProducers: [] };
       }
     };
-    const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
-    return { topics: await forPartitions(host.clock, named, describe) };
+    const listed = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+    return { topics: await mapPartitions(host.clock, listed, describe) };
   };
 }

@@ -1,51 +1,57 @@
-/** Changes for Kafka clients, and what became of them. */
+/**
+ * This module runs operations for Kafka clients and converts their failures to the error code and
+ * message of a response.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
-import { Stretch } from "./parts.ts";
+import { TimeSlice } from "./time_slicing.ts";
 
-/** Time for the managers to carry out a change. */
-export const CHANGE_MS = 5_000;
+/** The timeout for a change that the managers perform. */
+export const CHANGE_TIMEOUT_MS = 5_000;
 
-/** What became of one change, for the client. */
+/** The error code and message that report the outcome of one operation. */
 export interface Outcome {
   readonly errorCode: number;
   readonly errorMessage: string | null;
 }
 
-/** Runs a change; its failure becomes a code and a text. */
+/** Runs an operation and returns its outcome instead of throwing. */
 export async function outcomeOf(change: () => unknown): Promise<Outcome> {
-  return (await resultOf(change, null))[0];
+  return (await outcomeAndResultOf(change, null))[0];
 }
 
-/** The same with the result, or with `otherwise` where it fails. */
-export async function resultOf<Result, const Other>(
-  work: () => Promise<Result> | Result,
-  otherwise: Other,
-): Promise<readonly [Outcome, Result | Other]> {
+/**
+ * Runs an operation and returns its outcome with its result. If it fails, the result is
+ * `fallback`.
+ */
+export async function outcomeAndResultOf<Result, const Fallback>(
+  operation: () => Promise<Result> | Result,
+  fallback: Fallback,
+): Promise<readonly [Outcome, Result | Fallback]> {
   try {
-    return [{ errorCode: kafkaError.none, errorMessage: null }, await work()];
+    return [{ errorCode: kafkaError.none, errorMessage: null }, await operation()];
   } catch (thrown) {
     const { message: errorMessage } = toTrilogError(thrown);
-    return [{ errorCode: kafkaErrorOf(thrown), errorMessage }, otherwise];
+    return [{ errorCode: kafkaErrorOf(thrown), errorMessage }, fallback];
   }
 }
 
-/** Carries out `atOnce` changes at a time, in the client's order. */
+/** Applies `change` to the items in order, `concurrency` at a time, and returns the outcome for each. */
 export async function outcomesOf<Item extends { readonly name: string }>(
   clock: Clock,
   items: readonly Item[],
   change: (item: Item) => Promise<unknown>,
-  atOnce = 1,
+  concurrency = 1,
 ): Promise<(Outcome & { readonly name: string })[]> {
   const outcomes = [];
-  const stretch = new Stretch(clock);
-  for (let at = 0; at < items.length; at += atOnce) {
-    if (stretch.leftMs <= 0) await stretch.pause();
-    const some = items.slice(at, at + atOnce)
+  const timeSlice = new TimeSlice(clock);
+  for (let start = 0; start < items.length; start += concurrency) {
+    if (timeSlice.remainingMs <= 0) await timeSlice.yieldTurn();
+    const running = items.slice(start, start + concurrency)
       .map(async (item) => ({ name: item.name, ...await outcomeOf(() => change(item)) }));
-    outcomes.push(...await Promise.all(some));
+    outcomes.push(...await Promise.all(running));
   }
   return outcomes;
 }

@@ -1,28 +1,31 @@
-/** PURE. Reads patterns in the syntax of RE2, as far as it matters for names: without scripts of Unicode. */
+/**
+ * PURE. This module parses regular expressions in RE2 syntax. It supports what matters for topic
+ * names, and omits Unicode scripts.
+ */
 
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 
 export type Expression =
-  | { readonly kind: "character"; readonly takes: (character: string) => boolean }
-  | { readonly kind: "place"; readonly holds: (name: string, at: number) => boolean }
+  | { readonly kind: "character"; readonly matches: (character: string) => boolean }
+  | { readonly kind: "assertion"; readonly holdsAt: (name: string, position: number) => boolean }
   | { readonly kind: "sequence" | "choice"; readonly parts: readonly Expression[] }
   | {
     readonly kind: "repeat";
     readonly part: Expression;
-    readonly least: number;
-    readonly most: number;
+    readonly min: number;
+    readonly max: number;
   };
 
-const LONGEST = 10_000;
-const DEEPEST = 100;
-const MOST_REPEATS = 1_000;
+const MAX_PATTERN_LENGTH = 10_000;
+const MAX_NESTING_DEPTH = 100;
+const MAX_REPEATS = 1_000;
 
-/** What stands for one character: a class, an escape, or itself. */
+/** Matches a token that stands for one character: a character class, an escape or a literal. */
 const CHARACTER =
   /\[\^?\]?(?:\[:\w+:\]|\\.|(?!\[:\w+:\])[^\]\\])*\]|\\(?:x[\da-fA-F]{2}|[pP](?:\{\w+\}|\w)|[^\dxpP])|[^[\\*+?]/sy;
 const GROUP = /\((?:\?P?<\w+>|\?([imsU]*)(?:-([imsU]+))?([:)])|(?!\?))/y;
 const REPEAT = /(?:([*+?])|\{(\d+)(,(\d*))?\})\??/y;
-const PLACE = /[$^]|\\[AzbB]/y;
+const ASSERTION = /[$^]|\\[AzbB]/y;
 
 const NAMED_CLASSES: Readonly<Record<string, string>> = {
   alnum: "0-9A-Za-z",
@@ -41,121 +44,135 @@ const NAMED_CLASSES: Readonly<Record<string, string>> = {
   xdigit: "0-9A-Fa-f",
 };
 
-export function invalidPattern(state: string): KafkaRefusal {
-  const message = `Cannot match the pattern: ${state}`;
+export function invalidPattern(reason: string): KafkaRefusal {
+  const message = `Cannot use the regular expression: ${reason}`;
   return new KafkaRefusal(kafkaError.invalidRegularExpression, message);
 }
 
-/** Throws {@link KafkaRefusal}. */
-export function readPattern(text: string): Expression {
-  if (text.length > LONGEST) throw invalidPattern(`it has more than ${LONGEST} characters`);
+/** Parses a pattern into an expression tree. Throws {@link KafkaRefusal} if it is invalid. */
+export function parsePattern(text: string): Expression {
+  if (text.length > MAX_PATTERN_LENGTH) {
+    throw invalidPattern(`the pattern has more than ${MAX_PATTERN_LENGTH} characters`);
+  }
   const unquoted = text.replace(
     /\\Q(.*?)(?:\\E|$)|\\./gs,
     (escape, quoted?: string) => quoted?.replace(/\W/g, "\\$&") ?? escape,
   );
-  return new PatternReader(unquoted).all();
+  return new PatternParser(unquoted).parse();
 }
 
-class PatternReader {
-  private at = 0;
+class PatternParser {
+  private position = 0;
   private ignoresCase = false;
 
   constructor(private readonly text: string) {}
 
-  all(): Expression {
+  parse(): Expression {
     const expression = this.choice(0);
-    if (this.at < this.text.length) throw this.unexpected();
+    if (this.position < this.text.length) throw this.unexpected();
     return expression;
   }
 
   private choice(depth: number): Expression {
-    if (depth > DEEPEST) throw invalidPattern(`it has more than ${DEEPEST} groups in each other`);
+    if (depth > MAX_NESTING_DEPTH) {
+      throw invalidPattern(`groups are nested more than ${MAX_NESTING_DEPTH} levels deep`);
+    }
     const parts = [this.sequence(depth)];
-    while (this.take(/\|/y) !== null) parts.push(this.sequence(depth));
+    while (this.consume(/\|/y) !== null) parts.push(this.sequence(depth));
     return { kind: "choice", parts };
   }
 
   private sequence(depth: number): Expression {
     const parts: Expression[] = [];
-    while (this.at < this.text.length && !"|)".includes(this.text[this.at])) {
-      parts.push(this.repeated(this.single(depth)));
+    while (this.position < this.text.length && !"|)".includes(this.text[this.position])) {
+      parts.push(this.repeated(this.atom(depth)));
     }
     return { kind: "sequence", parts };
   }
 
   private repeated(part: Expression): Expression {
-    const found = this.take(REPEAT);
-    if (found === null) return part;
-    const [, sign, from, range, to] = found;
-    if (sign !== undefined) {
-      const least = sign === "+" ? 1 : 0;
-      return { kind: "repeat", part, least, most: sign === "?" ? 1 : Infinity };
+    const match = this.consume(REPEAT);
+    if (match === null) return part;
+    const [, quantifier, from, range, to] = match;
+    if (quantifier !== undefined) {
+      const min = quantifier === "+" ? 1 : 0;
+      return { kind: "repeat", part, min, max: quantifier === "?" ? 1 : Infinity };
     }
-    const least = Number(from);
-    const most = range === undefined ? least : to === "" ? Infinity : Number(to);
-    if (most < least || Number(to || from) > MOST_REPEATS) {
-      throw invalidPattern(`${found[0]} is no count from 0 to ${MOST_REPEATS}`);
+    const min = Number(from);
+    const max = range === undefined ? min : to === "" ? Infinity : Number(to);
+    if (max < min || Number(to || from) > MAX_REPEATS) {
+      throw invalidPattern(`${match[0]} is not a valid repetition count from 0 to ${MAX_REPEATS}`);
     }
-    return { kind: "repeat", part, least, most };
+    return { kind: "repeat", part, min, max };
   }
 
-  private single(depth: number): Expression {
-    if (this.text[this.at] === "(") return this.group(depth);
-    const place = this.take(PLACE);
-    if (place !== null) return { kind: "place", holds: placeOf(place[0]) };
-    const character = this.take(CHARACTER);
+  private atom(depth: number): Expression {
+    if (this.text[this.position] === "(") return this.group(depth);
+    const assertion = this.consume(ASSERTION);
+    if (assertion !== null) return { kind: "assertion", holdsAt: assertionOf(assertion[0]) };
+    const character = this.consume(CHARACTER);
     if (character === null) throw this.unexpected();
-    return { kind: "character", takes: characterOf(character[0], this.ignoresCase) };
+    return { kind: "character", matches: characterOf(character[0], this.ignoresCase) };
   }
 
   private group(depth: number): Expression {
-    const found = this.take(GROUP);
-    if (found === null) throw this.unexpected();
-    const [, set, cleared, end] = found;
-    const outside = this.ignoresCase;
-    if (set?.includes("i")) this.ignoresCase = true;
-    if (cleared?.includes("i")) this.ignoresCase = false;
-    // Flags alone hold to the end of the group around them.
+    const match = this.consume(GROUP);
+    if (match === null) throw this.unexpected();
+    const [, setFlags, clearedFlags, end] = match;
+    const outerIgnoresCase = this.ignoresCase;
+    if (setFlags?.includes("i")) this.ignoresCase = true;
+    if (clearedFlags?.includes("i")) this.ignoresCase = false;
+    // A group that contains only flags, such as `(?i)`, sets those flags until the end of the
+    // enclosing group.
     if (end === ")") return { kind: "sequence", parts: [] };
     const inner = this.choice(depth + 1);
-    if (this.take(/\)/y) === null) throw invalidPattern("a ) is missing");
-    this.ignoresCase = outside;
+    if (this.consume(/\)/y) === null) throw invalidPattern("a closing parenthesis is missing");
+    this.ignoresCase = outerIgnoresCase;
     return inner;
   }
 
-  private take(token: RegExp): RegExpExecArray | null {
-    token.lastIndex = this.at;
-    const found = token.exec(this.text);
-    if (found !== null) this.at = token.lastIndex;
-    return found;
+  private consume(token: RegExp): RegExpExecArray | null {
+    token.lastIndex = this.position;
+    const match = token.exec(this.text);
+    if (match !== null) this.position = token.lastIndex;
+    return match;
   }
 
   private unexpected(): KafkaRefusal {
-    return invalidPattern(`RE2 has no ${JSON.stringify(this.text.slice(this.at, this.at + 4))}`);
+    return invalidPattern(
+      `the syntax at ${
+        JSON.stringify(this.text.slice(this.position, this.position + 4))
+      } is not valid ` +
+        "in RE2",
+    );
   }
 }
 
-function placeOf(token: string): (name: string, at: number) => boolean {
-  if (token === "^" || token === "\\A") return (_, at) => at === 0;
-  if (token === "$" || token === "\\z") return (name, at) => at === name.length;
-  const isWord = (name: string, at: number) => /\w/.test(name.charAt(at));
-  return (name, at) => (isWord(name, at - 1) !== isWord(name, at)) === (token === "\\b");
+function assertionOf(token: string): (name: string, position: number) => boolean {
+  if (token === "^" || token === "\\A") return (_, position) => position === 0;
+  if (token === "$" || token === "\\z") return (name, position) => position === name.length;
+  const isWord = (name: string, position: number) => /\w/.test(name.charAt(position));
+  return (name, position) =>
+    (isWord(name, position - 1) !== isWord(name, position)) === (token === "\\b");
 }
 
-/** A single character leaves JavaScript's own patterns nothing to go back to. */
+/**
+ * Returns a predicate for a single-character token. `RegExp` is safe here, because one character
+ * cannot cause backtracking.
+ */
 function characterOf(token: string, ignoresCase: boolean): (character: string) => boolean {
   const hasProperty = /\\[pP]/.test(token);
   const source = token
     .replace(/^(\[\^?)\]/, "$1\\]")
     .replace(/\[:(\w+):\]/g, (named, name) => {
       if (Object.hasOwn(NAMED_CLASSES, name)) return NAMED_CLASSES[name];
-      throw invalidPattern(`RE2 has no ${named}`);
+      throw invalidPattern(`RE2 has no character class ${named}`);
     })
     .replace(/(\\[pP])(\w)/g, "$1{$2}");
   try {
-    const one = new RegExp(source, (ignoresCase ? "i" : "") + (hasProperty ? "u" : ""));
-    return (character) => one.test(character);
+    const regExp = new RegExp(source, (ignoresCase ? "i" : "") + (hasProperty ? "u" : ""));
+    return (character) => regExp.test(character);
   } catch {
-    throw invalidPattern(`RE2 has no ${JSON.stringify(token.slice(0, 100))}`);
+    throw invalidPattern(`${JSON.stringify(token.slice(0, 100))} is not valid in RE2`);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Appends what Kafka clients produce. Batches pass through as they are; only the message sets of
- * old clients are converted, and large compressed batches divided (`large_batches.ts`).
+ * This module handles Produce. Batches are appended unchanged, with two exceptions. The message
+ * sets of old clients are converted to batches, and large compressed batches are split
+ * (`large_batches.ts`).
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -8,97 +9,106 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
-import { WithoutKeys } from "../broker/producing.ts";
-import type { ServedPartition } from "../broker/served_partition.ts";
-import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
+import { MissingKeysError } from "../broker/producing.ts";
+import { ServedPartition } from "../broker/served_partition.ts";
+import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
-import { FirstBatches } from "./first_batches.ts";
-import type { KafkaHost, TopicRight } from "./host.ts";
+import { FirstBatchOrder } from "./first_batches.ts";
+import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
-import { groupOf, type NamedTopic } from "./topic_ids.ts";
-import { obeyTopic } from "./topic_rules.ts";
+import { raftGroupOf, type TopicRef } from "./topic_ids.ts";
+import { applyTopicSettings } from "./topic_rules.ts";
 
-/** Of the messages for which a batch is refused, so many are named. */
-const MOST_NAMED = 1_000;
+/** The maximum number of invalid records that a response lists. */
+const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
 >["responses"][number]["partitionResponses"][number];
-type Answer = PartitionResponse | Promise<PartitionResponse>;
+type PendingResponse = PartitionResponse | Promise<PartitionResponse>;
 
-/** What the batches of all connections share. */
-interface Producing {
+/** The state that the Produce requests of all connections share. */
+interface ProduceState {
   readonly host: KafkaHost;
   readonly configs: TopicConfigs;
-  readonly firsts: FirstBatches;
+  readonly firstBatches: FirstBatchOrder;
   readonly batches: LargeBatches;
 }
 
 /**
- * Acknowledged means durable on a majority, whether a client asks for one replica (1) or all (-1).
- * Every batch is proposed before this returns, or waits for others of its connection: the requests of
- * a connection keep their order.
+ * Returns the handler of Produce. A batch is acknowledged when it is durable on a majority of
+ * replicas, whether `acks` is 1 or -1. Each batch is either proposed before the handler returns or
+ * queued behind earlier batches of its connection, so the requests of a connection keep their
+ * order.
  */
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
-  const shared = { host, configs, batches, firsts: new FirstBatches(host.clock) };
+  const shared = { host, configs, batches, firstBatches: new FirstBatchOrder(host.clock) };
   return async ({ acks, topicData }, context) => {
-    const isKnown = acks === -1 || acks === 0 || acks === 1;
-    // A client that wants no answer may leave at once: its batches are stored all the same.
+    const isValidAcks = acks === -1 || acks === 0 || acks === 1;
+    // A client that expects no response may disconnect immediately. Its batches are still stored.
     const signal = acks === 0 ? null : context.peer.signal;
-    const topics = topicData.map((topic) => ({ ...topic, answers: [] as Answer[] }));
-    const begin = topics.flatMap(({ partitionData, answers, ...topic }) =>
+    const topics = topicData.map((topic) => ({
+      ...topic,
+      pendingResponses: [] as PendingResponse[],
+    }));
+    const startAppends = topics.flatMap(({ partitionData, pendingResponses, ...topic }) =>
       partitionData.map(({ index, records }) => () => {
-        answers.push(
-          isKnown
+        pendingResponses.push(
+          isValidAcks
             ? append(shared, context, signal, topic, index, records)
             : { index, errorCode: kafkaError.invalidRequiredAcks, baseOffset: -1 },
         );
       })
     );
-    await context.peer.order.run(begin, configs.learn(servedTopics(host, topicData)));
+    await context.peer.order.run(startAppends, configs.ensureLoaded(servedTopics(host, topicData)));
     if (acks === 0) return null;
-    const responses = topics.map(async ({ name, topicId, answers }) => ({
+    const responses = topics.map(async ({ name, topicId, pendingResponses }) => ({
       name,
       topicId,
-      partitionResponses: await Promise.all(answers),
+      partitionResponses: await Promise.all(pendingResponses),
     }));
     return { responses: await Promise.all(responses) };
   };
 }
 
-/** Names of those topics of a request that have a replica here. */
+/**
+ * Returns the names of the topics in the request. Topics without a replica on this broker are
+ * omitted.
+ */
 function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicData"]): string[] {
-  return topics.flatMap(({ partitionData: [first], ...named }) => {
-    const name = first && findName(host, named, first.index);
+  return topics.flatMap(({ partitionData: [first], ...topicRef }) => {
+    const name = first && findName(host, topicRef, first.index);
     return name !== undefined && host.served(name, first.index) ? [name] : [];
   });
 }
 
 async function append(
-  { host, configs, firsts, batches }: Producing,
+  { host, configs, firstBatches, batches }: ProduceState,
   context: RequestContext,
   signal: AbortSignal | null,
-  named: NamedTopic,
+  topicRef: TopicRef,
   index: number,
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
-  const sent = { peer: context.peer, named, index, batch: records ?? EMPTY_BYTES };
+  const incoming = { peer: context.peer, topicRef, index, batch: records ?? EMPTY_BYTES };
   try {
-    const topic = nameOf(host, named, index);
+    const topic = topicNameOf(host, topicRef, index);
     const partition = partitionFor(host, context, "produce", topic, index);
-    if (records === null) throw new TrilogError("invalid_batch", "Cannot produce: no records");
-    firsts.requireTurn(sent, partition);
+    if (records === null) {
+      throw new TrilogError("invalid_batch", "Cannot produce: the request contains no records");
+    }
+    firstBatches.requireInOrder(incoming, partition);
     const nowMs = host.clock.wallMs();
     const batch = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
-    const logAppendTimeMs = obeyTopic(configs, topic, batch, nowMs);
+    const logAppendTimeMs = applyTopicSettings(configs, topic, batch, nowMs);
     const ticket = batchTicketOf(context, partition);
     const stored = batches.produce(context.peer, partition, batch, signal, ticket);
-    partition.trace.sent(producerOf(batch), context.clientId ?? "", context.peer.host);
+    partition.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
     const { baseOffset } = await stored;
     return {
       index,
@@ -109,60 +119,70 @@ async function append(
     };
   } catch (thrown) {
     const { message: errorMessage, retryable } = toTrilogError(thrown);
-    if (retryable) firsts.noteRefusal(sent);
-    const recordErrors = (thrown instanceof WithoutKeys ? thrown.places.slice(0, MOST_NAMED) : [])
-      .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "It has no key." }));
+    if (retryable) firstBatches.recordRefusal(incoming);
+    const recordErrors =
+      (thrown instanceof MissingKeysError ? thrown.indexes.slice(0, MAX_RECORD_ERRORS) : [])
+        .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "The record has no key." }));
     return { index, errorCode: kafkaErrorOf(thrown), errorMessage, recordErrors, baseOffset: -1 };
   }
 }
 
 /**
- * kafkajs partitions the messages of a call anew when it retries, so a rejection in one partition would
- * lose or duplicate messages without a key. It never names its software, and its versions are old.
+ * Returns the ticket operations for a batch; `tickets.ts` explains tickets. Other clients can be
+ * made to retry a batch by rejecting it, but that is not safe for kafkajs. When kafkajs retries, it
+ * assigns all messages of the `send` call to partitions again, so messages without a key could be
+ * lost or duplicated. kafkajs is recognised by its old API versions and by the absence of a client
+ * software name.
  */
 function batchTicketOf(
   { tickets, version }: RequestContext,
-  { groupId }: ServedPartition,
+  { raftGroupId }: ServedPartition,
 ): BatchTicket | null {
   if (tickets === undefined) return null;
-  const subjectOf = ({ producerId }: BatchHeader) => `batch ${groupId} ${producerId}`;
+  const subjectOf = ({ producerId }: BatchHeader) => `batch ${raftGroupId} ${producerId}`;
   return {
     isRetrySafe: tickets.hasClientName || version > LAST_KAFKAJS_VERSION,
-    present: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),
+    ticketFor: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),
     grant: (header, ticket) => tickets.grant(subjectOf(header), ticket, `${header.baseSequence}`),
   };
 }
 
 function findName(
   host: KafkaHost,
-  { name, topicId }: NamedTopic,
+  { name, topicId }: TopicRef,
   partition: number,
 ): string | undefined {
   if (name !== "") return name;
-  const group = groupOf(host.clusterId() ?? "", topicId, partition);
-  return group === null ? undefined : host.topicOf(group);
+  const raftGroupId = raftGroupOf(host.clusterId() ?? "", topicId, partition);
+  return raftGroupId === null ? undefined : host.topicOf(raftGroupId);
 }
 
-/** The name of a topic of which this broker has the partition; throws `not_leader`. */
-export function nameOf(host: KafkaHost, named: NamedTopic, partition: number): string {
-  const found = findName(host, named, partition);
+/**
+ * Returns the name of a topic that a request identifies by name or by id. Throws `not_leader` if
+ * the topic is identified by id and this broker has no replica of the partition.
+ */
+export function topicNameOf(host: KafkaHost, topicRef: TopicRef, partition: number): string {
+  const found = findName(host, topicRef, partition);
   if (found !== undefined) return found;
-  const state = `this broker has no replica of partition ${partition}`;
-  throw new TrilogError("not_leader", `Cannot serve topic ${named.topicId}: ${state}`);
+  const reason = `this broker has no replica of partition ${partition}`;
+  throw new TrilogError("not_leader", `Cannot serve topic ${topicRef.topicId}: ${reason}`);
 }
 
-/** The replica here, for a client with the right; throws `not_leader`: it then asks for the leader. */
+/**
+ * Checks the client's permission and returns the local replica of a partition. Throws `not_leader`
+ * if this broker has no replica. That error makes the client look up the leader again.
+ */
 export function partitionFor(
   host: KafkaHost,
   context: RequestContext,
-  right: TopicRight,
+  right: TopicPermission,
   topic: string,
   index: number,
 ): ServedPartition {
-  requireRight(context, right, topic);
+  requirePermission(context, right, topic);
   const partition = host.served(topic, index);
-  // The homes of groups are no one's topic.
-  if (partition?.home === null) return partition;
-  const state = "this broker has no replica of it";
-  throw new TrilogError("not_leader", `Cannot serve ${topic}/${index}: ${state}`);
+  // Coordinator partitions are internal, so clients cannot use them as topics.
+  if (partition instanceof ServedPartition) return partition;
+  const reason = "this broker has no replica of the partition";
+  throw new TrilogError("not_leader", `Cannot serve ${topic}/${index}: ${reason}`);
 }

@@ -1,14 +1,14 @@
 /**
- * Logins of Kafka clients: SASL with the mechanisms PLAIN (RFC 4616) and SCRAM (RFC 5802), against
- * the users of the cluster. An exchange takes the client's messages one by one; it ends in the name
- * of the user, or throws {@link KafkaRefusal}.
+ * This module authenticates Kafka clients against the cluster's users, with the SASL mechanisms
+ * PLAIN (RFC 4616) and SCRAM (RFC 5802). An exchange is a function that receives the client's
+ * messages one at a time. It ends by returning the user's name or by throwing {@link KafkaRefusal}.
  */
 
 import { textOf, utf8 } from "../../base/bytes.ts";
-import { isPresent, type UserDirectory } from "../../consensus/net/credentials.ts";
-import type { LoginJudge } from "../../consensus/net/login_attempts.ts";
+import { isCurrentVerifier, type UserDirectory } from "../../consensus/net/credentials.ts";
+import type { LoginChecker } from "../../consensus/net/login_attempts.ts";
 import {
-  inventedChallenge,
+  fakeChallenge,
   isClientProof,
   isPassword,
   type ScramHash,
@@ -16,20 +16,25 @@ import {
 } from "../../consensus/net/scram.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 
-/** The server's answer to one message, and the principal after the last one: null before. */
+/**
+ * The server's response to one message. `user` is null until the last message has been verified.
+ */
 export interface SaslStep {
-  readonly answer: Uint8Array;
+  readonly response: Uint8Array;
   readonly user: string | null;
 }
 
 export type SaslExchange = (message: Uint8Array) => SaslStep;
 
 export interface SaslOptions {
-  readonly users: Pick<UserDirectory, "find" | "olderShare">;
-  readonly judge: LoginJudge;
-  /** An unpredictable text that was never used before. */
+  readonly users: Pick<UserDirectory, "find" | "legacyFraction">;
+  readonly checkAttempt: LoginChecker;
+  /** Returns a unique and unpredictable string. */
   readonly newNonce: () => string;
-  /** Bytes that depend on a name alone, and that a client cannot compute: salts of no user. */
+  /**
+   * Returns the salt to present for a user that does not exist. The same name always gets the same
+   * salt, and a client cannot compute that salt.
+   */
   readonly saltOf: (name: string) => Uint8Array;
 }
 
@@ -39,15 +44,15 @@ export const mechanisms: Readonly<Record<string, (options: SaslOptions) => SaslE
   "SCRAM-SHA-512": (options) => scram("sha-512", options),
 };
 
-function refusal(state = "the user or password is wrong"): KafkaRefusal {
-  return new KafkaRefusal(kafkaError.saslAuthenticationFailed, `Cannot log in: ${state}`);
+function authenticationError(reason = "the user or password is wrong"): KafkaRefusal {
+  return new KafkaRefusal(kafkaError.saslAuthenticationFailed, `Cannot log in: ${reason}`);
 }
 
 function malformed(): KafkaRefusal {
-  return refusal("a message of the client is malformed");
+  return authenticationError("the client's SASL message is malformed");
 }
 
-function read(message: Uint8Array): string {
+function decodeText(message: Uint8Array): string {
   try {
     return textOf(message);
   } catch {
@@ -55,51 +60,61 @@ function read(message: Uint8Array): string {
   }
 }
 
-/** One message: the user to act as (not used), name and password, with a zero byte between. */
-function plain({ users, judge }: SaslOptions): SaslExchange {
+/**
+ * Returns a PLAIN exchange. Its only message contains the authorization identity (unused), the user
+ * name and the password, separated by zero bytes.
+ */
+function plain({ users, checkAttempt }: SaslOptions): SaslExchange {
   return (message) => {
-    const [actAs, name, password, ...rest] = read(message).split("\0");
-    if (password === undefined || rest.length > 0) throw malformed();
-    if (actAs !== "" && actAs !== name) throw refusal();
+    const [authorizationId, name, password, ...extraFields] = decodeText(message).split("\0");
+    if (password === undefined || extraFields.length > 0) throw malformed();
+    if (authorizationId !== "" && authorizationId !== name) throw authenticationError();
     const verifiers = users.find(name);
-    const isRight = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
-    if (!judge(name, isRight)) throw refusal();
-    return { answer: new Uint8Array(0), user: name };
+    const isCorrect = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
+    if (!checkAttempt(name, isCorrect)) throw authenticationError();
+    return { response: new Uint8Array(0), user: name };
   };
 }
 
-/** The header of the first message (no channel binding), and the message itself. */
+/**
+ * Matches the client's first SCRAM message, which is a header without channel binding followed by
+ * the message itself.
+ */
 const CLIENT_FIRST = /^([ny],(?:a=[^,]*)?,)(n=([^,]+),r=([^,]+)(?:,.*)?)$/;
 const CLIENT_FINAL = /^(c=([^,]*),r=([^,]*)(?:,.*)?),p=([^,]*)$/;
 
 function scram(hash: ScramHash, options: SaslOptions): SaslExchange {
-  let judge: SaslExchange | null = null;
+  let verifyFinal: SaslExchange | null = null;
   return (message) => {
-    if (judge !== null) return judge(message);
-    const [, header, first, encodedName, clientNonce] = CLIENT_FIRST.exec(read(message)) ?? [];
-    if (first === undefined) throw malformed();
+    if (verifyFinal !== null) return verifyFinal(message);
+    const [, header, clientFirstBare, encodedName, clientNonce] =
+      CLIENT_FIRST.exec(decodeText(message)) ??
+        [];
+    if (clientFirstBare === undefined) throw malformed();
     const user = encodedName.replaceAll("=2C", ",").replaceAll("=3D", "=");
     const verifier = options.users.find(user)?.[hash] ?? null;
-    // An unknown user gets a salt that stays the same: the answer does not show which users exist.
+    // An unknown user gets a stable fake salt, so that the response does not reveal which users
+    // exist.
     const { salt, iterations } = verifier ??
-      inventedChallenge(options.saltOf(user), options.users);
+      fakeChallenge(options.saltOf(user), options.users);
     const nonce = clientNonce + options.newNonce();
-    const answer = `r=${nonce},s=${salt.toBase64()},i=${iterations}`;
-    judge = (final) => {
-      const [, unsigned, binding, repeated, proof] = CLIENT_FINAL.exec(read(final)) ?? [];
-      // librdkafka 2.0 puts its own nonce before both once more; Kafka accepts that, too.
-      const isExpected = binding === utf8(header).toBase64() && repeated?.endsWith(nonce);
+    const response = `r=${nonce},s=${salt.toBase64()},i=${iterations}`;
+    verifyFinal = (finalMessage) => {
+      const [, finalWithoutProof, binding, echoedNonce, proof] =
+        CLIENT_FINAL.exec(decodeText(finalMessage)) ?? [];
+      // librdkafka 2.0 repeats its own nonce before the combined nonce. Kafka accepts that too.
+      const isExpected = binding === utf8(header).toBase64() && echoedNonce?.endsWith(nonce);
       if (proof === undefined || !isExpected) throw malformed();
-      const signed = utf8(`${first},${answer},${unsigned}`);
-      const sent = bytesOf(proof);
-      const isRight = () =>
-        verifier !== null && isPresent(options.users, user, hash, verifier) &&
-        isClientProof(hash, verifier, signed, sent);
-      if (!options.judge(user, isRight) || verifier === null) throw refusal();
-      const signature = serverSignature(hash, verifier, signed).toBase64();
-      return { answer: utf8(`v=${signature}`), user };
+      const authMessage = utf8(`${clientFirstBare},${response},${finalWithoutProof}`);
+      const clientProof = bytesOf(proof);
+      const isCorrect = () =>
+        verifier !== null && isCurrentVerifier(options.users, user, hash, verifier) &&
+        isClientProof(hash, verifier, authMessage, clientProof);
+      if (!options.checkAttempt(user, isCorrect) || verifier === null) throw authenticationError();
+      const signature = serverSignature(hash, verifier, authMessage).toBase64();
+      return { response: utf8(`v=${signature}`), user };
     };
-    return { answer: utf8(answer), user: null };
+    return { response: utf8(response), user: null };
   };
 }
 

@@ -1,36 +1,41 @@
 /**
- * PURE. The types of Kafka's protocol as values, from which codec and TypeScript type of a message
- * derive: a message is stated once (`messages/`). A field may exist in some versions only; where it
- * does not, it is read as its default and not written.
+ * PURE. This module represents the types of the Kafka protocol as values. Both the codec and the
+ * TypeScript type of a message are derived from them, so each message is declared only once, in
+ * `messages/`. A field can be limited to some versions. In the other versions it is not written,
+ * and reads as its default.
  *
- * "Flexible" versions write lengths as varints and end each struct with a section of tagged fields.
- * Tagged fields are optional: they are skipped when read, and none is written.
+ * "Flexible" versions (KIP-482) encode lengths as varints and end each struct with a section of
+ * tagged fields. Tagged fields are optional, so this module skips them when reading and writes
+ * none.
  */
 
 import { utf8 } from "../../base/bytes.ts";
 import { malformedMessage, type WireReader, type WireWriter } from "./wire.ts";
 
-/** How a message of one version is written. */
+/** The wire format of one version of a message. */
 export interface Format {
   readonly version: number;
   readonly flexible: boolean;
 }
 
-/** A type of the protocol: `Read` is what reading gives, `Given` what writing takes. */
-export interface Type<Read, Given = Read> {
-  /** As Kafka's own schemas call it. */
+/**
+ * A type of the protocol. `Read` is the type of a decoded value, and `Input` is the type of a value
+ * to encode.
+ */
+export interface Type<Read, Input = Read> {
+  /** The name of the type in Kafka's own schemas. */
   readonly name: string;
-  /** Fewest bytes of a value in any version. */
-  readonly leastBytes: number;
+  /** The minimum encoded size of a value in any version. */
+  readonly minBytes: number;
   read(reader: WireReader, format: Format): Read;
-  write(writer: WireWriter, value: Given, format: Format): void;
-  /** The versions that have it, for a field that not all have. */
+  write(writer: WireWriter, value: Input, format: Format): void;
+  /** The versions that have this field. The property is absent if all versions have the field. */
   readonly versions?: Versions;
-  /** What a version without the field reads as. */
+  /** The value of the field in a version that lacks it. */
   readonly fallback?: Read;
-  /** The first version in which it may be null; absent where it never is. */
+  /** The first version in which the value may be null. It is absent if the value is never null. */
   readonly nullableFrom?: number;
-  /** Its fields, or those of its elements. */
+  /** The fields of a struct, or of the elements of an array of structs. */
   readonly fields?: Fields;
 }
 
@@ -41,27 +46,27 @@ export interface Versions {
 
 export type Fields = Readonly<Record<string, Type<unknown, never>>>;
 
-/** What reading a type gives. */
+/** The type of a decoded value. */
 export type ReadOf<T> = T extends Type<infer Read, never> ? Read : never;
-/** What writing a type takes. */
-export type GivenOf<T> = T extends
+/** The type of a value to encode. */
+export type InputOf<T> = T extends
   { write(writer: WireWriter, value: infer Given, format: Format): void } ? Given
   : never;
 
 type StructRead<F extends Fields> = { readonly [Name in keyof F]: ReadOf<F[Name]> };
 type OptionalNames<F extends Fields> = {
-  [Name in keyof F]: undefined extends GivenOf<F[Name]> ? Name : never;
+  [Name in keyof F]: undefined extends InputOf<F[Name]> ? Name : never;
 }[keyof F];
-type StructGiven<F extends Fields> =
-  & { readonly [Name in Exclude<keyof F, OptionalNames<F>>]: GivenOf<F[Name]> }
-  & { readonly [Name in OptionalNames<F>]?: GivenOf<F[Name]> };
+type StructInput<F extends Fields> =
+  & { readonly [Name in Exclude<keyof F, OptionalNames<F>>]: InputOf<F[Name]> }
+  & { readonly [Name in OptionalNames<F>]?: InputOf<F[Name]> };
 
 type NumberName = "int8" | "int16" | "uint16" | "int32" | "int64" | "float64";
 
-function number(name: NumberName, leastBytes: number): Type<number> {
+function number(name: NumberName, minBytes: number): Type<number> {
   return {
     name,
-    leastBytes,
+    minBytes,
     read: (reader) => reader[name](),
     write: (writer, value) => writer[name](value),
   };
@@ -72,43 +77,46 @@ export const int16 = number("int16", 2);
 export const uint16 = number("uint16", 2);
 export const float64 = number("float64", 8);
 export const int32 = number("int32", 4);
-/** Offsets, times and ids: read as the nearest safe integer. */
+/** The type of offsets, timestamps and ids. A value is decoded to the nearest safe integer. */
 export const int64 = number("int64", 8);
 
 const UUID_BYTES = 16;
-/** Names nothing. */
+/** The all-zero UUID, which means that there is no id. */
 export const NO_UUID = "0".repeat(2 * UUID_BYTES);
 
-/** Read and given as 32 hexadecimal digits. */
+/** A UUID, represented as 32 hexadecimal digits. */
 export const uuid: Type<string> = {
   name: "uuid",
-  leastBytes: UUID_BYTES,
+  minBytes: UUID_BYTES,
   read: (reader) => reader.take(UUID_BYTES).toHex(),
   write: (writer, value) => writer.raw(Uint8Array.fromHex(value)),
 };
 
 export const bool: Type<boolean> = {
   name: "bool",
-  leastBytes: 1,
+  minBytes: 1,
   read: (reader) => reader.int8() !== 0,
   write: (writer, value) => writer.int8(value ? 1 : 0),
 };
 
-/** The length of what follows; null is -1, or 0 where lengths are varints of one more. */
+/**
+ * A codec for a length prefix. Null is encoded as -1, or as 0 in flexible versions, which store the
+ * length plus one as a varint.
+ */
 interface Length {
   read(reader: WireReader, format: Format): number | null;
   write(writer: WireWriter, length: number | null, format: Format): void;
 }
 
-function lengthOf(plain: "int16" | "int32"): Length {
+function lengthOf(fixedWidthType: "int16" | "int32"): Length {
   return {
     read(reader, { flexible }) {
-      const length = flexible ? reader.varint() - 1 : reader[plain]();
+      const length = flexible ? reader.varint() - 1 : reader[fixedWidthType]();
       return length === -1 ? null : length;
     },
     write(writer, length, { flexible }) {
       if (flexible) writer.varint(length === null ? 0 : length + 1);
-      else writer[plain](length ?? -1);
+      else writer[fixedWidthType](length ?? -1);
     },
   };
 }
@@ -116,25 +124,25 @@ function lengthOf(plain: "int16" | "int32"): Length {
 const shortLength = lengthOf("int16");
 const longLength = lengthOf("int32");
 
-/** A type whose values follow their length, and which may therefore be null. */
-interface Counted<Read, Given = Read> extends Type<Read, Given> {
+/** A type with a length prefix, which can therefore also represent null. */
+interface LengthPrefixed<Read, Input = Read> extends Type<Read, Input> {
   readonly length: Length;
   readOrNull(reader: WireReader, format: Format): Read | null;
 }
 
-function counted<Read, Given>(
+function lengthPrefixed<Read, Input>(
   description: Pick<Type<Read>, "name" | "fields">,
   length: Length,
-  readCounted: (reader: WireReader, length: number, format: Format) => Read,
-  write: (writer: WireWriter, value: Given, format: Format) => void,
-): Counted<Read, Given> {
+  readBody: (reader: WireReader, length: number, format: Format) => Read,
+  write: (writer: WireWriter, value: Input, format: Format) => void,
+): LengthPrefixed<Read, Input> {
   const readOrNull = (reader: WireReader, format: Format): Read | null => {
-    const known = length.read(reader, format);
-    return known === null ? null : readCounted(reader, known, format);
+    const decodedLength = length.read(reader, format);
+    return decodedLength === null ? null : readBody(reader, decodedLength, format);
   };
   return {
     ...description,
-    leastBytes: 1,
+    minBytes: 1,
     length,
     readOrNull,
     read: (reader, format) => notNull(readOrNull(reader, format)),
@@ -143,11 +151,11 @@ function counted<Read, Given>(
 }
 
 function notNull<T>(value: T | null): T {
-  if (value === null) throw malformedMessage("a value is null that must not be");
+  if (value === null) throw malformedMessage("a non-nullable field is null");
   return value;
 }
 
-export const string: Counted<string> = counted(
+export const string: LengthPrefixed<string> = lengthPrefixed(
   { name: "string" },
   shortLength,
   (reader, length) => reader.text(length),
@@ -158,8 +166,8 @@ export const string: Counted<string> = counted(
   },
 );
 
-/** Read as a view into the message. */
-export const bytes: Counted<Uint8Array> = counted(
+/** A byte string. It is decoded as a view into the message. */
+export const bytes: LengthPrefixed<Uint8Array> = lengthPrefixed(
   { name: "bytes" },
   longLength,
   (reader, length) => reader.take(length),
@@ -169,33 +177,41 @@ export const bytes: Counted<Uint8Array> = counted(
   },
 );
 
-/** Record batches, one after the other or together: read as one view into the message. */
-export const records: Counted<Uint8Array, Uint8Array | readonly Uint8Array[]> = {
+/**
+ * Record batches. They are encoded from one buffer or a list of buffers, and decoded as a single
+ * view into the message.
+ */
+export const records: LengthPrefixed<Uint8Array, Uint8Array | readonly Uint8Array[]> = {
   ...bytes,
   name: "records",
-  write(writer, given, format) {
-    const batches = given instanceof Uint8Array ? [given] : given;
+  write(writer, input, format) {
+    const batches = input instanceof Uint8Array ? [input] : input;
     const length = batches.reduce((sum, batch) => sum + batch.length, 0);
     longLength.write(writer, length, format);
-    for (const batch of batches) writer.lasting(batch);
+    for (const batch of batches) writer.rawByReference(batch);
   },
 };
 
-/** Values of one type; a struct where fields are given. */
+/**
+ * Returns the type of an array. Its elements have the given type, or are structs with the given
+ * fields.
+ */
 export function array<F extends Fields>(
   fields: F,
-): Counted<readonly StructRead<F>[], readonly StructGiven<F>[]>;
-export function array<Read, Given>(
-  type: Type<Read, Given>,
-): Counted<readonly Read[], readonly Given[]>;
-export function array(of: Type<unknown, unknown> | Fields): Counted<readonly unknown[]> {
-  const element = isType(of) ? of : struct(of);
+): LengthPrefixed<readonly StructRead<F>[], readonly StructInput<F>[]>;
+export function array<Read, Input>(
+  type: Type<Read, Input>,
+): LengthPrefixed<readonly Read[], readonly Input[]>;
+export function array(
+  typeOrFields: Type<unknown, unknown> | Fields,
+): LengthPrefixed<readonly unknown[]> {
+  const element = isType(typeOrFields) ? typeOrFields : struct(typeOrFields);
   const { name, fields } = element;
-  return counted(
+  return lengthPrefixed(
     { name: `[]${name}`, ...(fields === undefined ? {} : { fields }) },
     longLength,
     (reader, length, format) => {
-      reader.expectElements(length, element.leastBytes);
+      reader.expectElements(length, element.minBytes);
       return Array.from({ length }, () => element.read(reader, format));
     },
     (writer, values, format) => {
@@ -205,20 +221,22 @@ export function array(of: Type<unknown, unknown> | Fields): Counted<readonly unk
   );
 }
 
-function isType(of: Type<unknown, unknown> | Fields): of is Type<unknown, unknown> {
-  return typeof of.read === "function";
+function isType(
+  typeOrFields: Type<unknown, unknown> | Fields,
+): typeOrFields is Type<unknown, unknown> {
+  return typeof typeOrFields.read === "function";
 }
 
-/** Fields in the order in which they are given. */
-export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructGiven<F>> {
+/** Returns the type of a struct whose fields are encoded in the order of their declaration. */
+export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructInput<F>> {
   const entries = Object.entries(fields) as [string, Type<unknown, unknown>][];
   const isWritten = ({ versions }: Type<unknown, unknown>, { version }: Format): boolean =>
     versions === undefined || (version >= versions.from && version <= versions.to);
   return {
     name: "struct",
     fields,
-    leastBytes: entries.reduce(
-      (sum, [, type]) => sum + (type.versions === undefined ? type.leastBytes : 0),
+    minBytes: entries.reduce(
+      (sum, [, type]) => sum + (type.versions === undefined ? type.minBytes : 0),
       0,
     ),
     read(reader, format) {
@@ -230,24 +248,24 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructG
       return value as StructRead<F>;
     },
     write(writer, value, format) {
-      const given = value as Record<string, unknown>;
+      const input = value as Record<string, unknown>;
       for (const [name, type] of entries) {
-        if (isWritten(type, format)) type.write(writer, given[name], format);
+        if (isWritten(type, format)) type.write(writer, input[name], format);
       }
       if (format.flexible) writer.varint(0);
     },
   };
 }
 
-/** A struct that may be missing: a byte before it says so. */
+/** Returns the type of a struct that may be null, which a leading byte indicates. */
 export function nullableStruct<F extends Fields>(
   fields: F,
-): Type<StructRead<F> | null, StructGiven<F> | null> {
+): Type<StructRead<F> | null, StructInput<F> | null> {
   const present = struct(fields);
   return {
     name: present.name,
     fields,
-    leastBytes: 1,
+    minBytes: 1,
     nullableFrom: 0,
     read: (reader, format) => reader.int8() < 0 ? null : present.read(reader, format),
     write(writer, value, format) {
@@ -258,17 +276,17 @@ export function nullableStruct<F extends Fields>(
 }
 
 export function skipTaggedFields(reader: WireReader): void {
-  for (let left = reader.varint(); left > 0; left -= 1) {
+  for (let remaining = reader.varint(); remaining > 0; remaining -= 1) {
     reader.varint();
     reader.take(reader.varint());
   }
 }
 
-/** A type that may also be null, from a version on. */
-export function nullable<Read, Given>(
-  type: Counted<Read, Given>,
+/** Returns a variant of `type` that may be null from version `nullableFrom` on. */
+export function nullable<Read, Input>(
+  type: LengthPrefixed<Read, Input>,
   nullableFrom = 0,
-): Type<Read | null, Given | null> {
+): Type<Read | null, Input | null> {
   return {
     ...type,
     nullableFrom,
@@ -283,13 +301,16 @@ export function nullable<Read, Given>(
   };
 }
 
-/** A field that only some versions have, or that need not be given: it is `fallback` then. */
-export function within<Read, Given>(
+/**
+ * Returns a field that exists only in the versions `from` to `to`. If it is absent or omitted, its
+ * value is `fallback`.
+ */
+export function within<Read, Input>(
   from: number,
   to: number,
-  type: Type<Read, Given>,
-  fallback: Read & Given,
-): Type<Read, Given | undefined> {
+  type: Type<Read, Input>,
+  fallback: Read & Input,
+): Type<Read, Input | undefined> {
   return {
     ...type,
     versions: { from, to },
@@ -299,25 +320,28 @@ export function within<Read, Given>(
   };
 }
 
-/** A field that exists from a version on. */
-export function since<Read, Given>(
+/** Returns a field that exists from version `from` on. */
+export function since<Read, Input>(
   from: number,
-  type: Type<Read, Given>,
-  fallback: Read & Given,
-): Type<Read, Given | undefined> {
+  type: Type<Read, Input>,
+  fallback: Read & Input,
+): Type<Read, Input | undefined> {
   return within(from, Infinity, type, fallback);
 }
 
-/** A field that need not be given: it is `fallback` then. */
-export function optional<Read, Given>(
-  type: Type<Read, Given>,
-  fallback: Read & Given,
-): Type<Read, Given | undefined> {
+/** Returns a field that may be omitted when encoding, in which case its value is `fallback`. */
+export function optional<Read, Input>(
+  type: Type<Read, Input>,
+  fallback: Read & Input,
+): Type<Read, Input | undefined> {
   return since(0, type, fallback);
 }
 
-/** A topic: requests name it by its id from a version on, and by its name before. */
-export function topicNamed(idsFrom: number): {
+/**
+ * Returns the fields that identify a topic. Versions from `idsFrom` on use the topic id, and
+ * earlier versions use the name.
+ */
+export function topicNameOrId(idsFrom: number): {
   readonly name: Type<string, string | undefined>;
   readonly topicId: Type<string, string | undefined>;
 } {

@@ -1,17 +1,20 @@
-/** Users and their passwords for Kafka's tools: those of `trilog user`. */
+/**
+ * This module handles DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554). They
+ * manage the same users as `trilog user`.
+ */
 
 import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
-  LEAST_ITERATIONS,
+  MIN_ITERATIONS,
   type UserVerifiers,
   type Verifier,
 } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
 import {
-  closedVerifier,
-  isClosed,
-  MOST_ITERATIONS,
+  disabledVerifier,
+  isDisabledVerifier,
+  MAX_ITERATIONS,
   SALT_BYTES,
   saltedVerifier,
   type ScramHash,
@@ -23,12 +26,12 @@ import {
   userDirectoryMethod,
   type UserRecord,
 } from "../protocol/users.ts";
-import { CHANGE_MS, type Outcome, outcomeOf, resultOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, type Outcome, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts } from "./parts.ts";
+import { mapInSlices } from "./time_slicing.ts";
 
 const mechanisms: readonly { readonly number: number; readonly hash: ScramHash }[] = [
   { number: 1, hash: "sha-256" },
@@ -37,94 +40,114 @@ const mechanisms: readonly { readonly number: number; readonly hash: ScramHash }
 
 type Changes = KafkaRequest<"AlterUserScramCredentials">;
 
-/** As the client: the managers answer who may administer the cluster. */
+/**
+ * Fetches all users on behalf of the client. The managers refuse the request unless the client may
+ * administer the cluster.
+ */
 async function usersOf({ managers }: KafkaPeer): Promise<Map<string, UserRecord>> {
   const request = { knownVersion: 0, maxWaitMs: 0 };
-  const { users } = await managers.request(userDirectoryMethod, request, CHANGE_MS);
+  const { users } = await managers.request(userDirectoryMethod, request, CHANGE_TIMEOUT_MS);
   return new Map(users?.map((user) => [user.name, user]));
 }
 
 export function scramUserHandlers({ newRequestId, clock }: KafkaHost): Handlers {
   const alter = async (peer: KafkaPeer, user: string, changes: Changes) => {
-    const known = (await usersOf(peer)).get(user);
+    const existing = (await usersOf(peer)).get(user);
     const newSalt = () => hmac(utf8(newRequestId()), utf8(user)).slice(0, SALT_BYTES);
-    const verifiers = changedVerifiers(user, known?.verifiers ?? null, changes, newSalt);
+    const verifiers = changedVerifiers(user, existing?.verifiers ?? null, changes, newSalt);
     const request = { requestId: newRequestId(), user };
-    if (verifiers === null) await peer.managers.request(removeUserMethod, request, CHANGE_MS);
-    else if (known === undefined) {
+    if (verifiers === null) {
+      await peer.managers.request(removeUserMethod, request, CHANGE_TIMEOUT_MS);
+    } else if (existing === undefined) {
       const added = { ...request, verifiers, grants: [] };
-      await peer.managers.request(addUserMethod, added, CHANGE_MS);
-    } else await peer.managers.request(setPasswordMethod, { ...request, verifiers }, CHANGE_MS);
+      await peer.managers.request(addUserMethod, added, CHANGE_TIMEOUT_MS);
+    } else {await peer.managers.request(
+        setPasswordMethod,
+        { ...request, verifiers },
+        CHANGE_TIMEOUT_MS,
+      );}
   };
   return {
-    async DescribeUserScramCredentials({ users: wanted }, { peer }) {
-      const [outcome, results] = await resultOf(async () => {
+    async DescribeUserScramCredentials({ users: requested }, { peer }) {
+      const [outcome, results] = await outcomeAndResultOf(async () => {
         const users = await usersOf(peer);
-        const names = wanted === null || wanted.length === 0
+        const names = requested === null || requested.length === 0
           ? [...users.keys()]
-          : wanted.map(({ name }) => name);
+          : requested.map(({ name }) => name);
         return names.map((user) => {
-          const infos = infosOf(users.get(user)?.verifiers);
+          const infos = credentialInfosOf(users.get(user)?.verifiers);
           const errorCode = infos.length > 0 ? kafkaError.none : kafkaError.resourceNotFound;
           return { user, errorCode, credentialInfos: infos };
         });
       }, []);
-      return { ...asOfCluster(outcome), results };
+      return { ...withClusterAuthError(outcome), results };
     },
     async AlterUserScramCredentials(changes, { peer }) {
       const names = [...changes.deletions, ...changes.upsertions].map(({ name }) => name);
-      const results = await forParts(clock, [...new Set(names)], async (user) => ({
+      const results = await mapInSlices(clock, [...new Set(names)], async (user) => ({
         user,
-        ...asOfCluster(await outcomeOf(() => alter(peer, user, changes))),
+        ...withClusterAuthError(await outcomeOf(() => alter(peer, user, changes))),
       }));
       return { results };
     },
   };
 }
 
-/** Rights for users are those for the cluster. */
-export function asOfCluster(outcome: Outcome): Outcome {
-  const isOfTopic = outcome.errorCode === kafkaError.topicAuthorizationFailed;
-  return isOfTopic ? { ...outcome, errorCode: kafkaError.clusterAuthorizationFailed } : outcome;
+/**
+ * Replaces a topic authorization error with a cluster authorization error, because managing users
+ * requires a permission for the cluster.
+ */
+export function withClusterAuthError(outcome: Outcome): Outcome {
+  const isTopicAuthError = outcome.errorCode === kafkaError.topicAuthorizationFailed;
+  return isTopicAuthError
+    ? { ...outcome, errorCode: kafkaError.clusterAuthorizationFailed }
+    : outcome;
 }
 
-function infosOf(verifiers: UserVerifiers | undefined) {
+function credentialInfosOf(verifiers: UserVerifiers | undefined) {
   if (verifiers === undefined) return [];
-  return mechanisms.filter(({ hash }) => !isClosed(verifiers[hash]))
+  return mechanisms.filter(({ hash }) => !isDisabledVerifier(verifiers[hash]))
     .map(({ number: mechanism, hash }) => ({ mechanism, iterations: verifiers[hash].iterations }));
 }
 
-/** What a user can log in with after the changes; null: nothing is left. */
+/**
+ * Returns a user's verifiers (the stored SCRAM credentials) after the changes, or null if none
+ * remains.
+ */
 function changedVerifiers(
   user: string,
-  present: UserVerifiers | null,
+  current: UserVerifiers | null,
   { deletions, upsertions }: Changes,
   newSalt: () => Uint8Array,
 ): UserVerifiers | null {
   const verifier = (hash: ScramHash, number: number): Verifier => {
-    const isOwn = (one: { readonly name: string; readonly mechanism: number }) =>
-      one.name === user && one.mechanism === number;
-    const given = upsertions.find(isOwn);
-    if (given !== undefined) {
-      const { iterations, salt, saltedPassword } = given;
-      const isSound = iterations >= LEAST_ITERATIONS && iterations <= MOST_ITERATIONS &&
+    const matchesCredential = (change: { readonly name: string; readonly mechanism: number }) =>
+      change.name === user && change.mechanism === number;
+    const upsertion = upsertions.find(matchesCredential);
+    if (upsertion !== undefined) {
+      const { iterations, salt, saltedPassword } = upsertion;
+      const isValid = iterations >= MIN_ITERATIONS && iterations <= MAX_ITERATIONS &&
         salt.length >= SALT_BYTES;
-      if (isSound) return saltedVerifier(hash, saltedPassword.slice(), salt.slice(), iterations);
-      const state = `a password has ${LEAST_ITERATIONS} to ${MOST_ITERATIONS} iterations, and a ` +
-        `salt of at least ${SALT_BYTES} bytes`;
-      const message = `Cannot change password of user ${user}: ${state}`;
+      if (isValid) return saltedVerifier(hash, saltedPassword.slice(), salt.slice(), iterations);
+      const reason =
+        `a credential needs ${MIN_ITERATIONS} to ${MAX_ITERATIONS} iterations and a salt ` +
+        `of at least ${SALT_BYTES} bytes`;
+      const message = `Cannot change password of user ${user}: ${reason}`;
       throw new KafkaRefusal(kafkaError.unacceptableCredential, message);
     }
-    const kept = present?.[hash] ?? closedVerifier(hash, newSalt());
-    if (!deletions.some(isOwn)) return kept;
-    if (!isClosed(kept)) return closedVerifier(hash, newSalt());
-    const message = `Cannot take a password from user ${user}: it has none of that kind`;
+    const unchanged = current?.[hash] ?? disabledVerifier(hash, newSalt());
+    if (!deletions.some(matchesCredential)) return unchanged;
+    if (!isDisabledVerifier(unchanged)) return disabledVerifier(hash, newSalt());
+    const message =
+      `Cannot delete a credential of user ${user}: the user has none for that mechanism`;
     throw new KafkaRefusal(kafkaError.resourceNotFound, message);
   };
-  const [first, second] = mechanisms.map(({ hash, number }) => verifier(hash, number));
-  if (isClosed(first) && isClosed(second)) {
-    if (present !== null) return null;
-    throw new TrilogError("no_such_user", `Cannot change user ${user}: there is none of that name`);
+  const [sha256Verifier, sha512Verifier] = mechanisms.map(({ hash, number }) =>
+    verifier(hash, number)
+  );
+  if (isDisabledVerifier(sha256Verifier) && isDisabledVerifier(sha512Verifier)) {
+    if (current !== null) return null;
+    throw new TrilogError("no_such_user", `Cannot change user ${user}: the user does not exist`);
   }
-  return { "sha-256": first, "sha-512": second };
+  return { "sha-256": sha256Verifier, "sha-512": sha512Verifier };
 }

@@ -1,7 +1,12 @@
 /**
- * Share groups are Kafka's name for work groups: their members take messages one by one from the home
- * of the group, whichever partition they are in, and say what became of each. Any broker serves any
- * partition, since the home reads the messages.
+ * This module handles ShareGroupHeartbeat, ShareFetch and ShareAcknowledge (KIP-932). A share group
+ * is Kafka's name for a work group. Its members acquire individual messages of any partition from
+ * the group's coordinator, and acknowledge each one. Any broker can serve any partition, because
+ * the coordinator reads the messages.
+ *
+ * The coordinator calls a member a worker, a message a job, and Kafka's acquisition lock a lease.
+ * In a work request, `held` lists the deliveries that the worker still has, and is null if the
+ * request does not report them.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -9,16 +14,16 @@ import { toTrilogError } from "../../base/errors.ts";
 import { RecentMap } from "../../base/lru.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import { patchBaseOffset } from "../batch/batch_header.ts";
-import { askHome, homeOf } from "../client/homes.ts";
+import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
   type Delivery,
   type Outcome,
   UNCHANGED_SETTINGS,
-  type WorkAnswer,
   type WorkJob,
   workMethod,
   type WorkRequest,
+  type WorkResponse,
   type WorkResult,
 } from "../protocol/work.ts";
 import {
@@ -30,397 +35,484 @@ import {
 } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import {
+  coordinatorAccessFor,
   type GroupsHost,
-  homesFor,
   isTemporary,
   mayConsume,
-  REQUEST_MS,
+  REQUEST_TIMEOUT_MS,
   topicsIn,
 } from "./groups/host.ts";
 import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import {
-  type Acquired,
+  type AcquiredMessage,
   applyRenewals,
-  CLOSE,
-  partKey,
-  resultOf,
+  CLOSE_EPOCH,
+  partitionKey,
   type ShareSession,
   ShareSessions,
-  takeLapsed,
+  takeExpired,
+  workResultOf,
 } from "./share_sessions.ts";
-import { firstSettings, NO_JOBS } from "./share_settings.ts";
+import { initialSettings, NO_JOBS } from "./share_settings.ts";
 
-const HEARTBEAT_MS = 5_000;
-const LONGEST_WAIT_MS = 30_000;
-/** Kafka's default, until the home has said what holds. */
-const USUAL_LEASE_MS = 30_000;
-const MOST_RECORDS = 1_000;
-const MOST_BYTES = 1024 * 1024;
-/** Members that a broker remembers; one that it forgets joins again. */
-const MOST_MEMBERS = 10_000;
+const HEARTBEAT_INTERVAL_MS = 5_000;
+const MAX_WAIT_MS = 30_000;
+/**
+ * Kafka's default lock duration, which applies until the coordinator has reported the group's
+ * value.
+ */
+const DEFAULT_LEASE_MS = 30_000;
+const MAX_RECORDS = 1_000;
+const MAX_BYTES = 1024 * 1024;
+/**
+ * The maximum number of members that a broker caches. A member that is evicted from the cache must
+ * join again.
+ */
+const MAX_CACHED_MEMBERS = 10_000;
 
-/** Kafka's words for the fate of a message. A gap is an offset without one. */
+/**
+ * The outcome for each of Kafka's acknowledge types: gap, accept, release, reject and renew. A gap
+ * is an offset without a message.
+ */
 const OUTCOMES: readonly (Outcome | null)[] = ["done", "done", "retry", "reject", null];
 const GAP = 0;
 const RENEW = 4;
 
-type Acknowledged = KafkaRequest<"ShareAcknowledge">["topics"];
-type Fetched = KafkaResponse<"ShareFetch">["responses"][number]["partitions"][number];
+type AcknowledgedTopics = KafkaRequest<"ShareAcknowledge">["topics"];
+type FetchedPartition = KafkaResponse<"ShareFetch">["responses"][number]["partitions"][number];
 
 interface Member {
   readonly topics: readonly string[];
-  /** What it was told last. */
+  /** The last assignment that was sent to the member, as JSON. */
   readonly assigned: string;
-  /** The epoch of that assignment. It rises whenever the assignment changes. */
+  /** The epoch of that assignment. It increases whenever the assignment changes. */
   readonly epoch: number;
-  /** The epoch in its last heartbeat. It is lower until a response with the assignment arrives. */
+  /**
+   * The epoch in the member's last heartbeat. This value stays lower than `epoch` until the member
+   * receives the assignment.
+   */
   readonly previousEpoch: number;
 }
 
 export function shareHandlers(host: GroupsHost): Handlers {
-  const share = new Sharing(host);
+  const shareRequests = new ShareRequests(host);
   return {
     ShareGroupHeartbeat: heartbeatHandler(host),
-    ShareFetch: share.fetch,
-    ShareAcknowledge: share.acknowledge,
+    ShareFetch: shareRequests.fetch,
+    ShareAcknowledge: shareRequests.acknowledge,
   };
 }
 
-/** Every member may have every partition, so members need not be known to the managers. */
+/**
+ * Returns the handler of ShareGroupHeartbeat. Every member is assigned every partition, so the
+ * managers do not need to track members.
+ */
 function heartbeatHandler(host: GroupsHost): Handler<"ShareGroupHeartbeat"> {
-  const members = new RecentMap<string, Member>(MOST_MEMBERS);
+  const members = new RecentMap<string, Member>(MAX_CACHED_MEMBERS);
   const assignmentOf = async (topics: readonly string[]) => {
     const ids = await host.topicIds.idsOf(topics);
     return await Promise.all([...ids].map(async ([name, topicId]) => {
-      // It may have been deleted a moment ago; the next heartbeat tells.
+      // The topic may just have been deleted. The next heartbeat corrects the assignment.
       const { partitions } = await host.queue.topic(name).catch(() => ({ partitions: [] }));
       return { topicId, partitions: partitions.map(({ partition }) => partition) };
     }));
   };
   return async ({ groupId, memberId, memberEpoch, subscribedTopicNames }, context) => {
     const name = JSON.stringify([memberId, groupId]);
-    const answer = (errorCode: number, epoch = memberEpoch, assignment: Assigned = null) => ({
+    const response = (errorCode: number, epoch = memberEpoch, assignment: Assignment = null) => ({
       errorCode,
       memberId,
       memberEpoch: epoch,
-      heartbeatIntervalMs: HEARTBEAT_MS,
+      heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,
       assignment,
     });
-    if (storedGroupName(groupId) === null) return answer(kafkaError.invalidGroupId);
-    if (memberEpoch === CLOSE) {
+    if (storedGroupName(groupId) === null) return response(kafkaError.invalidGroupId);
+    if (memberEpoch === CLOSE_EPOCH) {
       members.delete(name);
-      return answer(kafkaError.none);
+      return response(kafkaError.none);
     }
-    const known = members.get(name);
-    if (memberEpoch > 0 && known === undefined) return answer(kafkaError.unknownMemberId);
-    const isKnownEpoch = [0, known?.epoch, known?.previousEpoch].includes(memberEpoch);
-    if (!isKnownEpoch) return answer(kafkaError.fencedMemberEpoch);
-    const topics = subscribedTopicNames ?? known?.topics;
-    if (topics === undefined) return answer(kafkaError.invalidRequest);
-    if (!mayConsume(context, topics)) return answer(kafkaError.topicAuthorizationFailed);
+    const existing = members.get(name);
+    if (memberEpoch > 0 && existing === undefined) return response(kafkaError.unknownMemberId);
+    const isKnownEpoch = [0, existing?.epoch, existing?.previousEpoch].includes(memberEpoch);
+    if (!isKnownEpoch) return response(kafkaError.fencedMemberEpoch);
+    const topics = subscribedTopicNames ?? existing?.topics;
+    if (topics === undefined) return response(kafkaError.invalidRequest);
+    if (!mayConsume(context, topics)) return response(kafkaError.topicAuthorizationFailed);
     const topicPartitions = await assignmentOf(topics);
     const assigned = JSON.stringify(topicPartitions);
-    const epoch = (known?.epoch ?? 0) + (known?.assigned === assigned ? 0 : 1);
+    const epoch = (existing?.epoch ?? 0) + (existing?.assigned === assigned ? 0 : 1);
     members.set(name, { topics, assigned, epoch, previousEpoch: memberEpoch });
-    // A member names its topics again after an error, and may have been at another broker meanwhile.
-    const isNews = memberEpoch !== epoch || subscribedTopicNames !== null;
-    return answer(kafkaError.none, epoch, isNews ? { topicPartitions } : null);
+    // A member resends its topics after an error. It may have used another broker in the meantime,
+    // so the assignment is sent again too.
+    const sendsAssignment = memberEpoch !== epoch || subscribedTopicNames !== null;
+    return response(kafkaError.none, epoch, sendsAssignment ? { topicPartitions } : null);
   };
 }
-type Assigned = KafkaResponse<"ShareGroupHeartbeat">["assignment"];
+type Assignment = KafkaResponse<"ShareGroupHeartbeat">["assignment"];
 
-class Sharing {
+class ShareRequests {
   private readonly sessions: ShareSessions;
 
   constructor(private readonly host: GroupsHost) {
     this.sessions = new ShareSessions(host.newRequestId, (session, peer) => {
-      // Where this fails, the lease of the silent worker does the same.
+      // If this fails, the messages are redelivered when the worker's lease expires.
       this.abandon(session, peer).catch(() => {});
     });
   }
 
-  /** What a member had whose connection has ended goes to others at once; the try counts. */
+  /**
+   * Gives the messages of a disconnected member back to the group for immediate redelivery. The
+   * failed delivery counts as an attempt.
+   */
   private async abandon(session: ShareSession, peer: KafkaPeer): Promise<void> {
     const group = storedGroupName(session.groupId);
     if (group === null || session.leaseMs === null) return;
-    const results = [...takeLapsed(session, Infinity, "retry"), ...session.unsent];
+    const results = [...takeExpired(session, Infinity, "retry"), ...session.unconfirmed];
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
-    await this.ask(session, group, { ...NO_JOBS, results, held: [] }, context);
+    await this.requestWork(session, group, { ...NO_JOBS, results, held: [] }, context);
   }
 
   readonly fetch: Handler<"ShareFetch"> = async (request, context) => {
-    const session = this.sessions.take(context.peer, request);
+    const session = this.sessions.sessionFor(context.peer, request);
     const refused = { acquisitionLockTimeoutMs: 0, responses: [] };
     if (typeof session === "number") return { errorCode: session, ...refused };
-    noteWanted(session, request);
+    updateSessionPartitions(session, request);
     const group = storedGroupName(request.groupId ?? "");
     if (group === null) return { errorCode: kafkaError.invalidGroupId, ...refused };
-    const codes = await this.finish(session, group, request, context);
-    const isOver = request.shareSessionEpoch === CLOSE;
-    const takes = !isOver && !request.isRenewAck && request.maxRecords !== 0;
-    let taken: ReadonlyMap<string, WorkJob[]> | null = null;
+    const errorCodes = await this.sendAcknowledgements(session, group, request, context);
+    const isClosing = request.shareSessionEpoch === CLOSE_EPOCH;
+    const shouldAcquire = !isClosing && !request.isRenewAck && request.maxRecords !== 0;
+    let acquiredJobs: ReadonlyMap<string, WorkJob[]> | null = null;
     let isDenied = false;
     try {
-      if (takes) taken = await this.take(session, group, request, context);
+      if (shouldAcquire) acquiredJobs = await this.acquire(session, group, request, context);
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
       isDenied = true;
     }
-    // The end of the connection returns what was taken for a client whose password has changed.
+    // If the client's password has changed, this throws and closes the connection. The acquired
+    // messages then go back to the group.
     requireLogin(context.peer);
-    const denied = takes ? await this.denied(session, context, isDenied) : new Set<string>();
-    const partOf = (key: string): Fetched => ({
+    const deniedPartitions = shouldAcquire
+      ? await this.deniedPartitions(session, context, isDenied)
+      : new Set<string>();
+    const partitionResponse = (key: string): FetchedPartition => ({
       partitionIndex: Number(key.split("/")[1]),
-      errorCode: denied.has(key) ? kafkaError.topicAuthorizationFailed : kafkaError.none,
-      acknowledgeErrorCode: codes.get(key) ?? kafkaError.none,
-      ...recordsOf(taken?.get(key) ?? []),
+      errorCode: deniedPartitions.has(key) ? kafkaError.topicAuthorizationFailed : kafkaError.none,
+      acknowledgeErrorCode: errorCodes.get(key) ?? kafkaError.none,
+      ...recordsOf(acquiredJobs?.get(key) ?? []),
     });
-    const keys = new Set([...codes.keys(), ...taken?.keys() ?? [], ...denied]);
+    const keys = new Set([
+      ...errorCodes.keys(),
+      ...acquiredJobs?.keys() ?? [],
+      ...deniedPartitions,
+    ]);
     const topics = Map.groupBy(keys, topicIdIn);
     return {
       errorCode: kafkaError.none,
-      acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
-      responses: [...topics].map(([topicId, keys]) => ({ topicId, partitions: keys.map(partOf) })),
+      acquisitionLockTimeoutMs: session.leaseMs ?? DEFAULT_LEASE_MS,
+      responses: [...topics].map(([topicId, keys]) => ({
+        topicId,
+        partitions: keys.map(partitionResponse),
+      })),
     };
   };
 
   readonly acknowledge: Handler<"ShareAcknowledge"> = async (request, context) => {
-    const session = this.sessions.take(context.peer, request);
+    const session = this.sessions.sessionFor(context.peer, request);
     if (typeof session === "number") return { errorCode: session, responses: [] };
     const group = storedGroupName(request.groupId ?? "");
     if (group === null) return { errorCode: kafkaError.invalidGroupId, responses: [] };
-    const codes = await this.finish(session, group, request, context);
+    const errorCodes = await this.sendAcknowledgements(session, group, request, context);
     return {
       errorCode: kafkaError.none,
-      acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
+      acquisitionLockTimeoutMs: session.leaseMs ?? DEFAULT_LEASE_MS,
       responses: request.topics.map(({ topicId, partitions }) => ({
         topicId,
         partitions: partitions.map(({ partitionIndex }) => ({
           partitionIndex,
-          errorCode: codes.get(partKey(topicId, partitionIndex)) ?? kafkaError.none,
+          errorCode: errorCodes.get(partitionKey(topicId, partitionIndex)) ?? kafkaError.none,
         })),
       })),
     };
   };
 
-  /** The partitions of a session that its client may not fetch; `all`: the group has refused it. */
-  private async denied(
+  /**
+   * Returns the session's partitions that the client has no permission to fetch. `isAllDenied` is
+   * true if the coordinator refused the client.
+   */
+  private async deniedPartitions(
     { partitions }: ShareSession,
     context: RequestContext,
-    all: boolean,
+    isAllDenied: boolean,
   ): Promise<Set<string>> {
-    if (!all && context.peer.allows("consume", "*")) return new Set();
+    if (!isAllDenied && context.peer.allows("consume", "*")) return new Set();
     const names = await this.host.topicIds.namesOf([...partitions.keys()]);
-    const denied = [...names].filter(([, topic]) => all || !mayConsume(context, [topic]));
+    const deniedPartitions = [...names].filter(([, topic]) =>
+      isAllDenied || !mayConsume(context, [topic])
+    );
     return new Set(
-      denied.flatMap(([id]) => [...partitions.get(id) ?? []].map((index) => partKey(id, index))),
+      deniedPartitions.flatMap(([id]) =>
+        [...partitions.get(id) ?? []].map((index) => partitionKey(id, index))
+      ),
     );
   }
 
-  /** Says what became of messages; gives a code for each partition that was named with some. */
-  private async finish(
+  /**
+   * Sends the request's acknowledgements to the coordinator. Returns an error code for each
+   * partition that had acknowledgements.
+   */
+  private async sendAcknowledgements(
     session: ShareSession,
     group: string,
-    request: { readonly topics: Acknowledged; readonly shareSessionEpoch: number },
+    request: { readonly topics: AcknowledgedTopics; readonly shareSessionEpoch: number },
     context: RequestContext,
   ): Promise<Map<string, number>> {
     const nowMs = this.host.clock.monotonicMs();
-    const results = takeLapsed(session, nowMs, "retry");
-    const { codes, finished, renewed } = judge(session, request.topics, nowMs);
-    results.push(...finished, ...session.unsent.splice(0));
-    await this.refuseForbidden(codes, context);
-    const isOver = request.shareSessionEpoch === CLOSE;
-    if (isOver) results.push(...takeLapsed(session, Infinity, "release"));
-    if (results.length + renewed.length === 0 && !isOver) return codes;
-    const held = isOver ? [] : renewed.length === 0 ? null : renewed;
+    const results = takeExpired(session, nowMs, "retry");
+    const { codes: errorCodes, finished, renewed } = applyAcknowledgements(
+      session,
+      request.topics,
+      nowMs,
+    );
+    results.push(...finished, ...session.unconfirmed.splice(0));
+    await this.refuseForbidden(errorCodes, context);
+    const isClosing = request.shareSessionEpoch === CLOSE_EPOCH;
+    if (isClosing) results.push(...takeExpired(session, Infinity, "release"));
+    if (results.length + renewed.length === 0 && !isClosing) return errorCodes;
+    const held = isClosing ? [] : renewed.length === 0 ? null : renewed;
     try {
       const { topicIds } = this.host;
-      const names = await topicIds.namesOf([...new Set([...codes.keys()].map(topicIdIn))]);
-      const present = new Set((await topicIds.idsOf([...names.values()])).values());
-      for (const key of codes.keys()) {
-        if (!present.has(topicIdIn(key))) codes.set(key, kafkaError.unknownTopicId);
+      const names = await topicIds.namesOf([...new Set([...errorCodes.keys()].map(topicIdIn))]);
+      const existingIds = new Set((await topicIds.idsOf([...names.values()])).values());
+      for (const key of errorCodes.keys()) {
+        if (!existingIds.has(topicIdIn(key))) errorCodes.set(key, kafkaError.unknownTopicId);
       }
-      const answer = await this.ask(session, group, { ...NO_JOBS, results, held }, context);
-      if (answer !== null) {
-        const lost = applyRenewals(session, renewed, answer, nowMs);
-        for (const key of lost) codes.set(key, kafkaError.invalidRecordState);
+      const response = await this.requestWork(
+        session,
+        group,
+        { ...NO_JOBS, results, held },
+        context,
+      );
+      if (response !== null) {
+        const lostPartitionKeys = applyRenewals(session, renewed, response, nowMs);
+        for (const key of lostPartitionKeys) errorCodes.set(key, kafkaError.invalidRecordState);
       }
     } catch (thrown) {
-      session.unsent.push(...results);
-      for (const key of codes.keys()) codes.set(key, kafkaErrorOf(thrown));
+      session.unconfirmed.push(...results);
+      for (const key of errorCodes.keys()) errorCodes.set(key, kafkaErrorOf(thrown));
     }
-    return codes;
+    return errorCodes;
   }
 
-  /** The coordinator ignores acknowledgements for topics that the client may not consume. */
-  private async refuseForbidden(codes: Map<string, number>, context: RequestContext) {
-    if (codes.size === 0 || context.peer.allows("consume", "*")) return;
-    const names = await this.host.topicIds.namesOf([...new Set([...codes.keys()].map(topicIdIn))]);
-    for (const key of codes.keys()) {
+  /**
+   * Sets an authorization error for the topics that the client may not consume. The coordinator
+   * ignores acknowledgements for those topics.
+   */
+  private async refuseForbidden(errorCodes: Map<string, number>, context: RequestContext) {
+    if (errorCodes.size === 0 || context.peer.allows("consume", "*")) return;
+    const names = await this.host.topicIds.namesOf([
+      ...new Set([...errorCodes.keys()].map(topicIdIn)),
+    ]);
+    for (const key of errorCodes.keys()) {
       const topic = names.get(topicIdIn(key));
       if (topic === undefined || mayConsume(context, [topic])) continue;
-      codes.set(key, kafkaError.topicAuthorizationFailed);
+      errorCodes.set(key, kafkaError.topicAuthorizationFailed);
     }
   }
 
-  /** New messages by partition. */
-  private async take(
+  /** Acquires new messages and returns them by partition. */
+  private async acquire(
     session: ShareSession,
     group: string,
     { maxRecords, maxBytes, maxWaitMs }: KafkaRequest<"ShareFetch">,
     context: RequestContext,
   ): Promise<ReadonlyMap<string, WorkJob[]> | null> {
     const { clock, topicIds } = this.host;
-    session.turn += 1;
-    const all = () =>
-      [...session.acquired.values()].flatMap((one) => [...one.values()]).map((one) => one.delivery);
+    session.sequence += 1;
+    const acquiredDeliveries = () =>
+      [...session.acquired.values()].flatMap((entry) => [...entry.values()]).map((entry) =>
+        entry.delivery
+      );
     const work = {
       results: [],
-      held: session.isUnsure ? [...all(), ...session.unsent] : null,
-      turn: session.turn,
-      room: Math.min(maxRecords, MOST_RECORDS),
-      roomBytes: Math.min(maxBytes, MOST_BYTES),
-      maxWaitMs: Math.min(maxWaitMs, LONGEST_WAIT_MS),
+      held: session.needsResync ? [...acquiredDeliveries(), ...session.unconfirmed] : null,
+      sequence: session.sequence,
+      maxJobs: Math.min(maxRecords, MAX_RECORDS),
+      maxBytes: Math.min(maxBytes, MAX_BYTES),
+      maxWaitMs: Math.min(maxWaitMs, MAX_WAIT_MS),
     };
-    let answer: WorkAnswer | null;
+    let response: WorkResponse | null;
     try {
-      answer = await this.ask(session, group, work, context);
+      response = await this.requestWork(session, group, work, context);
     } catch (thrown) {
-      session.isUnsure = true;
+      session.needsResync = true;
       if (isTemporary(thrown)) return null;
       if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
-      // The next request leaves out the topic that was deleted.
+      // Refresh the topics, so that the next request omits the one that was deleted.
       await topicIds.allNames();
       return null;
     }
-    if (answer === null) {
-      // It would ask again at once.
-      await sleep(clock, Math.min(work.maxWaitMs, HEARTBEAT_MS));
+    if (response === null) {
+      // The session has no partition that the client may consume. Wait before responding, because
+      // the client would otherwise fetch again immediately.
+      await sleep(clock, Math.min(work.maxWaitMs, HEARTBEAT_INTERVAL_MS));
       return null;
     }
-    session.isUnsure = false;
-    const ids = await topicIds.idsOf(topicsIn(answer.jobs));
-    const isWanted = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
-    // Those of a topic that was made again under its name go back: the client does not know it yet.
-    if (!answer.jobs.every(isWanted)) session.isUnsure = true;
+    session.needsResync = false;
+    const ids = await topicIds.idsOf(topicsIn(response.jobs));
+    const isInSession = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
+    // If a topic was deleted and created again, the client does not know the new topic id yet. The
+    // messages of that topic are omitted here, and the next request does not list them in `held`,
+    // which gives them back to the group.
+    if (!response.jobs.every(isInSession)) session.needsResync = true;
     const jobs = Map.groupBy(
-      answer.jobs.filter(isWanted),
-      ({ topic, partition }) => partKey(ids.get(topic)!, partition),
+      response.jobs.filter(isInSession),
+      ({ topic, partition }) => partitionKey(ids.get(topic)!, partition),
     );
-    const untilMs = clock.monotonicMs() + answer.leaseMs;
-    for (const [key, given] of jobs) {
-      const acquired = session.acquired.get(key) ?? new Map<number, Acquired>();
+    const untilMs = clock.monotonicMs() + response.leaseMs;
+    for (const [key, partitionJobs] of jobs) {
+      const acquired = session.acquired.get(key) ?? new Map<number, AcquiredMessage>();
       session.acquired.set(key, acquired);
-      for (const { lane, offset, delivery } of given) {
-        acquired.set(offset, { delivery: { lane, offset, delivery }, untilMs });
+      for (const { sharePartition, offset, delivery } of partitionJobs) {
+        acquired.set(offset, { delivery: { sharePartition, offset, delivery }, untilMs });
       }
     }
     return jobs;
   }
 
-  /** Null where the session has no partition that the client may consume. */
-  private async ask(
+  /**
+   * Sends a work request to the coordinator. Returns null if the session has no partition that the
+   * client may consume.
+   */
+  private async requestWork(
     session: ShareSession,
     group: string,
-    work: Pick<WorkRequest, "results" | "held" | "turn" | "room" | "roomBytes" | "maxWaitMs">,
+    work: Pick<WorkRequest, "results" | "held" | "sequence" | "maxJobs" | "maxBytes" | "maxWaitMs">,
     context: RequestContext,
-  ): Promise<WorkAnswer | null> {
-    // A member may finish messages of a partition that it fetches no more.
-    const former = work.room > 0 ? [] : [...session.acquired.keys()].map(topicIdIn);
-    const names = await this.host.topicIds.namesOf([...session.partitions.keys(), ...former]);
+  ): Promise<WorkResponse | null> {
+    // A member may acknowledge messages of a partition that it no longer fetches.
+    const acknowledgedTopicIds = work.maxJobs > 0
+      ? []
+      : [...session.acquired.keys()].map(topicIdIn);
+    const names = await this.host.topicIds.namesOf([
+      ...session.partitions.keys(),
+      ...acknowledgedTopicIds,
+    ]);
     const topics = [...names.values()].filter((topic) => mayConsume(context, [topic]));
-    const places = [...session.partitions].flatMap(([id, partitions]) => {
+    const partitionRefs = [...session.partitions].flatMap(([id, partitions]) => {
       const topic = names.get(id);
       if (topic === undefined || !topics.includes(topic)) return [];
       return [...partitions].map((partition) => ({ topic, partition }));
     });
     if (topics.length === 0) return null;
-    const isFirst = session.leaseMs === null;
+    const isFirstRequest = session.leaseMs === null;
     const request = {
       ...work,
       group,
       worker: session.worker,
       client: (context.clientId ?? "kafka").replaceAll(/[^!-~]/g, "_").slice(0, 100),
       topics,
-      places,
-      // As with Kafka, a new group begins with what comes from now on, unless it is set otherwise.
+      partitionRefs,
+      // As in Kafka, a new group starts at the end of each partition unless it is configured
+      // otherwise.
       fromEnd: true,
-      settings: isFirst ? await firstSettings(this.host, group) : UNCHANGED_SETTINGS,
+      settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
-    const bounds = { deadlineMs: REQUEST_MS + work.maxWaitMs, signal: context.peer.signal };
-    const homes = homesFor(this.host, context.peer);
-    const answer = await askHome(homes, homeOf(group), workMethod, request, bounds, topics);
-    session.leaseMs = answer.leaseMs;
-    return answer;
+    const bounds = { deadlineMs: REQUEST_TIMEOUT_MS + work.maxWaitMs, signal: context.peer.signal };
+    const coordinators = coordinatorAccessFor(this.host, context.peer);
+    const response = await callCoordinatorPartition(
+      coordinators,
+      coordinatorPartitionOf(group),
+      workMethod,
+      request,
+      bounds,
+      topics,
+    );
+    session.leaseMs = response.leaseMs;
+    return response;
   }
 }
 
-function topicIdIn(partKey: string): string {
-  return partKey.split("/")[0];
+function topicIdIn(key: string): string {
+  return key.split("/")[0];
 }
 
-/** Takes what a member says of its messages; `codes`: for each partition that it names with some. */
-function judge(session: ShareSession, topics: Acknowledged, nowMs: number) {
-  const codes = new Map<string, number>();
+/**
+ * Applies a member's acknowledgements to its session. `codes` has an error code for each partition
+ * that had acknowledgements.
+ */
+function applyAcknowledgements(session: ShareSession, topics: AcknowledgedTopics, nowMs: number) {
+  const errorCodes = new Map<string, number>();
   const finished: WorkResult[] = [];
   const renewed: Delivery[] = [];
-  const untilMs = nowMs + (session.leaseMs ?? USUAL_LEASE_MS);
+  const untilMs = nowMs + (session.leaseMs ?? DEFAULT_LEASE_MS);
   for (const { topicId, partitions } of topics) {
     for (const { partitionIndex, acknowledgementBatches } of partitions) {
       if (acknowledgementBatches.length === 0) continue;
-      const key = partKey(topicId, partitionIndex);
-      const acquired = session.acquired.get(key) ?? new Map<number, Acquired>();
-      codes.set(key, kafkaError.none);
-      for (const [offset, type] of acknowledged(acknowledgementBatches)) {
+      const key = partitionKey(topicId, partitionIndex);
+      const acquired = session.acquired.get(key) ?? new Map<number, AcquiredMessage>();
+      errorCodes.set(key, kafkaError.none);
+      for (const [offset, type] of acknowledgedOffsets(acknowledgementBatches)) {
         const delivery = acquired.get(offset)?.delivery;
         const outcome = OUTCOMES[type] ?? null;
         if (delivery === undefined) {
-          if (type !== GAP) codes.set(key, kafkaError.invalidRecordState);
+          if (type !== GAP) errorCodes.set(key, kafkaError.invalidRecordState);
         } else if (type === RENEW) {
           acquired.set(offset, { delivery, untilMs });
           renewed.push(delivery);
         } else if (outcome !== null) {
           acquired.delete(offset);
-          finished.push(resultOf(delivery, outcome));
+          finished.push(workResultOf(delivery, outcome));
         }
       }
     }
   }
-  return { codes, finished, renewed };
+  return { codes: errorCodes, finished, renewed };
 }
 
-/** Partitions that a session has from now on. */
-function noteWanted(
-  { partitions: wanted }: ShareSession,
+/**
+ * Adds the partitions that a request lists to the session, and removes those that it lists in
+ * `forgottenTopicsData`.
+ */
+function updateSessionPartitions(
+  { partitions: sessionPartitions }: ShareSession,
   { topics, forgottenTopicsData }: KafkaRequest<"ShareFetch">,
 ): void {
   for (const { topicId, partitions } of topics) {
-    const known = wanted.get(topicId) ?? new Set();
-    wanted.set(topicId, known);
-    for (const { partitionIndex } of partitions) known.add(partitionIndex);
+    const existing = sessionPartitions.get(topicId) ?? new Set();
+    sessionPartitions.set(topicId, existing);
+    for (const { partitionIndex } of partitions) existing.add(partitionIndex);
   }
   for (const { topicId, partitions } of forgottenTopicsData) {
-    for (const partition of partitions) wanted.get(topicId)?.delete(partition);
-    if (wanted.get(topicId)?.size === 0) wanted.delete(topicId);
+    for (const partition of partitions) sessionPartitions.get(topicId)?.delete(partition);
+    if (sessionPartitions.get(topicId)?.size === 0) sessionPartitions.delete(topicId);
   }
 }
 
-/** Offsets with the type that each has; one type may stand for a whole range. */
-function* acknowledged(
-  batches: Acknowledged[number]["partitions"][number]["acknowledgementBatches"],
+/**
+ * Yields each acknowledged offset with its acknowledge type. A single type can apply to a whole
+ * range.
+ */
+function* acknowledgedOffsets(
+  batches: AcknowledgedTopics[number]["partitions"][number]["acknowledgementBatches"],
 ): Generator<readonly [offset: number, type: number], void, void> {
   for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
-    const end = Math.min(lastOffset, firstOffset + MOST_RECORDS * 10);
+    const end = Math.min(lastOffset, firstOffset + MAX_RECORDS * 10);
     for (let offset = firstOffset; offset <= end; offset += 1) {
       yield [offset, acknowledgeTypes[offset - firstOffset] ?? acknowledgeTypes[0] ?? GAP];
     }
   }
 }
 
-/** Messages as batches without gaps, and how often each was handed out. */
-function recordsOf(jobs: readonly WorkJob[]): Pick<Fetched, "records" | "acquiredRecords"> {
+/**
+ * Packs messages into batches of consecutive offsets, and returns them with their delivery counts.
+ */
+function recordsOf(
+  jobs: readonly WorkJob[],
+): Pick<FetchedPartition, "records" | "acquiredRecords"> {
   const sorted = [...jobs].sort((left, right) => left.offset - right.offset);
   const records: Uint8Array[] = [];
   const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
@@ -431,8 +523,8 @@ function recordsOf(jobs: readonly WorkJob[]): Pick<Fetched, "records" | "acquire
     for (; to < sorted.length; to += 1) {
       const { offset, key, value, timestampMs, headers } = sorted[to];
       const bytes = (key?.length ?? 0) + (value?.length ?? 0);
-      const follows = offset === firstOffset + to - from && sorted[to].attempt === attempt;
-      if (!follows || (to > from && !builder.hasRoomFor(bytes))) break;
+      const continuesBatch = offset === firstOffset + to - from && sorted[to].attempt === attempt;
+      if (!continuesBatch || (to > from && !builder.hasCapacityFor(bytes))) break;
       builder.add(key, value, timestampMs, headers);
     }
     const batch = builder.finish();

@@ -1,6 +1,8 @@
 /**
- * What tools ask of share groups: which there are, who works in them, how far they are, and to begin
- * anew. The homes of work groups answer; any broker passes it on.
+ * This module handles the requests with which tools list, describe, reset and delete share groups.
+ * A share group is Kafka's name for a work group. Any broker accepts these requests and forwards
+ * them to the group's coordinator. In the coordinator's description of a group, `lanes` lists the
+ * share partitions, each of which is the group's state in one partition.
  */
 
 import {
@@ -10,19 +12,22 @@ import {
   resetWork,
   workGroups,
 } from "../client/work_groups.ts";
-import { shownGroupName, storedGroupName } from "../protocol/group_names.ts";
+import { displayGroupName, storedGroupName } from "../protocol/group_names.ts";
 import type { RequestOf, resetWorkMethod } from "../protocol/mod.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { type GroupsHost, homesFor, mayConsume } from "./groups/host.ts";
-import { listedBy, passes } from "./groups/mod.ts";
+import { coordinatorAccessFor, type GroupsHost, mayConsume } from "./groups/host.ts";
+import { listingBroker, matchesFilter } from "./groups/mod.ts";
 import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { outcomeOf, resultOf } from "./outcomes.ts";
+import { outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
 import { changeShareGroup, requireName } from "./share_settings.ts";
 
-/** The epoch that descriptions show: every member has every partition, so the group never rebalances. */
+/**
+ * The epoch that descriptions report. It is constant, because every member has every partition and
+ * the group never rebalances.
+ */
 const EPOCH = 1;
 
 export function shareAdministrationHandlers(host: GroupsHost): Handlers {
@@ -38,29 +43,33 @@ export function shareAdministrationHandlers(host: GroupsHost): Handlers {
   };
 }
 
-/** `ListGroups` and `DeleteGroups` for share groups as well. */
+/** Extends the handlers of `ListGroups` and `DeleteGroups` to cover share groups. */
 export function withShareGroups(host: GroupsHost, handlers: Handlers): Handlers {
   const { ListGroups: list, DeleteGroups: remove } = handlers;
   return {
     ...handlers,
     ListGroups: async (request, context) => {
-      const others = await list!(request, context);
-      if (others === null) return null;
+      const consumerGroupResponse = await list!(request, context);
+      if (consumerGroupResponse === null) return null;
       return {
-        ...others,
-        groups: [...others.groups, ...await shareGroups(host, request, context)],
+        ...consumerGroupResponse,
+        groups: [...consumerGroupResponse.groups, ...await shareGroups(host, request, context)],
       };
     },
     DeleteGroups: async ({ groupsNames }, context) => {
-      const codes = await Promise.all(groupsNames.map((name) => deleteGroup(host, name, context)));
-      const isOther = (_: string, at: number) => codes[at] === null;
-      const others = await remove!({ groupsNames: groupsNames.filter(isOther) }, context);
-      if (others === null) return null;
-      const own = groupsNames.flatMap((groupId, at) => {
-        const errorCode = codes[at];
+      const errorCodes = await Promise.all(
+        groupsNames.map((name) => deleteGroup(host, name, context)),
+      );
+      const isNotShareGroup = (_: string, index: number) => errorCodes[index] === null;
+      const consumerGroupResponse = await remove!({
+        groupsNames: groupsNames.filter(isNotShareGroup),
+      }, context);
+      if (consumerGroupResponse === null) return null;
+      const shareResults = groupsNames.flatMap((groupId, index) => {
+        const errorCode = errorCodes[index];
         return errorCode === null ? [] : [{ groupId, errorCode }];
       });
-      return { results: [...others.results, ...own] };
+      return { results: [...consumerGroupResponse.results, ...shareResults] };
     },
   };
 }
@@ -70,17 +79,17 @@ async function shareGroups(
   { statesFilter, typesFilter }: KafkaRequest<"ListGroups">,
   { peer }: RequestContext,
 ): Promise<KafkaResponse<"ListGroups">["groups"]> {
-  if (!passes(typesFilter, "share")) return [];
+  if (!matchesFilter(typesFilter, "share")) return [];
   const { self, alive } = await host.nodes();
-  return (await workGroups(homesFor(host, peer)))
-    .filter(({ group }) => listedBy(group, alive)?.nodeId === self.nodeId)
+  return (await workGroups(coordinatorAccessFor(host, peer)))
+    .filter(({ group }) => listingBroker(group, alive)?.nodeId === self.nodeId)
     .map(({ group, workers }) => ({
-      groupId: shownGroupName(group),
+      groupId: displayGroupName(group),
       protocolType: "share",
       groupState: stateOf(workers),
       groupType: "share",
     }))
-    .filter(({ groupState }) => passes(statesFilter, groupState));
+    .filter(({ groupState }) => matchesFilter(statesFilter, groupState));
 }
 
 function stateOf(workers: number): string {
@@ -93,7 +102,10 @@ async function describe(
   context: RequestContext,
 ): Promise<KafkaResponse<"ShareGroupDescribe">["groups"][number]> {
   const common = { groupId, groupEpoch: EPOCH, assignmentEpoch: EPOCH, assignorName: "simple" };
-  const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
+  const [outcome, group] = await outcomeAndResultOf(
+    () => requireShareGroup(host, groupId, context),
+    null,
+  );
   if (group === null) return { ...common, ...outcome, groupState: "", members: [] };
   const topicPartitions = await withIds(host, partitionsOf(group));
   const members = group.workers.map(({ worker, client, host }) => ({
@@ -112,17 +124,22 @@ async function offsetsOf(
   { groupId, topics }: KafkaRequest<"DescribeShareGroupOffsets">["groups"][number],
   context: RequestContext,
 ): Promise<KafkaResponse<"DescribeShareGroupOffsets">["groups"][number]> {
-  const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
+  const [outcome, group] = await outcomeAndResultOf(
+    () => requireShareGroup(host, groupId, context),
+    null,
+  );
   if (group === null) return { groupId, topics: [], ...outcome };
-  const wanted = await withIds(host, topics ?? partitionsOf(group));
-  const found = wanted.map((named) => ({
-    ...named,
-    partitions: named.partitions.map((partitionIndex) => {
-      const lane = group.lanes.find(({ topic, partition }) =>
-        topic === named.topicName && partition === partitionIndex
+  const requested = await withIds(host, topics ?? partitionsOf(group));
+  const found = requested.map((topicWithIds) => ({
+    ...topicWithIds,
+    partitions: topicWithIds.partitions.map((partitionIndex) => {
+      const sharePartition = group.lanes.find(({ topic, partition }) =>
+        topic === topicWithIds.topicName && partition === partitionIndex
       );
-      // -1: the group has not come there yet.
-      const { first: startOffset, open: lag } = lane ?? { first: -1, open: -1 };
+      // `first` is the offset before which all messages are finished. `open` is the number of
+      // unfinished messages. Both are reported as -1 if the group has not consumed from the
+      // partition yet.
+      const { first: startOffset, open: lag } = sharePartition ?? { first: -1, open: -1 };
       return {
         partitionIndex,
         startOffset,
@@ -135,11 +152,15 @@ async function offsetsOf(
   return { groupId, topics: found, ...outcome };
 }
 
-/** In the order of the lanes, which are sorted. */
-function partitionsOf({ lanes }: DescribedWork): { topicName: string; partitions: number[] }[] {
-  return [...Map.groupBy(lanes, ({ topic }) => topic)].map(([topicName, ofTopic]) => ({
+/**
+ * Returns the group's partitions by topic, in the sorted order in which the coordinator lists them.
+ */
+function partitionsOf(
+  { lanes: sharePartitions }: DescribedWork,
+): { topicName: string; partitions: number[] }[] {
+  return [...Map.groupBy(sharePartitions, ({ topic }) => topic)].map(([topicName, entries]) => ({
     topicName,
-    partitions: ofTopic.map(({ partition }) => partition),
+    partitions: entries.map(({ partition }) => partition),
   }));
 }
 
@@ -153,19 +174,26 @@ async function withIds<Topic extends { readonly topicName: string }>(
 
 function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const named = await withIds(host, topics);
-    const wanted = topics.flatMap(({ topicName: topic, partitions }) =>
-      partitions.map((one) => ({ topic, partition: one.partitionIndex, offset: one.startOffset }))
+    const topicWithIds = await withIds(host, topics);
+    const requested = topics.flatMap(({ topicName: topic, partitions }) =>
+      partitions.map((entry) => ({
+        topic,
+        partition: entry.partitionIndex,
+        offset: entry.startOffset,
+      }))
     );
     const outcome = await outcomeOf(async () => {
-      if (!mayConsume(context, topics.map(({ topicName }) => topicName))) throw noRight(groupId);
-      // A group may be given its offsets before its first member comes.
-      if (named.some(({ topicId }) => topicId !== NO_UUID)) {
+      if (!mayConsume(context, topics.map(({ topicName }) => topicName))) {
+        throw permissionError(groupId);
+      }
+      // Create the group if necessary, because its offsets may be set before the first member
+      // joins.
+      if (topicWithIds.some(({ topicId }) => topicId !== NO_UUID)) {
         await changeShareGroup(host, groupId, []);
       }
-      await reset(host, groupId, wanted, context);
+      await reset(host, groupId, requested, context);
     });
-    const responses = named.map(({ partitions, ...topic }) => ({
+    const responses = topicWithIds.map(({ partitions, ...topic }) => ({
       ...topic,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...outcome })),
     }));
@@ -175,50 +203,60 @@ function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
 
 function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const named = await withIds(host, topics);
+    const topicWithIds = await withIds(host, topics);
     const outcome = await outcomeOf(async () => {
-      const { lanes } = await present(host, groupId, context);
+      const { lanes: sharePartitions } = await requireShareGroup(host, groupId, context);
       const names = new Set(topics.map(({ topicName }) => topicName));
-      const known = lanes.filter(({ topic }) => names.has(topic))
+      const existing = sharePartitions.filter(({ topic }) => names.has(topic))
         .map(({ topic, partition }) => ({ topic, partition, offset: null }));
-      await reset(host, groupId, known, context);
+      await reset(host, groupId, existing, context);
     });
-    return { ...outcome, responses: named.map((topic) => ({ ...topic, ...outcome })) };
+    return { ...outcome, responses: topicWithIds.map((topic) => ({ ...topic, ...outcome })) };
   };
 }
 
-/** `offset`: null where the group is to forget the partition. */
+/**
+ * Sets the start offsets of a group that has no members. A null `offset` removes the group's state
+ * for that partition.
+ */
 async function reset(
   host: GroupsHost,
   groupId: string,
-  wanted: readonly Omit<RequestOf<typeof resetWorkMethod>["places"][number], "groupId">[],
+  requested: readonly Omit<
+    RequestOf<typeof resetWorkMethod>["partitionRefs"][number],
+    "raftGroupId"
+  >[],
   context: RequestContext,
 ): Promise<void> {
-  const { workers } = await present(host, groupId, context);
+  const { workers } = await requireShareGroup(host, groupId, context);
   if (workers.length > 0) {
     const message = `Cannot reset share group ${groupId}: stop its members first`;
     throw new KafkaRefusal(kafkaError.nonEmptyGroup, message);
   }
-  const places = await Promise.all(wanted.map(async (place) => {
-    const { partitions } = await host.queue.topic(place.topic);
-    const known = partitions.find(({ partition }) => partition === place.partition);
-    if (known !== undefined) return { ...place, groupId: known.groupId };
-    const message = `Cannot reset group ${groupId}: ${place.topic} has no such partition`;
+  const partitionRefs = await Promise.all(requested.map(async (target) => {
+    const { partitions } = await host.queue.topic(target.topic);
+    const existing = partitions.find(({ partition }) => partition === target.partition);
+    if (existing !== undefined) return { ...target, raftGroupId: existing.raftGroupId };
+    const message = `Cannot reset group ${groupId}: ${target.topic} has no such partition`;
     throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
   }));
-  await resetWork(homesFor(host, context.peer), storedGroupName(groupId)!, places);
+  await resetWork(
+    coordinatorAccessFor(host, context.peer),
+    storedGroupName(groupId)!,
+    partitionRefs,
+  );
 }
 
-/** The code of a deletion; null: it is no share group. */
+/** Deletes a share group and returns an error code, or null if no share group has that name. */
 async function deleteGroup(
   host: GroupsHost,
   groupId: string,
   context: RequestContext,
 ): Promise<number | null> {
   try {
-    const { workers } = await present(host, groupId, context);
+    const { workers } = await requireShareGroup(host, groupId, context);
     if (workers.length > 0) return kafkaError.nonEmptyGroup;
-    await deleteWork(homesFor(host, context.peer), storedGroupName(groupId)!);
+    await deleteWork(coordinatorAccessFor(host, context.peer), storedGroupName(groupId)!);
     return kafkaError.none;
   } catch (thrown) {
     const code = kafkaErrorOf(thrown);
@@ -226,23 +264,28 @@ async function deleteGroup(
   }
 }
 
-/** The group, where the client may consume all that it works on. */
-async function present(
+/**
+ * Returns the description of a share group. Throws if it does not exist, or if the client may not
+ * consume all topics of the group.
+ */
+async function requireShareGroup(
   host: GroupsHost,
   groupId: string,
   context: RequestContext,
 ): Promise<DescribedWork> {
-  const found = await describeWork(homesFor(host, context.peer), requireName(groupId));
+  const found = await describeWork(coordinatorAccessFor(host, context.peer), requireName(groupId));
   if (found === null) {
-    const message = `Cannot find share group ${groupId}: there is none of that name`;
+    const message = `Cannot find share group ${groupId}: it does not exist`;
     throw new KafkaRefusal(kafkaError.groupIdNotFound, message);
   }
-  // A coordinator of an earlier release has not checked this.
-  if (!mayConsume(context, found.lanes.map(({ topic }) => topic))) throw noRight(groupId);
+  // A coordinator of an earlier release does not check the permissions.
+  if (!mayConsume(context, found.lanes.map(({ topic }) => topic))) throw permissionError(groupId);
   return found;
 }
 
-function noRight(groupId: string): KafkaRefusal {
-  const message = `Cannot use share group ${groupId}: you may not consume all its topics`;
+function permissionError(groupId: string): KafkaRefusal {
+  const message =
+    `Cannot use share group ${groupId}: the user does not have permission to consume all its ` +
+    "topics";
   return new KafkaRefusal(kafkaError.topicAuthorizationFailed, message);
 }

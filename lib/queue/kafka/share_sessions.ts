@@ -1,22 +1,27 @@
 /**
- * What the member of a share group has on one broker (KIP-932): the partitions that it fetches, and the
- * messages that it was given and has not acknowledged. It ends with the connection.
+ * This module tracks share sessions (KIP-932). A session is the state of one share group member on
+ * one broker. A session contains the partitions that the member fetches, and the messages that the
+ * member has acquired but not yet acknowledged. A session ends when its connection closes.
  */
 
-import type { Delivery, Outcome, WorkAnswer, WorkResult } from "../protocol/work.ts";
+import type { Delivery, Outcome, WorkResponse, WorkResult } from "../protocol/work.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
 
-/** Session epochs that open and close one. */
-const OPEN = 0;
-export const CLOSE = -1;
-/** A client has one for each of its consumers. */
-const MOST_SESSIONS = 64;
-const NEW_WORKER = { turn: 0, isUnsure: false, leaseMs: null };
+/** The special session epochs that open and close a session. */
+const OPEN_EPOCH = 0;
+export const CLOSE_EPOCH = -1;
+/** The maximum number of sessions per connection. A client has one for each of its consumers. */
+const MAX_SESSIONS = 64;
+const NEW_WORKER = { sequence: 0, needsResync: false, leaseMs: null };
 
-/** The home renews the leases of a worker that lives; Kafka's members have a time for each message. */
-export interface Acquired {
+/**
+ * An acquired message and the time at which its lock expires. In Kafka, each message's lock expires
+ * separately. The coordinator instead renews all leases of a live worker together, so the broker
+ * must track the expiry of each lock.
+ */
+export interface AcquiredMessage {
   readonly delivery: Delivery;
   readonly untilMs: number;
 }
@@ -24,20 +29,26 @@ export interface Acquired {
 export interface ShareSession {
   readonly groupId: string;
   epoch: number;
-  /** Its name as a worker of the group. */
+  /** The worker name that represents this session in the work group. */
   readonly worker: string;
-  /** Number of its last request for messages. */
-  turn: number;
-  /** An answer with messages may have got lost. */
-  isUnsure: boolean;
-  /** What the home has not confirmed; it is said again. */
-  readonly unsent: WorkResult[];
-  /** How long it may keep a message; null before the home has answered. */
+  /** The sequence number of the session's last request for messages. */
+  sequence: number;
+  /**
+   * Whether the coordinator may have delivered messages that the session does not have, for example
+   * in a lost response.
+   */
+  needsResync: boolean;
+  /**
+   * The results (the outcomes of deliveries) that the coordinator has not confirmed. They are sent
+   * again with the next request.
+   */
+  readonly unconfirmed: WorkResult[];
+  /** How long the member may hold a message. It is null until the coordinator has responded. */
   leaseMs: number | null;
-  /** By topic id. */
+  /** The partitions that the member fetches, by topic id. */
   readonly partitions: Map<string, Set<number>>;
-  /** By topic id and partition, then by offset. */
-  readonly acquired: Map<string, Map<number, Acquired>>;
+  /** The acquired messages, by topic id and partition, and then by offset. */
+  readonly acquired: Map<string, Map<number, AcquiredMessage>>;
 }
 
 type SessionRequest = Pick<
@@ -45,45 +56,52 @@ type SessionRequest = Pick<
   "groupId" | "memberId" | "shareSessionEpoch"
 >;
 
-export function partKey(topicId: string, partition: number): string {
+export function partitionKey(topicId: string, partition: number): string {
   return `${topicId}/${partition}`;
 }
 
-/** Kafka hands a message out again without a pause. */
-export function resultOf(delivery: Delivery, outcome: Outcome): WorkResult {
-  return { ...delivery, outcome, pauseMs: 0 };
+/**
+ * Returns the result to report for a delivery. It has no retry delay, because Kafka redelivers
+ * immediately.
+ */
+export function workResultOf(delivery: Delivery, outcome: Outcome): WorkResult {
+  return { ...delivery, outcome, delayMs: 0 };
 }
 
-/** Takes the messages out of a session whose time ends at `nowMs` or before. */
-export function takeLapsed(
+/**
+ * Removes from a session every message whose lock expires at or before `nowMs`. Returns the results
+ * to report to the coordinator for those messages.
+ */
+export function takeExpired(
   { acquired }: ShareSession,
   nowMs: number,
   outcome: Outcome,
 ): WorkResult[] {
-  const lapsed: WorkResult[] = [];
+  const expired: WorkResult[] = [];
   for (const messages of acquired.values()) {
     for (const [offset, { delivery, untilMs }] of messages) {
       if (untilMs > nowMs) continue;
       messages.delete(offset);
-      lapsed.push(resultOf(delivery, outcome));
+      expired.push(workResultOf(delivery, outcome));
     }
   }
-  return lapsed;
+  return expired;
 }
 
 /**
- * Gives renewed locks the duration in the coordinator's response, which the member is told too. Drops
- * the locks that the coordinator refused to renew, and returns the keys of their partitions.
+ * Extends the renewed locks by the lease duration in the coordinator's response. The member
+ * receives the same duration. Drops the locks that the coordinator refused to renew, and returns
+ * the keys of their partitions.
  */
 export function applyRenewals(
   { acquired }: ShareSession,
   renewed: readonly Delivery[],
-  { leaseMs, lost }: WorkAnswer,
+  { leaseMs, lost }: WorkResponse,
   nowMs: number,
 ): Set<string> {
   const refused = new Set<string>();
   if (renewed.length === 0) return refused;
-  const idOf = ({ lane, offset }: Delivery) => `${lane}/${offset}`;
+  const idOf = ({ sharePartition, offset }: Delivery) => `${sharePartition}/${offset}`;
   const [renewedIds, lostIds] = [renewed, lost].map((list) => new Set(list.map(idOf)));
   for (const [key, messages] of acquired) {
     for (const [offset, { delivery }] of messages) {
@@ -99,41 +117,49 @@ export function applyRenewals(
 }
 
 export class ShareSessions {
-  private readonly open = new WeakMap<KafkaPeer, Map<string, ShareSession>>();
+  private readonly sessionsByPeer = new WeakMap<KafkaPeer, Map<string, ShareSession>>();
 
-  /** `onLost`: the connection of a session has ended that was not closed. */
+  /** `onDisconnect` is called for each session that is still open when its connection closes. */
   constructor(
     private readonly newWorker: () => string,
-    private readonly onLost: (session: ShareSession, peer: KafkaPeer) => void,
+    private readonly onDisconnect: (session: ShareSession, peer: KafkaPeer) => void,
   ) {}
 
-  private of(peer: KafkaPeer): Map<string, ShareSession> {
-    const known = this.open.get(peer);
-    if (known !== undefined) return known;
+  private sessionsOf(peer: KafkaPeer): Map<string, ShareSession> {
+    const existing = this.sessionsByPeer.get(peer);
+    if (existing !== undefined) return existing;
     const sessions = new Map<string, ShareSession>();
-    this.open.set(peer, sessions);
-    peer.signal.addEventListener("abort", () => sessions.forEach((one) => this.onLost(one, peer)));
+    this.sessionsByPeer.set(peer, sessions);
+    peer.signal.addEventListener(
+      "abort",
+      () => sessions.forEach((session) => this.onDisconnect(session, peer)),
+    );
     return sessions;
   }
 
-  /** The session that a request belongs to, or the code of its refusal. */
-  take(peer: KafkaPeer, request: SessionRequest): ShareSession | number {
+  /** Returns the session that a request belongs to, or an error code. */
+  sessionFor(peer: KafkaPeer, request: SessionRequest): ShareSession | number {
     const { groupId, memberId, shareSessionEpoch } = request;
-    const sessions = this.of(peer);
+    const sessions = this.sessionsOf(peer);
     const name = JSON.stringify([memberId, groupId]);
     const session = sessions.get(name);
-    if (shareSessionEpoch === OPEN) {
+    if (shareSessionEpoch === OPEN_EPOCH) {
       const [oldest] = sessions.keys();
-      if (session === undefined && sessions.size >= MOST_SESSIONS) sessions.delete(oldest);
-      // A member that begins anew keeps the messages that it has.
-      const kept = session ??
-        { ...NEW_WORKER, worker: this.newWorker(), unsent: [], acquired: new Map() };
-      const opened = { ...kept, groupId: groupId ?? "", epoch: OPEN, partitions: new Map() };
+      if (session === undefined && sessions.size >= MAX_SESSIONS) sessions.delete(oldest);
+      // A member that reopens its session keeps the messages that it has acquired.
+      const retained = session ??
+        { ...NEW_WORKER, worker: this.newWorker(), unconfirmed: [], acquired: new Map() };
+      const opened = {
+        ...retained,
+        groupId: groupId ?? "",
+        epoch: OPEN_EPOCH,
+        partitions: new Map(),
+      };
       sessions.set(name, opened);
       return opened;
     }
     if (session === undefined) return kafkaError.shareSessionNotFound;
-    if (shareSessionEpoch === CLOSE) sessions.delete(name);
+    if (shareSessionEpoch === CLOSE_EPOCH) sessions.delete(name);
     else if (shareSessionEpoch !== session.epoch + 1) return kafkaError.invalidShareSessionEpoch;
     else session.epoch = shareSessionEpoch;
     return session;

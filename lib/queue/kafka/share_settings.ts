@@ -1,88 +1,103 @@
-/** Settings of share groups, as tools and consumers change them for Kafka. */
+/**
+ * This module maps Kafka's share group settings to the settings of work groups, which are trilog's
+ * equivalent of share groups. The work group setting `begins` is the offset at which the group
+ * starts in a new topic.
+ */
 
-import { askHome, homeOf } from "../client/homes.ts";
+import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
 import { settingsOfWork } from "../client/work_groups.ts";
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
+  type SettingsUpdate,
   UNCHANGED_SETTINGS,
-  type WantedSettings,
   workMethod,
   type WorkSettings,
 } from "../protocol/work.ts";
 import type { DescribedSetting, Setting } from "./configs.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { homesOf, REQUEST_MS } from "./groups/host.ts";
+import { coordinatorAccess, REQUEST_TIMEOUT_MS } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import { SettingType } from "./topic_settings.ts";
 
-interface Reach {
+interface CoordinatorAccess {
   readonly queue: Pick<KafkaHost["queue"], "partitionRequest">;
 }
 
 interface ShareSetting {
   readonly type: number;
-  /** Kafka's. */
-  readonly byDefault: string;
+  /** Kafka's default value. */
+  readonly defaultValue: string;
   readonly documentation: string;
-  readonly values: RegExp;
-  wanted(value: string): Partial<WantedSettings>;
-  shown(settings: WorkSettings): string | null;
+  readonly validValuePattern: RegExp;
+  toWorkSettings(value: string): Partial<SettingsUpdate>;
+  fromWorkSettings(settings: WorkSettings): string | null;
 }
 
-const DELIVERIES = 5;
-/** Of a worker's request that asks for no messages. */
-export const NO_JOBS = { turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 } as const;
+const DEFAULT_DELIVERY_LIMIT = 5;
+/** The fields of a work request that acquires no messages. */
+export const NO_JOBS = { sequence: 0, maxJobs: 0, maxBytes: 0, maxWaitMs: 0 } as const;
 
 const shareSettings: Readonly<Record<string, ShareSetting>> = {
   "share.auto.offset.reset": {
     type: SettingType.text,
-    byDefault: "latest",
-    documentation: "Where the group begins in a topic that is new to it: earliest or latest.",
-    values: /^(earliest|latest)$/,
-    wanted: (value) => ({ begins: value === "earliest" ? value : "latest" }),
-    shown: ({ begins }) => begins,
+    defaultValue: "latest",
+    documentation:
+      "Where the group starts in a topic that it has not consumed before: earliest or latest.",
+    validValuePattern: /^(earliest|latest)$/,
+    toWorkSettings: (value) => ({ begins: value === "earliest" ? value : "latest" }),
+    fromWorkSettings: ({ begins }) => begins,
   },
   "share.delivery.count.limit": {
     type: SettingType.int,
-    byDefault: String(DELIVERIES),
-    documentation: "A message is handed out so often at most, 1 to 999 times; then it is dead.",
-    values: /^[1-9]\d{0,2}$/,
-    wanted: (value) => ({ retries: Number(value) - 1 }),
-    shown: ({ retries }) => String(retries + 1),
+    defaultValue: String(DEFAULT_DELIVERY_LIMIT),
+    documentation:
+      "The maximum number of deliveries of a message, from 1 to 999. After that, the " +
+      "message is dead-lettered.",
+    validValuePattern: /^[1-9]\d{0,2}$/,
+    toWorkSettings: (value) => ({ retries: Number(value) - 1 }),
+    fromWorkSettings: ({ retries }) => String(retries + 1),
   },
   "share.isolation.level": {
     type: SettingType.text,
-    byDefault: "read_committed",
-    documentation: "Messages of open or aborted transactions are never handed out.",
-    values: /^read_(un)?committed$/,
-    wanted: () => ({}),
-    shown: () => null,
+    defaultValue: "read_committed",
+    documentation: "Messages of open or aborted transactions are never delivered.",
+    validValuePattern: /^read_(un)?committed$/,
+    toWorkSettings: () => ({}),
+    fromWorkSettings: () => null,
   },
   "share.record.lock.duration.ms": {
     type: SettingType.int,
-    byDefault: "30000",
-    documentation: "How long a member may keep a message, 1000 to 9999999 milliseconds.",
-    values: /^[1-9]\d{3,6}$/,
-    wanted: (value) => ({ leaseMs: Number(value) }),
-    shown: ({ leaseMs }) => String(leaseMs),
+    defaultValue: "30000",
+    documentation: "How long a member may hold a message, from 1000 to 9999999 milliseconds.",
+    validValuePattern: /^[1-9]\d{3,6}$/,
+    toWorkSettings: (value) => ({ leaseMs: Number(value) }),
+    fromWorkSettings: ({ leaseMs }) => String(leaseMs),
   },
 };
 
-/** A group that Kafka's clients make has Kafka's defaults; one that is there keeps what it has. */
-export async function firstSettings({ queue }: Reach, group: string): Promise<WantedSettings> {
+/**
+ * Returns the settings to send with the first request. A new group gets Kafka's defaults, and an
+ * existing group keeps its settings.
+ */
+export async function initialSettings(
+  { queue }: CoordinatorAccess,
+  group: string,
+): Promise<SettingsUpdate> {
   const isNew = await settingsOfWork(queue, group) === null;
-  return { ...UNCHANGED_SETTINGS, retries: isNew ? DELIVERIES - 1 : null };
+  return { ...UNCHANGED_SETTINGS, retries: isNew ? DEFAULT_DELIVERY_LIMIT - 1 : null };
 }
 
 export async function describeShareGroup(
-  { queue }: Reach,
+  { queue }: CoordinatorAccess,
   name: string,
 ): Promise<DescribedSetting[]> {
   const settings = await settingsOfWork(queue, requireName(name));
-  return Object.entries(shareSettings).map(([name, { type, byDefault, documentation, shown }]) => {
-    const value = (settings && shown(settings)) ?? byDefault;
-    return { name, type, value, byDefault, isDefault: value === byDefault, documentation };
-  });
+  return Object.entries(shareSettings).map(
+    ([name, { type, defaultValue, documentation, fromWorkSettings }]) => {
+      const value = (settings && fromWorkSettings(settings)) ?? defaultValue;
+      return { name, type, value, defaultValue, isDefault: value === defaultValue, documentation };
+    },
+  );
 }
 
 export async function changeShareGroup(
@@ -91,26 +106,47 @@ export async function changeShareGroup(
   changes: readonly Setting[],
 ): Promise<void> {
   const group = requireName(name);
-  const wanted = changes.map(settingOf);
-  const settings = Object.assign({ ...await firstSettings(host, group) }, ...wanted);
-  const worker = { group, worker: host.newRequestId(), client: "kafka", topics: [], places: null };
+  const parsed = changes.map(parseSetting);
+  const settings = Object.assign({ ...await initialSettings(host, group) }, ...parsed);
+  const worker = {
+    group,
+    worker: host.newRequestId(),
+    client: "kafka",
+    topics: [],
+    partitionRefs: null,
+  };
+  // The settings are sent in the request of a temporary worker. That worker holds no deliveries
+  // (`held`) and requests none, so it leaves the group immediately.
   const request = { ...worker, ...NO_JOBS, fromEnd: true, settings, results: [], held: [] };
-  await askHome(homesOf(host), homeOf(group), workMethod, request, { deadlineMs: REQUEST_MS });
+  await callCoordinatorPartition(
+    coordinatorAccess(host),
+    coordinatorPartitionOf(group),
+    workMethod,
+    request,
+    {
+      deadlineMs: REQUEST_TIMEOUT_MS,
+    },
+  );
 }
 
 export function requireName(name: string): string {
   const group = storedGroupName(name);
   if (group !== null) return group;
-  throw new KafkaRefusal(kafkaError.invalidGroupId, "Cannot use a group without a name");
+  throw new KafkaRefusal(
+    kafkaError.invalidGroupId,
+    "Cannot use the group: the group name is empty or invalid",
+  );
 }
 
-function settingOf({ name, value }: Setting): Partial<WantedSettings> {
-  const refused = (state: string) =>
-    new KafkaRefusal(kafkaError.invalidConfig, `Cannot set ${name.slice(0, 100)}: ${state}`);
+function parseSetting({ name, value }: Setting): Partial<SettingsUpdate> {
+  const invalidConfigError = (reason: string) =>
+    new KafkaRefusal(kafkaError.invalidConfig, `Cannot set ${name.slice(0, 100)}: ${reason}`);
   if (!Object.hasOwn(shareSettings, name)) {
-    throw refused(`groups have ${Object.keys(shareSettings).join(", ")}`);
+    throw invalidConfigError(
+      `the supported group settings are ${Object.keys(shareSettings).join(", ")}`,
+    );
   }
-  const { byDefault, values, documentation, wanted } = shareSettings[name];
-  if (values.test(value ?? byDefault)) return wanted(value ?? byDefault);
-  throw refused(`that value cannot be had. ${documentation}`);
+  const { defaultValue, validValuePattern, documentation, toWorkSettings } = shareSettings[name];
+  if (validValuePattern.test(value ?? defaultValue)) return toWorkSettings(value ?? defaultValue);
+  throw invalidConfigError(`the value is not supported. ${documentation}`);
 }

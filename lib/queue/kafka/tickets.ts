@@ -1,64 +1,90 @@
 /**
- * PURE. The tickets that a Kafka connection holds for its transactional producers. A ticket names the
- * state in which a coordinator or a partition saw a producer. A request that presents it was sent
- * after that state was reached, so it cannot be a delayed request of an earlier transaction.
- * `../groups/DESIGN.md` has the rules.
+ * PURE. This module stores the tickets of a Kafka connection's transactional producers. A
+ * coordinator or a partition issues a ticket, which identifies the producer's state at that issuer
+ * at that moment. A request that presents the ticket was sent after that state was reached, so it
+ * cannot be a delayed request from an earlier transaction. Tickets are stored by subject, which is
+ * a string that identifies the issuer and the producer. `../coordinator/DESIGN.md` describes the
+ * rules.
  */
 
 import { RecentMap } from "../../base/lru.ts";
 import { NO_TICKET } from "../protocol/transactional_ids.ts";
 
-/** A connection needs one subject for each partition in which a producer has aborted. */
+/**
+ * The maximum number of subjects per connection. A connection needs one subject for each partition
+ * in which a producer has aborted a transaction.
+ */
 const MAX_SUBJECTS = 16_384;
-/** This exceeds the five requests that an idempotent producer may have in flight. */
+/**
+ * The number of tickets that are kept per subject. It exceeds the five requests that an idempotent
+ * producer may have in flight.
+ */
 const MAX_GRANTS = 16;
 
 interface Grant {
   readonly ticket: string;
   /** The number of the request whose response granted the ticket. */
   readonly requestNumber: number;
-  /** After a rejection, only a retry of this operation may present the ticket. */
+  /**
+   * The rejected operation for which the ticket was granted. Only a retry of that operation may
+   * present the ticket. If this field is null, any request may present the ticket.
+   */
   retryOf: string | null;
 }
 
-/** The tickets of a connection, as one request may use them. */
+/** The interface through which one request reads and stores the tickets of its connection. */
 export interface RequestTickets {
   /** Whether the client has sent ApiVersions in version 3 or later (KIP-511). */
   readonly hasClientName: boolean;
-  /** The newest ticket for `subject` that the client may have learned before it sent the request. */
+  /**
+   * Returns the newest ticket for `subject` that the client could have received before it sent this
+   * request. A ticket counts as received once the response to the request that obtained it has been
+   * written.
+   */
   present(subject: string, operation: string): string;
-  /** `retryOf` names the operation that was rejected, or is null after a success. */
+  /**
+   * Stores a new ticket. `retryOf` names the operation that was rejected, or is null after a
+   * success.
+   */
   grant(subject: string, ticket: string, retryOf: string | null): void;
 }
 
 export class ConnectionTickets {
   hasClientName = false;
   private readonly grants = new RecentMap<string, Grant[]>(MAX_SUBJECTS);
-  private requests = 0;
-  private responses = 0;
+  private requestCount = 0;
+  private responseCount = 0;
 
-  /** The connection calls this when it reads a request, not when the request's turn comes. */
+  /**
+   * Returns the tickets for the next request. The connection calls this as soon as it has read the
+   * request, even if the request must then wait before it is handled.
+   */
   forNextRequest(): RequestTickets {
-    const requestNumber = ++this.requests;
-    const { responses, hasClientName } = this;
+    const requestNumber = ++this.requestCount;
+    const { responseCount, hasClientName } = this;
     return {
       hasClientName,
-      present: (subject, operation) => this.present(subject, operation, responses),
+      present: (subject, operation) => this.present(subject, operation, responseCount),
       grant: (subject, ticket, retryOf) => this.grant(subject, { ticket, requestNumber, retryOf }),
     };
   }
 
-  /** The connection calls this once for each request, before it writes the response. */
+  /**
+   * Counts a response. The connection calls this once for each request, before it writes the
+   * response.
+   */
   countResponse(): void {
-    this.responses += 1;
+    this.responseCount += 1;
   }
 
-  private present(subject: string, operation: string, responses: number): string {
+  private present(subject: string, operation: string, responseCount: number): string {
     const grant = this.grants.get(subject)?.findLast(({ requestNumber, retryOf }) =>
-      requestNumber <= responses && (retryOf === null || retryOf === operation)
+      requestNumber <= responseCount && (retryOf === null || retryOf === operation)
     );
     if (grant === undefined) return NO_TICKET;
-    // The retry proves that the client still uses the connection, so later requests are current too.
+    // The retry proves that the client still uses this connection. Later requests on this
+    // connection therefore cannot be left over from an earlier transaction either, and may present
+    // the ticket too.
     grant.retryOf = null;
     return grant.ticket;
   }
@@ -66,7 +92,7 @@ export class ConnectionTickets {
   private grant(subject: string, grant: Grant): void {
     const earlier = this.grants.get(subject) ?? [];
     const last = earlier.at(-1);
-    const isKnown = last?.ticket === grant.ticket && last.retryOf === null;
-    this.grants.set(subject, isKnown ? earlier : [...earlier, grant].slice(-MAX_GRANTS));
+    const isDuplicate = last?.ticket === grant.ticket && last.retryOf === null;
+    this.grants.set(subject, isDuplicate ? earlier : [...earlier, grant].slice(-MAX_GRANTS));
   }
 }

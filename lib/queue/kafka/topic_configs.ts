@@ -1,84 +1,111 @@
 /**
- * What the managers keep of topics' settings. Changes read it anew. Batches are judged by what was known
- * last: that is asked for again, aside, while a topic is in use. Only its first batches wait for the answer.
+ * This module caches the topic settings that the managers store. Requests that describe or change
+ * settings always fetch the settings from the managers. Batches are validated against the cache,
+ * which is refreshed in the background while a topic is in use. Only the first batches for a topic
+ * wait for a refresh.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { within } from "../../base/retry.ts";
+import { withTimeout } from "../../base/retry.ts";
 import type { TopicMetadata } from "../protocol/metadata.ts";
 import { AUTO_CREATE, topicOptionsMethod } from "../protocol/topic_options.ts";
-import { givenSettings, NO_CONFIG, type TopicConfig, valueOf } from "./configs.ts";
+import { effectiveValue, explicitSettings, NO_CONFIG, type TopicConfig } from "./configs.ts";
 import type { KafkaHost } from "./host.ts";
 
 type Options = ReadonlyMap<string, string>;
 
-const ASK_MS = 3_000;
-/** What is older than this is asked for again when it is used. */
-const FRESH_MS = 2_000;
-/** Batches wait so long for settings at most: producing needs no manager. */
-const PATIENCE_MS = 250;
+const MANAGER_TIMEOUT_MS = 3_000;
+/** The cache is refreshed when it is used and is older than this. */
+const MAX_AGE_MS = 2_000;
+/**
+ * The longest time for which batches wait for settings. The wait is bounded because producing must
+ * work without the managers.
+ */
+const MAX_WAIT_MS = 250;
 
 export class TopicConfigs {
-  private known: ReadonlyMap<string, Options> = new Map();
-  private deleted: ReadonlySet<string> = new Set();
-  private askedAtMs = -Infinity;
-  /** Topics that were written to since the last pause of all. */
-  private readonly used = new Set<string>();
-  /** What their first batches wait for; null: nothing. */
-  private learning: Promise<void> | null = null;
+  private optionsByTopic: ReadonlyMap<string, Options> = new Map();
+  private deletedTopics: ReadonlySet<string> = new Set();
+  private refreshedAtMs = -Infinity;
+  /**
+   * The topics that have been written to recently. The set is cleared when the cache has not been
+   * refreshed for twice `MAX_AGE_MS`.
+   */
+  private readonly activeTopics = new Set<string>();
+  /**
+   * The refresh that the first batches of newly active topics wait for, or null if no such refresh
+   * is in flight.
+   */
+  private pendingRefresh: Promise<void> | null = null;
 
   constructor(private readonly host: Pick<KafkaHost, "clock" | "managers">) {}
 
-  /** The settings of a topic as they are now. */
+  /** Fetches the current settings of a topic. */
   async read({ name, settings }: TopicMetadata): Promise<TopicConfig> {
-    await this.ask();
-    return { settings, options: this.known.get(name) ?? NO_CONFIG.options };
+    await this.refresh();
+    return { settings, options: this.optionsByTopic.get(name) ?? NO_CONFIG.options };
   }
 
-  /** Of topics that are missing, those that may be made because a client asks for them. */
+  /** Returns the topics in `missing` that may be created automatically. */
   async creatable(missing: readonly string[]): Promise<string[]> {
     if (missing.length === 0) return [];
-    // Where no manager answers, none is made either, and the client learns why.
-    await this.ask().catch(() => {});
-    const mayReturn = (topic: string) => this.known.get(topic)?.get(AUTO_CREATE) !== "false";
-    return missing.filter((topic) => !this.deleted.has(topic) && mayReturn(topic));
+    // If no manager responds, the creation fails too and reports the reason to the client.
+    await this.refresh().catch(() => {});
+    const allowsAutoCreate = (topic: string) =>
+      this.optionsByTopic.get(topic)?.get(AUTO_CREATE) !== "false";
+    return missing.filter((topic) => !this.deletedTopics.has(topic) && allowsAutoCreate(topic));
   }
 
-  /** What batches for these topics have to wait for, until their settings are known; null: nothing. */
-  learn(topics: readonly string[]): Promise<void> | null {
+  /**
+   * Starts a refresh if any of these topics is newly in use. Returns the promise that batches for
+   * these topics must wait for, or null if they need not wait.
+   */
+  ensureLoaded(topics: readonly string[]): Promise<void> | null {
     const { clock } = this.host;
-    if (clock.monotonicMs() - this.askedAtMs > 2 * FRESH_MS) this.used.clear();
-    if (topics.every((topic) => this.used.has(topic))) return this.learning;
-    for (const topic of topics) this.used.add(topic);
-    const late = () => new TrilogError("unavailable", "Cannot read settings: no manager answers");
-    const learning: Promise<void> = within(clock, PATIENCE_MS, this.ask(), late).catch(() => {})
+    if (clock.monotonicMs() - this.refreshedAtMs > 2 * MAX_AGE_MS) this.activeTopics.clear();
+    if (topics.every((topic) => this.activeTopics.has(topic))) return this.pendingRefresh;
+    for (const topic of topics) this.activeTopics.add(topic);
+    const timeoutError = () =>
+      new TrilogError("unavailable", "Cannot read the topic settings: no manager responds");
+    const pendingRefresh: Promise<void> = withTimeout(
+      clock,
+      MAX_WAIT_MS,
+      this.refresh(),
+      timeoutError,
+    ).catch(() => {})
       .then(() => {
-        if (this.learning === learning) this.learning = null;
+        if (this.pendingRefresh === pendingRefresh) this.pendingRefresh = null;
       });
-    return this.learning = learning;
+    return this.pendingRefresh = pendingRefresh;
   }
 
-  /** A setting as it was known last; null where the topic does not set it. */
-  lastKnown(topic: string, name: string): string | null {
-    if (this.host.clock.monotonicMs() - this.askedAtMs > FRESH_MS) void this.ask().catch(() => {});
-    const options = this.known.get(topic);
+  /** Returns the cached value of a setting, or null if the topic does not set it. */
+  cachedValue(topic: string, name: string): string | null {
+    if (this.host.clock.monotonicMs() - this.refreshedAtMs > MAX_AGE_MS) {
+      void this.refresh().catch(() => {});
+    }
+    const options = this.optionsByTopic.get(topic);
     if (options === undefined) return null;
     const config = { ...NO_CONFIG, options };
-    return givenSettings(config).has(name) ? valueOf(config, name) : null;
+    return explicitSettings(config).has(name) ? effectiveValue(config, name) : null;
   }
 
-  private async ask(): Promise<void> {
-    this.askedAtMs = this.host.clock.monotonicMs();
+  private async refresh(): Promise<void> {
+    this.refreshedAtMs = this.host.clock.monotonicMs();
     try {
       const request = { consistency: "linearizable" } as const;
-      const answer = await this.host.managers.request(topicOptionsMethod, request, ASK_MS);
-      this.known = new Map(answer.topics.map(({ topic, options }) => [
+      const response = await this.host.managers.request(
+        topicOptionsMethod,
+        request,
+        MANAGER_TIMEOUT_MS,
+      );
+      this.optionsByTopic = new Map(response.topics.map(({ topic, options }) => [
         topic,
         new Map(options.map(({ name, value }) => [name, value])),
       ]));
-      this.deleted = new Set(answer.deleted.map(({ topic }) => topic));
+      this.deletedTopics = new Set(response.deleted.map(({ topic }) => topic));
     } catch (thrown) {
-      // Managers of earlier releases have none.
+      // Managers of earlier releases do not store these settings.
       if (toTrilogError(thrown).code !== "unsupported_version") throw thrown;
     }
   }

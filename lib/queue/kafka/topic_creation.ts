@@ -1,4 +1,6 @@
-/** Makes topics for Kafka clients: the managers carry it out, whichever broker is asked. */
+/**
+ * This module handles CreateTopics. Any broker accepts the request and forwards it to the managers.
+ */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
@@ -11,89 +13,101 @@ import {
   NO_CONFIG,
   type TopicConfig,
 } from "./configs.ts";
-import { type Handler, type KafkaPeer, requireRight } from "./dispatcher.ts";
+import { type Handler, type KafkaPeer, requirePermission } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { CHANGE_MS, type Outcome, outcomesOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, type Outcome, outcomesOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
 
-/** Partitions of a topic for which a client names no number. */
+/** The number of partitions of a topic if the client does not specify it. */
 const DEFAULT_PARTITIONS = 4;
-/** Topics of a request that are made side by side: clients give a hundred of them 30 s. */
-const AT_ONCE = 8;
-/** Means "as the server has it by default". */
-const DEFAULT = -1;
-/** From this version on the answer describes new topics. */
-const DESCRIBED_FROM = 5;
+/**
+ * The number of topics that are created concurrently for one request. Clients time out after 30
+ * seconds, even if a request creates a hundred topics.
+ */
+const CREATE_CONCURRENCY = 8;
+/** The value with which a client selects the server's default. */
+const USE_DEFAULT = -1;
+/** The first version of CreateTopics whose response describes the new topics. */
+const DESCRIBE_MIN_VERSION = 5;
 
 type NewTopic = KafkaRequest<"CreateTopics">["topics"][number];
 
-/** The topic that a client gets when it asks for one that is missing. */
+/** Returns the specification of a topic that is created automatically. */
 export function defaultTopic(name: string): NewTopic {
-  const byDefault = { numPartitions: DEFAULT, replicationFactor: DEFAULT };
-  return { name, ...byDefault, assignments: [], configs: [] };
+  const defaults = { numPartitions: USE_DEFAULT, replicationFactor: USE_DEFAULT };
+  return { name, ...defaults, assignments: [], configs: [] };
 }
 
-/** As for every change here, the managers judge whether the client may. */
+/** Creates a topic. As with every change, the managers check the client's permission. */
 export async function createTopic(
   { newRequestId }: Pick<KafkaHost, "newRequestId">,
   { managers }: KafkaPeer,
   topic: NewTopic,
 ): Promise<void> {
   const requestId = newRequestId();
-  const { partitions, config } = checked(topic);
+  const { partitions, config } = validateTopic(topic);
   const request = { requestId, name: topic.name, partitions, settings: config.settings };
   const options = [...config.options].map(([name, value]) => ({ name, value }));
-  const both = () =>
-    managers.request(createConfiguredTopicMethod, { ...request, options }, CHANGE_MS);
-  const alone = () => managers.request(createTopicMethod, request, CHANGE_MS);
-  await withOptions(`create topic ${topic.name}`, options, both, alone);
+  const createWithOptions = () =>
+    managers.request(createConfiguredTopicMethod, { ...request, options }, CHANGE_TIMEOUT_MS);
+  const createWithoutOptions = () =>
+    managers.request(createTopicMethod, request, CHANGE_TIMEOUT_MS);
+  await withOptions(`create topic ${topic.name}`, options, createWithOptions, createWithoutOptions);
 }
 
 /**
- * Sends settings that managers of earlier releases do not keep. Where one of these is asked: `without`, if
- * only the exact text of a limit would be lost; else the settings are refused by name.
+ * Performs a change that includes options, which are the topic settings that the managers store as
+ * strings. Managers of earlier releases cannot store options. If such a manager refuses `change`
+ * and all options are retention limits, this calls `changeWithoutOptions` instead, because those
+ * limits are also stored as numbers. If there are other options, the function throws an error that
+ * names those options.
  */
 export async function withOptions(
-  act: string,
+  action: string,
   options: readonly { readonly name: string }[],
   change: () => Promise<unknown>,
-  without: () => Promise<unknown>,
+  changeWithoutOptions: () => Promise<unknown>,
 ): Promise<void> {
-  if (options.length === 0) return void await without();
+  if (options.length === 0) return void await changeWithoutOptions();
   try {
     await change();
   } catch (thrown) {
     if (toTrilogError(thrown).code !== "unsupported_version") throw thrown;
     const names = options.map(({ name }) => name).filter((name) => !name.startsWith("retention."));
-    if (names.length === 0) return void await without();
-    const state = `${names.join(", ")} can be set when all managers have this release`;
-    throw new KafkaRefusal(kafkaError.invalidConfig, `Cannot ${act}: ${state}`);
+    if (names.length === 0) return void await changeWithoutOptions();
+    const reason =
+      `${names.join(", ")} can be set only after all managers have been upgraded to this ` +
+      "release";
+    throw new KafkaRefusal(kafkaError.invalidConfig, `Cannot ${action}: ${reason}`);
   }
 }
 
-/** A new topic in the managers' terms; throws {@link KafkaRefusal} for what cannot be had here. */
-function checked(
+/**
+ * Validates a new topic and converts it to the form that the managers use. Throws
+ * {@link KafkaRefusal} if it is not supported.
+ */
+function validateTopic(
   { name, numPartitions, replicationFactor, assignments, configs }: NewTopic,
 ): { readonly partitions: number; readonly config: TopicConfig } {
-  const act = `create topic ${isValidName(name) ? name : ""}`.trimEnd();
-  refuseAssignments(act, assignments);
+  const action = `create topic ${isValidName(name) ? name : ""}`.trimEnd();
+  refuseAssignments(action, assignments);
   const { partitionReplicas } = limits;
-  // Whoever asks for fewer gets as many.
-  const isPossible = replicationFactor >= 1 && replicationFactor <= partitionReplicas;
-  if (replicationFactor !== DEFAULT && !isPossible) {
-    const state = `each partition has ${partitionReplicas} replicas, not ${replicationFactor}`;
-    throw new KafkaRefusal(kafkaError.invalidReplicationFactor, `Cannot ${act}: ${state}`);
+  // A lower replication factor is accepted, but the topic still gets the full number of replicas.
+  const isSupported = replicationFactor >= 1 && replicationFactor <= partitionReplicas;
+  if (replicationFactor !== USE_DEFAULT && !isSupported) {
+    const reason = `each partition has ${partitionReplicas} replicas, not ${replicationFactor}`;
+    throw new KafkaRefusal(kafkaError.invalidReplicationFactor, `Cannot ${action}: ${reason}`);
   }
-  const partitions = numPartitions === DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
-  requirePartitionCount(act, partitions, 1);
+  const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
+  requirePartitionCount(action, partitions, 1);
   return { partitions, config: changedConfig(NO_CONFIG, configs) };
 }
 
-/** A new topic as the answer to its creation describes it. */
-function described(topic: NewTopic) {
-  const { partitions, config } = checked(topic);
+/** Returns the description of a new topic for the CreateTopics response. */
+function describeNewTopic(topic: NewTopic) {
+  const { partitions, config } = validateTopic(topic);
   return {
     numPartitions: partitions,
     replicationFactor: limits.partitionReplicas,
@@ -104,59 +118,62 @@ function described(topic: NewTopic) {
   };
 }
 
-export function refuseAssignments(act: string, assignments: readonly unknown[] | null): void {
+export function refuseAssignments(action: string, assignments: readonly unknown[] | null): void {
   if (assignments === null || assignments.length === 0) return;
-  const state = "the cluster places replicas by itself";
-  throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${act}: ${state}`);
+  const reason = "manual replica assignment is not supported";
+  throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${action}: ${reason}`);
 }
 
-export function requirePartitionCount(act: string, count: number, least: number): void {
-  if (count >= least && count <= limits.topicPartitions) return;
-  const state = `${count} partitions are not from ${least} to ${limits.topicPartitions}`;
-  throw new KafkaRefusal(kafkaError.invalidPartitions, `Cannot ${act}: ${state}`);
+export function requirePartitionCount(action: string, count: number, min: number): void {
+  if (count >= min && count <= limits.topicPartitions) return;
+  const reason = `the number of partitions must be from ${min} to ${limits.topicPartitions}, not ` +
+    `${count}`;
+  throw new KafkaRefusal(kafkaError.invalidPartitions, `Cannot ${action}: ${reason}`);
 }
 
 export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler<"CreateTopics"> {
   return async ({ topics, validateOnly }, context) => {
-    const named = Map.groupBy(topics, ({ name }) => name);
+    const byName = Map.groupBy(topics, ({ name }) => name);
     const change = async (topic: NewTopic) => {
-      // The request does not say which of them is meant.
-      if (named.get(topic.name)!.length > 1) {
+      // A duplicate is refused, because it is unclear which specification applies.
+      if (byName.get(topic.name)!.length > 1) {
         throw new KafkaRefusal(kafkaError.invalidRequest, "Duplicate topic name.");
       }
-      if (validateOnly) requireRight(context, "admin", topic.name);
+      if (validateOnly) requirePermission(context, "admin", topic.name);
       try {
         if (!validateOnly) return await createTopic(host, context.peer, topic);
-        checked(topic);
+        validateTopic(topic);
       } catch (thrown) {
-        // Programs that make sure of a topic rely on being told that it is there.
-        const mayKnow = thrown instanceof KafkaRefusal && context.peer.allows("admin", topic.name);
-        if (mayKnow) await refuseExisting(view, topic.name);
+        // Programs that create a topic only if it is missing rely on TOPIC_ALREADY_EXISTS, so that
+        // error takes precedence.
+        const mayRevealExistence = thrown instanceof KafkaRefusal &&
+          context.peer.allows("admin", topic.name);
+        if (mayRevealExistence) await refuseExisting(view, topic.name);
         throw thrown;
       }
       await refuseExisting(view, topic.name);
     };
-    const distinct = [...named.values()].map(([topic]) => topic);
-    const outcomes = await outcomesOf(host.clock, distinct, change, AT_ONCE);
-    if (context.version < DESCRIBED_FROM) return { topics: outcomes };
-    const made = validateOnly ? [] : outcomes.filter(isDone).map(({ name }) => name);
-    const ids = await view.idsOf(made).catch(() => new Map<string, string>());
+    const distinct = [...byName.values()].map(([topic]) => topic);
+    const outcomes = await outcomesOf(host.clock, distinct, change, CREATE_CONCURRENCY);
+    if (context.version < DESCRIBE_MIN_VERSION) return { topics: outcomes };
+    const created = validateOnly ? [] : outcomes.filter(isSuccess).map(({ name }) => name);
+    const ids = await view.idsOf(created).catch(() => new Map<string, string>());
     return {
-      topics: outcomes.map((outcome, at) => ({
+      topics: outcomes.map((outcome, index) => ({
         ...outcome,
         topicId: ids.get(outcome.name) ?? NO_UUID,
-        ...(isDone(outcome) ? described(distinct[at]) : {}),
+        ...(isSuccess(outcome) ? describeNewTopic(distinct[index]) : {}),
       })),
     };
   };
 }
 
-function isDone({ errorCode }: Outcome): boolean {
+function isSuccess({ errorCode }: Outcome): boolean {
   return errorCode === kafkaError.none;
 }
 
 async function refuseExisting(view: ClusterView, name: string): Promise<void> {
-  const { topics: [known] } = await view.read([name]);
-  if (known === undefined || !isValidName(name)) return;
-  throw new TrilogError("topic_exists", `Cannot create topic ${name}: it exists`);
+  const { topics: [existing] } = await view.read([name]);
+  if (existing === undefined || !isValidName(name)) return;
+  throw new TrilogError("topic_exists", `Cannot create topic ${name}: it already exists`);
 }

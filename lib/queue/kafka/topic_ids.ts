@@ -1,66 +1,78 @@
 /**
- * PURE. Topics by their ids, as later versions of the apis name them. An id is made of the cluster's and
- * of the topic's number, which is never reused: so nobody has to store it, and every broker knows that of
- * each partition that it has.
+ * PURE. This module derives the topic ids (KIP-516) by which newer API versions identify topics. An
+ * id consists of the cluster id and the topic's number, which is never reused. Ids therefore need
+ * no storage, and every broker can compute the id for each partition that it hosts.
  */
 
 import { NO_UUID } from "./schema.ts";
 
-/** A Raft group of a partition: `p/TOPIC NUMBER/PARTITION`. */
-const GROUP = /^p\/(\d+)\/\d+$/;
-const CLUSTER = /^[0-9a-f]{16}$/;
+/** Matches the Raft group id of a partition, which is `p/TOPIC NUMBER/PARTITION`. */
+const RAFT_GROUP_PATTERN = /^p\/(\d+)\/\d+$/;
+const CLUSTER_ID_PATTERN = /^[0-9a-f]{16}$/;
 const NUMBER_DIGITS = 16;
 
-/** The id of the topic that has this group; none where the names have another form. */
-export function topicIdOf(clusterId: string, groupId: string): string {
-  const number = GROUP.exec(groupId)?.[1];
-  if (number === undefined || !CLUSTER.test(clusterId)) return NO_UUID;
-  return halfOf(clusterId) + Number(number).toString(16).padStart(NUMBER_DIGITS, "0");
+/**
+ * Returns the id of the topic that a Raft group belongs to, or `NO_UUID` if either argument has an
+ * unexpected format.
+ */
+export function topicIdOf(clusterId: string, raftGroupId: string): string {
+  const number = RAFT_GROUP_PATTERN.exec(raftGroupId)?.[1];
+  if (number === undefined || !CLUSTER_ID_PATTERN.test(clusterId)) return NO_UUID;
+  return idPrefixOf(clusterId) + Number(number).toString(16).padStart(NUMBER_DIGITS, "0");
 }
 
-/** The group of a partition whose topic has this id; null where it is not one of this cluster's. */
-export function groupOf(clusterId: string, topicId: string, partition: number): string | null {
-  if (!CLUSTER.test(clusterId) || !topicId.startsWith(halfOf(clusterId))) return null;
+/** Returns the Raft group id of a partition, or null if the topic id belongs to another cluster. */
+export function raftGroupOf(clusterId: string, topicId: string, partition: number): string | null {
+  if (!CLUSTER_ID_PATTERN.test(clusterId) || !topicId.startsWith(idPrefixOf(clusterId))) {
+    return null;
+  }
   return `p/${parseInt(topicId.slice(-NUMBER_DIGITS), 16)}/${partition}`;
 }
 
-/** Tools take an id as text in base64, which would begin with a dash if the first bit were set. */
-function halfOf(clusterId: string): string {
+/**
+ * Returns the first half of a topic id, which is the cluster id with its first bit cleared. Kafka's
+ * tools take ids as base64 arguments, and clearing the bit prevents such an argument from beginning
+ * with a dash.
+ */
+function idPrefixOf(clusterId: string): string {
   return (parseInt(clusterId[0], 16) & 7).toString(16) + clusterId.slice(1);
 }
 
-/** Finds topics by id, and the other way round; what does not exist is missing from the answers. */
+/** Converts between topic ids and names. Topics that do not exist are omitted from the results. */
 export interface TopicIds {
   namesOf(ids: readonly string[]): Promise<ReadonlyMap<string, string>>;
   idsOf(names: readonly string[]): Promise<ReadonlyMap<string, string>>;
-  /** The Raft groups of the partitions of each topic. */
+  /** Returns the Raft group ids of each topic's partitions. */
   raftGroupsOf(names: readonly string[]): Promise<ReadonlyMap<string, readonly string[]>>;
   allNames(): Promise<readonly string[]>;
 }
 
-/** A topic in a request: by its name, or by its id where that is empty. */
-export interface NamedTopic {
+/** A topic in a request. It is identified by its name, or by its id if the name is empty. */
+export interface TopicRef {
   readonly name: string;
   readonly topicId: string;
 }
 
 /**
- * Has `answer` see topics by name that a request names by id; the answers get the ids back. `refuse`
- * answers for ids that no topic has.
+ * Resolves topic ids to names, calls `handle` with the named topics, and adds the ids to the
+ * results of `handle`. `refuse` returns the result for an unknown id.
  */
-export async function underNames<Topic extends NamedTopic, Answer extends object>(
+export async function withTopicNames<Topic extends TopicRef, Result extends object>(
   ids: Pick<TopicIds, "namesOf">,
   topics: readonly Topic[],
-  answer: (topics: readonly Topic[]) => Promise<readonly Answer[]>,
-  refuse: (topic: Topic) => Answer,
-): Promise<(Answer & { readonly topicId: string })[]> {
+  handle: (topics: readonly Topic[]) => Promise<readonly Result[]>,
+  refuse: (topic: Topic) => Result,
+): Promise<(Result & { readonly topicId: string })[]> {
   const names = await ids.namesOf(topics.map(({ topicId }) => topicId));
-  const known = topics.filter(({ topicId }) => names.has(topicId));
-  const unknown = topics.filter(({ topicId }) => !names.has(topicId));
-  const named = known.map((topic) => ({ ...topic, name: names.get(topic.topicId)! }));
-  const answers = await answer(named);
+  const existingTopics = topics.filter(({ topicId }) => names.has(topicId));
+  const unknownTopics = topics.filter(({ topicId }) => !names.has(topicId));
+  const namedTopics = existingTopics.map((topic) => ({
+    ...topic,
+    name: names.get(topic.topicId)!,
+  }));
+  const results = await handle(namedTopics);
   return [
-    ...answers.map((one, at) => ({ ...one, topicId: known[at].topicId })),
-    ...unknown.map((topic) => ({ ...refuse(topic), topicId: topic.topicId })),
+    ...results.map((result, index) => ({ ...result, topicId: existingTopics[index].topicId })),
+    ...unknownTopics.map((topic) => ({ ...refuse(topic), topicId: topic.topicId })),
   ];
 }

@@ -1,200 +1,222 @@
 /**
- * PURE. Every setting that a topic has in Kafka 4.4: which values it takes, what holds where none is
- * given, and what it does here. Most have nothing to do here: they are kept and shown, since programs read
- * them back.
+ * PURE. This module lists every topic setting of Kafka 4.4, with its valid values, its default and
+ * its effect in trilog. Most settings have no effect. They are stored and reported because programs
+ * read them back.
  */
 
 import { limits } from "../../base/limits.ts";
 import { compactionDefaults } from "../protocol/compaction.ts";
 
-/** Kafka's numbers for the types of settings. */
+/** Kafka's codes for the types of settings. */
 export const SettingType = { flag: 1, text: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 export interface TopicSetting {
   readonly type: (typeof SettingType)[keyof typeof SettingType];
-  /** What holds where the topic does not set it. */
-  readonly byDefault: string;
+  /** The value that applies if the topic does not set one. */
+  readonly defaultValue: string;
   readonly documentation: string;
   accepts(value: string): boolean;
-  /** What holds of an accepted value: less than a promise of the cluster, or more than its limits, cannot be had. */
-  readonly holds?: (value: string) => string;
+  /**
+   * Returns the value that takes effect when a client sets a valid value. The two values differ if
+   * the client's value would weaken a guarantee or exceed a limit of the cluster.
+   */
+  readonly effectiveValue?: (value: string) => string;
 }
 
-const LARGEST_INT = 2n ** 31n - 1n;
-const LARGEST_LONG = 2n ** 63n - 1n;
-const FOREVER = String(LARGEST_LONG);
+const MAX_INT = 2n ** 31n - 1n;
+const MAX_LONG = 2n ** 63n - 1n;
+const FOREVER = String(MAX_LONG);
 
-function numberWithin(type: "int" | "long", least: bigint, most: bigint) {
-  return (byDefault: string, documentation: string): TopicSetting => ({
+function numberWithin(type: "int" | "long", min: bigint, max: bigint) {
+  return (defaultValue: string, documentation: string): TopicSetting => ({
     type: SettingType[type],
-    byDefault,
+    defaultValue,
     documentation,
-    accepts: (value) =>
-      /^-?\d{1,19}$/.test(value) && BigInt(value) >= least && BigInt(value) <= most,
+    accepts: (value) => /^-?\d{1,19}$/.test(value) && BigInt(value) >= min && BigInt(value) <= max,
   });
 }
-const int = (least: number, most = Number(LARGEST_INT)) =>
-  numberWithin("int", BigInt(least), BigInt(most));
-const long = (least: number) => numberWithin("long", BigInt(least), LARGEST_LONG);
+const int = (min: number, max = Number(MAX_INT)) => numberWithin("int", BigInt(min), BigInt(max));
+const long = (min: number) => numberWithin("long", BigInt(min), MAX_LONG);
 
-function word(words: readonly string[], byDefault: string, documentation: string): TopicSetting {
+function oneOf(
+  words: readonly string[],
+  defaultValue: string,
+  documentation: string,
+): TopicSetting {
   const accepts = (value: string) => words.includes(value);
-  return { type: SettingType.text, byDefault, documentation, accepts };
+  return { type: SettingType.text, defaultValue, documentation, accepts };
 }
 
-/** A setting whose value is `value` here, whatever is accepted. */
+/** Returns a setting whose effective value is always `value`, whichever valid value is set. */
 function fixed(kind: ReturnType<typeof int>, value: string, documentation: string): TopicSetting {
-  return { ...kind(value, documentation), holds: () => value };
+  return { ...kind(value, documentation), effectiveValue: () => value };
 }
 
-/** `only`: where the other value would ask for what is not there. */
-function flag(byDefault: string, documentation: string, only?: "false"): TopicSetting {
+/**
+ * Returns a boolean setting. `only` restricts the setting to false, for cases in which true would
+ * enable a feature that trilog lacks.
+ */
+function flag(defaultValue: string, documentation: string, only?: "false"): TopicSetting {
   const accepts = (value: string) =>
     only === undefined ? /^(true|false)$/i.test(value) : value === only;
-  return { type: SettingType.flag, byDefault, documentation, accepts };
+  return { type: SettingType.flag, defaultValue, documentation, accepts };
 }
 
 function list(
-  byDefault: string,
+  defaultValue: string,
   documentation: string,
   accepts: (item: string) => boolean,
 ): TopicSetting {
   const acceptsAll = (value: string) => listOf(value).every(accepts);
-  return { type: SettingType.list, byDefault, documentation, accepts: acceptsAll };
+  return { type: SettingType.list, defaultValue, documentation, accepts: acceptsAll };
 }
 
-/** The items of a list, as Kafka writes it. */
+/** Splits a comma-separated list into its items. */
 export function listOf(value: string): string[] {
   return value.split(",").map((item) => item.trim()).filter((item) => item !== "");
 }
 
-const KEPT_ONLY = "Kept and shown; it changes nothing here.";
-const NO_TIERS = "There is no remote storage. " + KEPT_ONLY;
-const OF_SEGMENTS =
-  "The segment that is being written is not compacted. It ends with this size or age, a mebibyte or a " +
-  "second at least, and earlier where compaction or retention needs it.";
-const DURABLE = "Every message is on the disks of a majority before it is acknowledged.";
-const THROTTLED = "Replication is not throttled. " + KEPT_ONLY;
-const OLDER = "A setting of earlier versions of Kafka. " + KEPT_ONLY;
+const NO_EFFECT_DOC = "This setting is stored and reported, but has no effect in trilog.";
+const NO_REMOTE_STORAGE_DOC = "There is no remote storage. " + NO_EFFECT_DOC;
+const SEGMENT_DOC =
+  "The active segment is not compacted. It is closed at this size or age (at least 1 MiB " +
+  "or 1 second), or earlier if compaction or retention requires it.";
+const DURABILITY_DOC =
+  "Every message is flushed to disk on a majority of replicas before it is acknowledged.";
+const NO_THROTTLING_DOC = "Replication is not throttled. " + NO_EFFECT_DOC;
+const LEGACY_DOC = "Only earlier versions of Kafka have this setting. " + NO_EFFECT_DOC;
 
-/** What brokers take of a batch; a larger limit does not raise it. */
-const largestBatch = (value: string) => String(Math.min(Number(value), limits.batchBytes));
+/**
+ * Returns the effective batch size limit. A topic's setting cannot raise the limit above the
+ * broker's limit.
+ */
+const effectiveBatchLimit = (value: string) => String(Math.min(Number(value), limits.batchBytes));
 
 export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "cleanup.policy": list(
     "delete",
-    "delete: old messages go by retention.ms and retention.bytes. compact: the last message of each key " +
-      "stays. compact,delete: both.",
+    `With "delete", old messages are deleted according to retention.ms and ` +
+      `retention.bytes. With "compact", the last message of each key is retained. With ` +
+      `"compact,delete", both apply.`,
     (item) => item === "compact" || item === "delete",
   ),
-  "compression.gzip.level": int(-1, 9)("-1", KEPT_ONLY),
-  "compression.lz4.level": int(1, 17)("9", KEPT_ONLY),
-  "compression.type": word(
+  "compression.gzip.level": int(-1, 9)("-1", NO_EFFECT_DOC),
+  "compression.lz4.level": int(1, 17)("9", NO_EFFECT_DOC),
+  "compression.type": oneOf(
     ["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"],
     "producer",
-    "Batches stay as their producers have compressed them. " + KEPT_ONLY,
+    "Batches keep the compression that their producers chose. " + NO_EFFECT_DOC,
   ),
-  "compression.zstd.level": int(-131_072, 22)("3", KEPT_ONLY),
+  "compression.zstd.level": int(-131_072, 22)("3", NO_EFFECT_DOC),
   "delete.retention.ms": long(0)(
     compactionDefaults["delete.retention.ms"],
-    "How long a message without a value stays at least in a compacted topic, in milliseconds.",
+    "The minimum time for which a compacted topic retains a tombstone, in milliseconds.",
   ),
   "errors.deadletterqueue.group.enable": flag(
     "false",
-    "Share groups keep their dead messages listed.",
+    "Share groups keep a list of their dead messages instead of using a dead-letter topic.",
     "false",
   ),
-  "file.delete.delay.ms": long(0)("60000", KEPT_ONLY),
-  "flush.messages": fixed(long(1), "1", DURABLE),
-  "flush.ms": fixed(long(0), "0", DURABLE),
-  "follower.replication.throttled.replicas": list("", THROTTLED, () => true),
-  "index.interval.bytes": int(0)("4096", KEPT_ONLY),
-  "leader.replication.throttled.replicas": list("", THROTTLED, () => true),
-  "local.retention.bytes": long(-2)("-2", NO_TIERS),
-  "local.retention.ms": long(-2)("-2", NO_TIERS),
+  "file.delete.delay.ms": long(0)("60000", NO_EFFECT_DOC),
+  "flush.messages": fixed(long(1), "1", DURABILITY_DOC),
+  "flush.ms": fixed(long(0), "0", DURABILITY_DOC),
+  "follower.replication.throttled.replicas": list("", NO_THROTTLING_DOC, () => true),
+  "index.interval.bytes": int(0)("4096", NO_EFFECT_DOC),
+  "leader.replication.throttled.replicas": list("", NO_THROTTLING_DOC, () => true),
+  "local.retention.bytes": long(-2)("-2", NO_REMOTE_STORAGE_DOC),
+  "local.retention.ms": long(-2)("-2", NO_REMOTE_STORAGE_DOC),
   "max.compaction.lag.ms": long(1)(
     compactionDefaults["max.compaction.lag.ms"],
-    "A compacted partition is compacted when a message has waited so long for that, however little is new.",
+    "A partition is compacted once a message has remained uncompacted for this long, " +
+      "regardless of the dirty ratio.",
   ),
   "max.decompressed.message.bytes": fixed(
     int(1),
     String(limits.recordBytes),
-    "The largest message with its key and headers, unpacked.",
+    "The maximum uncompressed size of a message, including its key and headers.",
   ),
   "max.message.bytes": {
     ...int(0)(
       String(limits.batchBytes),
-      "The largest batch that a Kafka client may send, compressed. No batch may be larger than " +
-        `${limits.batchBytes} bytes.`,
+      "The maximum compressed size of a batch from a Kafka client. No batch may be larger " +
+        `than ${limits.batchBytes} bytes.`,
     ),
-    holds: largestBatch,
+    effectiveValue: effectiveBatchLimit,
   },
   "message.timestamp.after.max.ms": long(0)(
     FOREVER,
-    "Messages of Kafka clients with a later time than this from now are refused.",
+    "A message from a Kafka client is refused if its timestamp is more than this far in " +
+      "the future.",
   ),
   "message.timestamp.before.max.ms": long(0)(
     FOREVER,
-    "Messages of Kafka clients with an earlier time than this before now are refused.",
+    "A message from a Kafka client is refused if its timestamp is more than this far in " +
+      "the past.",
   ),
-  "message.timestamp.type": word(
+  "message.timestamp.type": oneOf(
     ["CreateTime", "LogAppendTime"],
     "CreateTime",
-    "LogAppendTime: the latest message of a Kafka client's batch gets the broker's time, the others keep " +
-      "their distance to it.",
+    "With LogAppendTime, the timestamps in a Kafka client's batch are shifted so that the " +
+      "latest one equals the broker's time.",
   ),
   "min.cleanable.dirty.ratio": {
     type: SettingType.double,
-    byDefault: compactionDefaults["min.cleanable.dirty.ratio"],
+    defaultValue: compactionDefaults["min.cleanable.dirty.ratio"],
     documentation:
-      "A compacted partition is compacted again when this part of its bytes is new since the last time.",
+      "A partition is compacted again when this fraction of its bytes has been written " +
+      "since the last compaction.",
     accepts: (value) => value.trim() !== "" && Number(value) >= 0 && Number(value) <= 1,
   },
   "min.compaction.lag.ms": long(0)(
     compactionDefaults["min.compaction.lag.ms"],
-    "Messages younger than this stay in a compacted topic, and so do those that they supersede.",
+    "Compaction retains messages that are younger than this, and the messages that they " +
+      "supersede.",
   ),
   "min.insync.replicas": fixed(
     int(1, 2),
     "2",
     "Every message is on two of the three replicas before it is acknowledged.",
   ),
-  "preallocate": flag("false", KEPT_ONLY),
-  "remote.copy.lag.bytes": long(-1)("-1", NO_TIERS),
-  "remote.copy.lag.ms": long(-1)("0", NO_TIERS),
-  "remote.log.copy.disable": flag("false", NO_TIERS),
-  "remote.log.delete.on.disable": flag("false", NO_TIERS),
+  "preallocate": flag("false", NO_EFFECT_DOC),
+  "remote.copy.lag.bytes": long(-1)("-1", NO_REMOTE_STORAGE_DOC),
+  "remote.copy.lag.ms": long(-1)("0", NO_REMOTE_STORAGE_DOC),
+  "remote.log.copy.disable": flag("false", NO_REMOTE_STORAGE_DOC),
+  "remote.log.delete.on.disable": flag("false", NO_REMOTE_STORAGE_DOC),
   "remote.storage.enable": flag("false", "There is no remote storage.", "false"),
   "retention.bytes": long(-1)(
     "-1",
-    "Bytes of each partition that are kept at least; -1: all. Older segments are dropped.",
+    "The minimum number of bytes retained per partition, or -1 for no limit. Older " +
+      "segments are deleted.",
   ),
   "retention.ms": long(-1)(
     "-1",
-    "How long messages are kept at least, in milliseconds; -1: always.",
+    "The minimum time for which messages are retained, in milliseconds, or -1 for no limit.",
   ),
-  "segment.bytes": int(1)(compactionDefaults["segment.bytes"], OF_SEGMENTS),
-  "segment.index.bytes": int(4)("10485760", KEPT_ONLY),
-  "segment.jitter.ms": long(0)("0", KEPT_ONLY),
-  "segment.ms": long(1)(compactionDefaults["segment.ms"], OF_SEGMENTS),
+  "segment.bytes": int(1)(compactionDefaults["segment.bytes"], SEGMENT_DOC),
+  "segment.index.bytes": int(4)("10485760", NO_EFFECT_DOC),
+  "segment.jitter.ms": long(0)("0", NO_EFFECT_DOC),
+  "segment.ms": long(1)(compactionDefaults["segment.ms"], SEGMENT_DOC),
   "unclean.leader.election.enable": fixed(
     flag,
     "false",
-    "A replica that lacks acknowledged messages never leads.",
+    "A replica that lacks acknowledged messages is never elected leader.",
   ),
 };
 
-/** Settings that Kafka no longer has, and that programs still give: shown only where they were given. */
-export const formerSettings: Readonly<Record<string, TopicSetting>> = {
-  "message.downconversion.enable": flag("true", OLDER),
+/**
+ * The settings that Kafka has removed but that programs still send. They are reported only if they
+ * were set.
+ */
+export const legacySettings: Readonly<Record<string, TopicSetting>> = {
+  "message.downconversion.enable": flag("true", LEGACY_DOC),
   "message.format.version": {
-    ...word([], "3.0", OLDER),
+    ...oneOf([], "3.0", LEGACY_DOC),
     accepts: (value) => /^\d+\.\d/.test(value),
   },
-  "message.timestamp.difference.max.ms": long(0)(FOREVER, OLDER),
+  "message.timestamp.difference.max.ms": long(0)(FOREVER, LEGACY_DOC),
 };
 
 export function settingOf(name: string): TopicSetting | undefined {
-  const settings = Object.hasOwn(topicSettings, name) ? topicSettings : formerSettings;
+  const settings = Object.hasOwn(topicSettings, name) ? topicSettings : legacySettings;
   return Object.hasOwn(settings, name) ? settings[name] : undefined;
 }

@@ -1,21 +1,22 @@
 /**
- * Transactions of Kafka clients. Any broker passes on what the leader of the id's home decides, which is
- * asked on behalf of the client: it judges by that one's rights.
+ * This module handles InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn,
+ * DescribeTransactions and ListTransactions. Any broker forwards these requests to the coordinator
+ * of the transactional id. The coordinator checks the client's permissions.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
-import { isNewer } from "../../base/levels.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
-import { KAFKA_PRODUCERS_FROM } from "../batch/batch_header.ts";
-import { homeOf } from "../client/homes.ts";
+import { FIRST_KAFKA_PRODUCER_ID } from "../batch/batch_header.ts";
+import { coordinatorPartitionOf } from "../client/coordinators.ts";
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
+  addParticipantsMethod,
   beginProducerMethod,
+  COORDINATOR_PARTITIONS,
   endTransactionMethod,
-  HOMES,
-  LONGEST_TRANSACTION_MS,
+  MAX_TRANSACTION_MS,
   type RequestOf,
-  takePartMethod,
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
@@ -23,19 +24,22 @@ import { subjectOfId, withTicket } from "./coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
 import {
-  askFor,
   groupErrorOf,
   type GroupsHost,
+  requestOnBehalfOf,
   topicsIn,
   transactionErrorOf,
 } from "./groups/host.ts";
-import { listedBy } from "./groups/mod.ts";
+import { listingBroker } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { NamePattern } from "./name_pattern.ts";
-import { forParts } from "./parts.ts";
+import { mapInSlices } from "./time_slicing.ts";
 
-/** Clients are to ask again where the last transaction is not closed everywhere after so long. */
-const CLOSING_MS = 1_500;
+/**
+ * How long a request waits for the previous transaction to complete in all partitions. After that,
+ * the client must retry.
+ */
+const COMPLETION_WAIT_MS = 1_500;
 
 export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
   return {
@@ -51,15 +55,18 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
       const { peer, version } = context;
       const request = { id, ...producer, commit, renew: false };
       const forward = (ticket: string | null) =>
-        askFor(host, peer, homeOf(id), endTransactionMethod, { ...request, ticket });
-      const answer = withTicket(
+        requestOnBehalfOf(host, peer, coordinatorPartitionOf(id), endTransactionMethod, {
+          ...request,
+          ticket,
+        });
+      const response = withTicket(
         host,
         context,
         subjectOfId(id),
         commit ? "commit" : "abort",
         forward,
       );
-      return { errorCode: await codeOf(answer, version >= 2) };
+      return { errorCode: await codeOf(response, version >= 2) };
     },
     DescribeTransactions: async ({ transactionalIds }, { peer }) => ({
       transactionStates: await Promise.all(
@@ -73,53 +80,79 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
 function addParticipants(
   host: GroupsHost,
   context: RequestContext,
-  request: Omit<RequestOf<typeof takePartMethod>, "groupId" | "epoch" | "asker">,
+  request: Omit<RequestOf<typeof addParticipantsMethod>, "raftGroupId" | "epoch" | "asker">,
 ): Promise<KafkaErrorCode> {
   const { peer, version } = context;
   const { id, groups } = request;
   const forward = (ticket: string | null) =>
-    askFor(host, peer, homeOf(id), takePartMethod, { ...request, ticket }, CLOSING_MS);
+    requestOnBehalfOf(host, peer, coordinatorPartitionOf(id), addParticipantsMethod, {
+      ...request,
+      ticket,
+    }, COMPLETION_WAIT_MS);
   const operation = groups.length > 0 ? "add offsets" : "add partitions";
   return codeOf(withTicket(host, context, subjectOfId(id), operation, forward), version >= 2);
 }
 
-function codeOf(answer: Promise<unknown>, knowsFenced: boolean): Promise<KafkaErrorCode> {
-  return answer.then(() => kafkaError.none, (thrown) => transactionErrorOf(thrown, knowsFenced));
+function codeOf(
+  response: Promise<unknown>,
+  supportsProducerFenced: boolean,
+): Promise<KafkaErrorCode> {
+  return response.then(
+    () => kafkaError.none,
+    (thrown) => transactionErrorOf(thrown, supportsProducerFenced),
+  );
 }
 
-/** Clients without an end may ask for transactions: a line is written at most once in this time. */
-const WARN_EVERY_MS = 1_000;
+/**
+ * The minimum interval between warnings about unsupported transactions, because clients may retry
+ * indefinitely.
+ */
+const WARN_INTERVAL_MS = 1_000;
 
-/** Without a transactional id it is drawn at random: two producers never meet in practice. */
+/**
+ * Returns the handler of InitProducerId. A producer without a transactional id gets a random
+ * producer id, from a range so large that collisions do not occur in practice.
+ */
 export function initProducerIdHandler(host: GroupsHost & KafkaHost): Handler<"InitProducerId"> {
   const { random, logger, clock } = host;
-  let warnedMs = -Infinity;
+  let lastWarningMs = -Infinity;
   return async (request, { clientId, peer, version }) => {
-    const { transactionalId: id, transactionTimeoutMs: timeoutMs, ...known } = request;
+    const { transactionalId: id, transactionTimeoutMs: timeoutMs, ...existing } = request;
     const { none, invalidTransactionTimeout } = kafkaError;
     if (id === null) {
       return { errorCode: none, producerId: newProducerId(random), producerEpoch: 0 };
     }
-    if (timeoutMs < 1 || timeoutMs > LONGEST_TRANSACTION_MS) {
+    if (timeoutMs < 1 || timeoutMs > MAX_TRANSACTION_MS) {
       return { errorCode: invalidTransactionTimeout, producerEpoch: -1 };
     }
     try {
-      const former = known.producerId < 0 ? null : known;
-      const wanted = { id, timeoutMs, former };
-      const producer = askFor(host, peer, homeOf(id), beginProducerMethod, wanted, CLOSING_MS);
+      // `former` is the id and epoch that the producer had before this request, if any.
+      const former = existing.producerId < 0 ? null : existing;
+      const forwarded = { id, timeoutMs, former };
+      const producer = requestOnBehalfOf(
+        host,
+        peer,
+        coordinatorPartitionOf(id),
+        beginProducerMethod,
+        forwarded,
+        COMPLETION_WAIT_MS,
+      );
       return { errorCode: none, ...await producer };
     } catch (thrown) {
-      if (!isNewer(toTrilogError(thrown))) {
+      if (!isUnsupportedVersion(toTrilogError(thrown))) {
         return { errorCode: transactionErrorOf(thrown, version >= 4), producerEpoch: -1 };
       }
       const nowMs = clock.monotonicMs();
-      if (nowMs - warnedMs >= WARN_EVERY_MS) {
-        warnedMs = nowMs;
-        logger.warn("a Kafka client asks for transactions, for which the cluster is too old", {
-          client: clientId ?? "",
-        });
+      if (nowMs - lastWarningMs >= WARN_INTERVAL_MS) {
+        lastWarningMs = nowMs;
+        logger.warn(
+          "a Kafka client requested transactions, but the cluster's feature level is too low",
+          {
+            client: clientId ?? "",
+          },
+        );
       }
-      // By this code all clients give up at once. After any other, librdkafka asks again without an end.
+      // All clients treat this code as fatal. After any other code, librdkafka retries forever.
       const errorCode = kafkaError.transactionalIdAuthorizationFailed;
       return { errorCode, producerEpoch: -1 };
     }
@@ -127,14 +160,14 @@ export function initProducerIdHandler(host: GroupsHost & KafkaHost): Handler<"In
 }
 
 function newProducerId(random: Random): number {
-  return KAFKA_PRODUCERS_FROM + random.below(2 ** 25) * 2 ** 26 + random.below(2 ** 26);
+  return FIRST_KAFKA_PRODUCER_ID + random.below(2 ** 25) * 2 ** 26 + random.below(2 ** 26);
 }
 
 function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
   return async (request, context) => {
     const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
     const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request;
-    const answerWith = (codeFor: (topic: string) => KafkaErrorCode) => ({
+    const responseWith = (codeFor: (topic: string) => KafkaErrorCode) => ({
       resultsByTopicV3AndBelow: topics.map(({ name, partitions }) => ({
         name,
         resultsByPartition: partitions.map((partitionIndex) => {
@@ -145,20 +178,20 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
     const isRefused = (topic: string) => !context.peer.allows("produce", topic);
     if (topics.some(({ name }) => isRefused(name))) {
       const { topicAuthorizationFailed, operationNotAttempted } = kafkaError;
-      return answerWith((name) =>
+      return responseWith((name) =>
         isRefused(name) ? topicAuthorizationFailed : operationNotAttempted
       );
     }
     const partitions = topics.flatMap(({ name: topic, partitions }) =>
       partitions.map((partition) => ({ topic, partition }))
     );
-    const wanted = { id, producerId, producerEpoch, partitions, groups: [] };
-    const code = await addParticipants(host, context, wanted);
-    return answerWith(() => code);
+    const forwarded = { id, producerId, producerEpoch, partitions, groups: [] };
+    const code = await addParticipants(host, context, forwarded);
+    return responseWith(() => code);
   };
 }
 
-/** As Kafka calls the states of a transaction. */
+/** Returns Kafka's name for the state of a transaction. */
 function stateOf({ state, committed }: TransactionalId): string {
   if (state === "open") return "Ongoing";
   if (committed === null) return "Empty";
@@ -172,7 +205,7 @@ const STATES = [
 ];
 
 async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: string) {
-  const nothing = {
+  const emptyFields = {
     transactionalId,
     transactionState: "",
     transactionTimeoutMs: 0,
@@ -183,17 +216,27 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
   };
   try {
     const id = transactionalId;
-    const { ids: [known] } = await askFor(host, peer, homeOf(id), transactionalIdsMethod, { id });
-    if (known === undefined) return { ...nothing, errorCode: kafkaError.transactionalIdNotFound };
-    const { partitions, producerId, producerEpoch, timeoutMs, state, sinceMs } = known;
+    const { ids: [existing] } = await requestOnBehalfOf(
+      host,
+      peer,
+      coordinatorPartitionOf(id),
+      transactionalIdsMethod,
+      { id },
+    );
+    if (existing === undefined) {
+      return { ...emptyFields, errorCode: kafkaError.transactionalIdNotFound };
+    }
+    const { partitions, producerId, producerEpoch, timeoutMs, state, sinceMs } = existing;
     const topics = topicsIn(partitions).map((topic) => ({
       topic,
-      partitions: partitions.filter((one) => one.topic === topic).map(({ partition }) => partition),
+      partitions: partitions.filter((entry) => entry.topic === topic).map(({ partition }) =>
+        partition
+      ),
     }));
     return {
       errorCode: kafkaError.none,
       transactionalId,
-      transactionState: stateOf(known),
+      transactionState: stateOf(existing),
       transactionTimeoutMs: timeoutMs,
       transactionStartTimeMs: state === "open" ? sinceMs : -1,
       producerId,
@@ -201,35 +244,46 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
       topics,
     };
   } catch (thrown) {
-    return { ...nothing, errorCode: groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress) };
+    return {
+      ...emptyFields,
+      errorCode: groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress),
+    };
   }
 }
 
-/** Clients ask all brokers and put the answers together: each lists its share. */
+/**
+ * Returns the handler of ListTransactions. Clients query all brokers and merge the responses, so
+ * each transactional id is listed by only one broker.
+ */
 function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
   return async (request, { peer }) => {
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request;
     const unknownStateFilters = stateFilters.filter((state) => !STATES.includes(state));
-    const nothing = { unknownStateFilters, transactionStates: [] };
+    const emptyFields = { unknownStateFilters, transactionStates: [] };
     try {
       const pattern = new NamePattern(transactionalIdPattern || "");
       const { self, alive } = await host.nodes();
-      const idsAt = (home: number) =>
-        askFor(host, peer, home, transactionalIdsMethod, { id: null });
-      const homes = Array.from({ length: HOMES }, (_, home) => idsAt(home));
+      const idsAt = (coordinatorPartition: number) =>
+        requestOnBehalfOf(host, peer, coordinatorPartition, transactionalIdsMethod, { id: null });
+      const responses = Array.from(
+        { length: COORDINATOR_PARTITIONS },
+        (_, coordinatorPartition) => idsAt(coordinatorPartition),
+      );
       const nowMs = host.clock.wallMs();
-      const all = (await Promise.all(homes)).flatMap(({ ids }) => ids);
+      const allIds = (await Promise.all(responses)).flatMap(({ ids }) => ids);
       const matches = ({ id }: TransactionalId) => pattern.matches(id);
-      const verdicts = transactionalIdPattern ? await forParts(host.clock, all, matches) : null;
-      const transactionStates = all.filter((_, at) => verdicts?.[at] ?? true)
-        .filter(({ id }) => alive.length === 0 || listedBy(id, alive).nodeId === self.nodeId)
+      const matchResults = transactionalIdPattern
+        ? await mapInSlices(host.clock, allIds, matches)
+        : null;
+      const transactionStates = allIds.filter((_, index) => matchResults?.[index] ?? true)
+        .filter(({ id }) => alive.length === 0 || listingBroker(id, alive).nodeId === self.nodeId)
         .filter(({ sinceMs, state }) =>
           durationFilter < 0 || (state === "open" && nowMs - sinceMs > durationFilter)
         )
-        .map((known) => ({
-          transactionalId: known.id,
-          producerId: known.producerId,
-          transactionState: stateOf(known),
+        .map((existing) => ({
+          transactionalId: existing.id,
+          producerId: existing.producerId,
+          transactionState: stateOf(existing),
         }))
         .filter(({ producerId, transactionState }) =>
           (producerIdFilters.length === 0 || producerIdFilters.includes(producerId)) &&
@@ -237,12 +291,12 @@ function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
         );
       return { errorCode: kafkaError.none, unknownStateFilters, transactionStates };
     } catch (thrown) {
-      if (thrown instanceof KafkaRefusal) return { ...nothing, errorCode: thrown.kafkaCode };
-      // Up to level 1 there are no transactions.
-      const errorCode = isNewer(toTrilogError(thrown))
+      if (thrown instanceof KafkaRefusal) return { ...emptyFields, errorCode: thrown.kafkaCode };
+      // Feature level 1 has no transactions, so the list is empty.
+      const errorCode = isUnsupportedVersion(toTrilogError(thrown))
         ? kafkaError.none
         : kafkaError.coordinatorNotAvailable;
-      return { ...nothing, errorCode };
+      return { ...emptyFields, errorCode };
     }
   };
 }

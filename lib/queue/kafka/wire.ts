@@ -1,42 +1,45 @@
 /**
- * PURE. The bytes of Kafka's protocol: big-endian numbers, lengths before what they count. A reader
- * takes bytes of any origin: it ends in a value or in one `malformed` error, and it checks each
- * length and count against the bytes that are there before it allocates by them.
+ * PURE. This module reads and writes the primitive values of the Kafka protocol, which uses
+ * big-endian numbers and length prefixes. The reader is safe for untrusted input. It either returns
+ * a value or throws `malformed`, and it checks each length and count against the available bytes
+ * before it allocates memory.
  */
 
 import { acquireBytes } from "../../base/buffer_pool.ts";
 import { concatBytes, EMPTY_BYTES, textOf, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 
-/** A frame begins with the number of bytes that follow. */
+/** The size of the length prefix of a frame. */
 export const FRAME_LENGTH_BYTES = 4;
 /**
- * Elements of all arrays of one message together, unless its reader says otherwise; each costs up to a
- * hundred bytes of memory.
+ * The default limit on the total number of array elements in one message. Each element takes up to
+ * 100 bytes of memory.
  */
-const MOST_ELEMENTS = 256 * 1024;
-const FIRST_BUFFER_BYTES = 512;
+const MAX_ELEMENTS = 256 * 1024;
+const INITIAL_BUFFER_BYTES = 512;
 
-/** The one error that reading a message may end in. */
-export function malformedMessage(state: string, cause?: unknown): TrilogError {
-  return new TrilogError("malformed", `Cannot read Kafka message: ${state}`, { cause });
+/**
+ * Returns a `malformed` error, which is the only kind of error that reading a message may throw.
+ */
+export function malformedMessage(reason: string, cause?: unknown): TrilogError {
+  return new TrilogError("malformed", `Cannot read Kafka message: ${reason}`, { cause });
 }
 
 export class WireReader {
   private readonly view: DataView;
-  private at = 0;
+  private position = 0;
   private elements = 0;
 
-  /** Byte strings that are read stay views into `bytes`. */
+  /** The byte strings that the reader returns are views into `bytes`. */
   constructor(
     private readonly bytes: Uint8Array,
-    private readonly mostElements: number = MOST_ELEMENTS,
+    private readonly maxElements: number = MAX_ELEMENTS,
   ) {
     this.view = viewOf(bytes);
   }
 
   get remaining(): number {
-    return this.bytes.length - this.at;
+    return this.bytes.length - this.position;
   }
 
   int8(): number {
@@ -59,14 +62,16 @@ export class WireReader {
     return this.view.getFloat64(this.skip(8));
   }
 
-  /** An int64; what no safe integer can hold becomes the nearest one that can be held. */
+  /** Reads an int64 and clamps it to the range of safe integers. */
   int64(): number {
-    const at = this.skip(8);
-    const value = this.view.getInt32(at) * 2 ** 32 + this.view.getUint32(at + 4);
+    const position = this.skip(8);
+    const value = this.view.getInt32(position) * 2 ** 32 + this.view.getUint32(position + 4);
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
-  /** An unsigned number of up to 32 bits, seven in each byte, the lowest first. */
+  /**
+   * Reads an unsigned varint of up to 32 bits, with seven bits per byte and the lowest bits first.
+   */
   varint(): number {
     let value = 0;
     for (let shift = 0; shift < 35; shift += 7) {
@@ -80,7 +85,7 @@ export class WireReader {
     throw malformedMessage("a length is out of range");
   }
 
-  /** The next `length` bytes, as a view. */
+  /** Returns the next `length` bytes as a view. */
   take(length: number): Uint8Array {
     if (length === 0) return EMPTY_BYTES;
     const from = this.skip(length);
@@ -92,95 +97,110 @@ export class WireReader {
       return textOf(this.take(length));
     } catch (error) {
       if (error instanceof TrilogError) throw error;
-      throw malformedMessage("a text is not UTF-8", error);
+      throw malformedMessage("a string is not valid UTF-8", error);
     }
   }
 
-  /** Checks the count of an array whose elements take at least `leastBytes` each. */
-  expectElements(count: number, leastBytes: number): void {
+  /** Validates the length of an array whose elements take at least `minBytes` each. */
+  expectElements(count: number, minBytes: number): void {
     if (count < 0) throw malformedMessage("an array has a negative length");
     this.elements += count;
-    if (count * leastBytes > this.remaining || this.elements > this.mostElements) {
+    if (count * minBytes > this.remaining || this.elements > this.maxElements) {
       throw malformedMessage("an array is longer than the limit");
     }
   }
 
   private skip(length: number): number {
     if (length < 0) throw malformedMessage("a length is negative");
-    if (length > this.remaining) throw malformedMessage("it ends too early");
-    const from = this.at;
-    this.at += length;
+    if (length > this.remaining) throw malformedMessage("it is truncated");
+    const from = this.position;
+    this.position += length;
     return from;
   }
 }
 
 export class WireWriter {
-  private bytes = new Uint8Array(FIRST_BUFFER_BYTES);
+  private bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
   private view = viewOf(this.bytes);
-  /** The first bytes are left for the length of the frame. */
+  /** The write position. The first bytes are reserved for the length of the frame. */
   private length = FRAME_LENGTH_BYTES;
-  /** The frame up to the last call of {@link lasting}; the rest is in `bytes` from `restAt` on. */
+  /**
+   * The parts of the frame up to the last call of {@link rawByReference}. The remainder of the
+   * frame is in `bytes`, starting at `tailStart`.
+   */
   private readonly parts: Uint8Array[] = [];
-  private restAt = 0;
+  private tailStart = 0;
 
   int8(value: number): void {
-    const at = this.grow(1);
-    this.view.setInt8(at, value);
+    const position = this.grow(1);
+    this.view.setInt8(position, value);
   }
 
   int16(value: number): void {
-    const at = this.grow(2);
-    this.view.setInt16(at, value);
+    const position = this.grow(2);
+    this.view.setInt16(position, value);
   }
 
   int32(value: number): void {
-    const at = this.grow(4);
-    this.view.setInt32(at, value);
+    const position = this.grow(4);
+    this.view.setInt32(position, value);
   }
 
   uint16(value: number): void {
-    const at = this.grow(2);
-    this.view.setUint16(at, value);
+    const position = this.grow(2);
+    this.view.setUint16(position, value);
   }
 
   float64(value: number): void {
-    const at = this.grow(8);
-    this.view.setFloat64(at, value);
+    const position = this.grow(8);
+    this.view.setFloat64(position, value);
   }
 
   int64(value: number): void {
-    const at = this.grow(8);
-    this.view.setInt32(at, Math.floor(value / 2 ** 32));
-    this.view.setUint32(at + 4, value >>> 0);
+    const position = this.grow(8);
+    this.view.setInt32(position, Math.floor(value / 2 ** 32));
+    this.view.setUint32(position + 4, value >>> 0);
   }
 
   varint(value: number): void {
-    let rest = value;
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.int8((rest & 0x7f) | 0x80);
-    this.int8(rest);
+    let remainder = value;
+    for (; remainder >= 0x80; remainder = Math.floor(remainder / 0x80)) {
+      this.int8((remainder & 0x7f) | 0x80);
+    }
+    this.int8(remainder);
   }
 
   raw(bytes: Uint8Array): void {
-    const at = this.grow(bytes.length);
-    this.bytes.set(bytes, at);
+    const position = this.grow(bytes.length);
+    this.bytes.set(bytes, position);
   }
 
-  /** As {@link raw}, for many bytes that stay as they are: they are copied once, at the end. */
-  lasting(bytes: Uint8Array): void {
-    if (this.length > this.restAt) this.parts.push(this.bytes.subarray(this.restAt, this.length));
+  /**
+   * Appends a large buffer by reference. It is copied only once, when the frame is finished, and
+   * must not change before then.
+   */
+  rawByReference(bytes: Uint8Array): void {
+    if (this.length > this.tailStart) {
+      this.parts.push(this.bytes.subarray(this.tailStart, this.length));
+    }
     this.parts.push(bytes);
-    this.restAt = this.length;
+    this.tailStart = this.length;
   }
 
-  /** Everything written, as a frame. */
+  /** Returns everything that was written as a length-prefixed frame. */
   finishFrame(): Uint8Array {
-    const rest = this.bytes.subarray(this.restAt, this.length);
-    const frame = this.parts.length === 0 ? rest : concatBytes([...this.parts, rest], acquireBytes);
+    const remainder = this.bytes.subarray(this.tailStart, this.length);
+    const frame = this.parts.length === 0
+      ? remainder
+      : concatBytes([...this.parts, remainder], acquireBytes);
     viewOf(frame).setInt32(0, frame.length - FRAME_LENGTH_BYTES);
     return frame;
   }
 
-  /** Where the next `length` bytes go. It may replace bytes and view: call it before using them. */
+  /**
+   * Reserves `length` bytes and returns their position. It may replace `bytes` and `view`, so call
+   * it before using them.
+   */
   private grow(length: number): number {
     const from = this.length;
     this.length += length;

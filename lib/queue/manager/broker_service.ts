@@ -1,27 +1,38 @@
-/** Registrations and heartbeats of brokers, answered by the leading manager. */
+/**
+ * This module handles the registrations and heartbeats of brokers on the leader of the managers. A
+ * heartbeat is a long poll whose response carries the broker's assignments, which list the replicas
+ * that the broker should host. The placement version is the metadata version of the last change
+ * that brokers must act on.
+ */
 
-import { Changes } from "../../base/changes.ts";
+import { ChangeNotifier } from "../../base/change_notifier.ts";
 import type { Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type {
-  HeartbeatBrokerAnswer,
   HeartbeatBrokerRequest,
-  RegisterBrokerAnswer,
+  HeartbeatBrokerResponse,
   RegisterBrokerRequest,
+  RegisterBrokerResponse,
 } from "../protocol/mod.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { foundedCluster, registerBroker, replaceBroker } from "../metadata/brokers.ts";
+import { registerBroker, replaceBroker, requireClusterId } from "../metadata/brokers.ts";
 import { Heartbeats } from "../metadata/heartbeats.ts";
 import type { ServiceContext } from "./leadership.ts";
 import type { Liveness } from "./liveness.ts";
 import { report } from "../metadata/reports.ts";
 import { assignmentsView } from "../metadata/views.ts";
 
-/** Partitions for each millisecond between two rounds of new assignments. */
-const PARTITIONS_PER_MS = 10;
-/** Partitions for each millisecond between two searches for news in the heartbeats. */
-const SEARCHED_PER_MS = 100;
+/**
+ * The minimum delay between two rounds of heartbeat responses is the cluster's partition count
+ * divided by this value, in milliseconds.
+ */
+const ASSIGNED_PARTITIONS_PER_MS = 10;
+/**
+ * The minimum delay between two scans of the heartbeats for changes is the cluster's partition
+ * count divided by this value, in milliseconds.
+ */
+const SCANNED_PARTITIONS_PER_MS = 100;
 
 export interface BrokerServiceOptions extends ServiceContext {
   readonly liveness: Liveness;
@@ -29,153 +40,168 @@ export interface BrokerServiceOptions extends ServiceContext {
 
 export class BrokerService {
   readonly heartbeats = new Heartbeats();
-  /** Heartbeats that wait for a new placement. */
-  private readonly placements: Changes;
-  private answering = false;
-  private answeredMs = -Infinity;
-  private reporting = false;
+  /** The heartbeats that are waiting for a new placement version. */
+  private readonly placements: ChangeNotifier;
+  private isResponseScheduled = false;
+  private lastResponseMs = -Infinity;
+  private isReportInFlight = false;
   private reportAgain = false;
-  private searchedMs = -Infinity;
-  private search: Timer | null = null;
+  private lastScanMs = -Infinity;
+  private scanTimer: Timer | null = null;
 
   constructor(private readonly options: BrokerServiceOptions) {
-    this.placements = new Changes(options.clock);
-    options.machine.onPlacement(() => this.answerSoon());
+    this.placements = new ChangeNotifier(options.clock);
+    options.machine.onPlacement(() => this.scheduleResponses());
     options.leadership.onChange(() => {
       this.heartbeats.reset();
       this.placements.release();
     });
   }
 
-  /** Answers the heartbeats that wait. */
+  /** Releases the waiting heartbeats. */
   stop(): void {
-    this.search?.cancel();
+    this.scanTimer?.cancel();
     this.placements.release();
   }
 
   /**
-   * Answers the heartbeats that wait for a placement. Each answer names all partitions of a broker:
-   * in a large cluster a series of new topics goes out together, not one by one.
+   * Answers the heartbeats that are waiting for a new placement, at a limited rate. Each response
+   * lists all partitions of a broker, which is expensive in a large cluster. The delay lets one
+   * response cover several new topics.
    */
-  private answerSoon(): void {
-    if (this.answering) return;
+  private scheduleResponses(): void {
+    if (this.isResponseScheduled) return;
     const { clock, machine } = this.options;
-    const pauseMs = machine.state.partitionCount / PARTITIONS_PER_MS;
-    const waitMs = this.answeredMs + pauseMs - clock.monotonicMs();
-    const answer = () => {
-      this.answering = false;
-      this.answeredMs = clock.monotonicMs();
+    const delayMs = machine.state.partitionCount / ASSIGNED_PARTITIONS_PER_MS;
+    const waitMs = this.lastResponseMs + delayMs - clock.monotonicMs();
+    const respond = () => {
+      this.isResponseScheduled = false;
+      this.lastResponseMs = clock.monotonicMs();
       this.placements.release();
     };
-    if (waitMs <= 0) return answer();
-    this.answering = true;
-    clock.after(waitMs, answer);
+    if (waitMs <= 0) return respond();
+    this.isResponseScheduled = true;
+    clock.after(waitMs, respond);
   }
 
-  async register(request: RegisterBrokerRequest): Promise<RegisterBrokerAnswer> {
+  async register(request: RegisterBrokerRequest): Promise<RegisterBrokerResponse> {
     const { machine, liveness, clock, leadership } = this.options;
-    const act = `register broker ${request.id}`;
-    leadership.require(act);
-    const clusterId = foundedCluster(machine.state, act);
+    const action = `register broker ${request.id}`;
+    leadership.require(action);
+    const clusterId = requireClusterId(machine.state, action);
     if (request.clusterId !== null && request.clusterId !== clusterId) {
       throw new TrilogError(
         "wrong_cluster",
-        `Cannot ${act}: it belongs to cluster ${request.clusterId} and this is ${clusterId}`,
+        `Cannot ${action}: the broker belongs to cluster ${request.clusterId}, not to ${clusterId}`,
       );
     }
     const { id, replicaId, address, rack, server, publicAddress } = request;
     const fields = { id, replicaId, address, rack, server, publicAddress };
-    const silent = this.silentHolder(request, act);
-    if (silent === null) await leadership.run(registerBroker, fields);
+    const replacedReplicaId = this.replaceableHolder(request, action);
+    if (replacedReplicaId === null) await leadership.run(registerBroker, fields);
     else {
-      // Where it is void the next heartbeat is refused, and the broker registers again.
-      await leadership.run(replaceBroker, { ...fields, silent, term: leadership.term ?? 0 });
+      // The command replaces the unresponsive replica id that has the broker's name. If the command
+      // has no effect, the next heartbeat is refused and the broker registers again.
+      await leadership.run(replaceBroker, {
+        ...fields,
+        silent: replacedReplicaId,
+        term: leadership.term ?? 0,
+      });
     }
-    liveness.heard(replicaId, clock.monotonicMs());
+    liveness.recordHeartbeat(replicaId, clock.monotonicMs());
     return { clusterId, heartbeatIntervalMs: liveness.settings.intervalMs };
   }
 
-  async heartbeat(request: HeartbeatBrokerRequest, call: Call): Promise<HeartbeatBrokerAnswer> {
+  async heartbeat(request: HeartbeatBrokerRequest, call: Call): Promise<HeartbeatBrokerResponse> {
     const { machine, liveness, clock, leadership } = this.options;
     const { replicaId, assignmentVersion } = request;
-    leadership.require("take heartbeat");
+    leadership.require("process heartbeat");
     this.refuseUnknown(replicaId);
-    liveness.heard(replicaId, clock.monotonicMs());
+    liveness.recordHeartbeat(replicaId, clock.monotonicMs());
     const { intervalMs } = liveness.settings;
-    if (!this.heartbeats.heard(replicaId, request)) {
+    if (!this.heartbeats.record(replicaId, request)) {
       return { intervalMs, assignments: null, level: leadership.level, resend: true };
     }
-    this.reportNews();
-    const nothingNew = () => machine.state.placementVersion <= assignmentVersion;
-    // Half of the caller's time is left for the barrier.
+    this.reportChanges();
+    const isUnchanged = () => machine.state.placementVersion <= assignmentVersion;
+    // Half of the caller's deadline is reserved for the read barrier.
     const waitMs = Math.min(request.maxWaitMs, call.deadlineMs / 2);
-    if (nothingNew() && waitMs > 0) await this.placements.wait(() => true, waitMs);
-    // Assignments hold tombstones: a deposed leader must not hand them out. Without any, a barrier
-    // would only keep the managers' group from resting.
-    if (!nothingNew()) await leadership.barrier(call);
+    if (isUnchanged() && waitMs > 0) await this.placements.wait(() => true, waitMs);
+    // Assignments contain tombstones, which order a broker to delete replicas. A deposed leader
+    // must not send them, so a read barrier is needed. A response without assignments skips the
+    // barrier, so that the managers' Raft group can stay idle.
+    if (!isUnchanged()) await leadership.barrier(call);
     leadership.require("answer heartbeat");
     this.refuseUnknown(replicaId);
     return {
       intervalMs,
-      assignments: nothingNew() ? null : assignmentsView(machine.state, replicaId),
+      assignments: isUnchanged() ? null : assignmentsView(machine.state, replicaId),
       level: leadership.level,
       resend: false,
     };
   }
 
   /**
-   * Replicates what heartbeats brought that is new; one report at a time. To find it, all partitions
-   * are looked at: in a large cluster the heartbeats of many brokers are searched together.
+   * Replicates the changes that heartbeats have reported, with at most one command in flight.
+   * Finding the changes requires a scan of all partitions, so in a large cluster one scan covers
+   * the heartbeats of many brokers.
    */
-  reportNews(): void {
-    if (this.reporting) {
+  reportChanges(): void {
+    if (this.isReportInFlight) {
       this.reportAgain = true;
       return;
     }
-    if (this.search !== null) return;
+    if (this.scanTimer !== null) return;
     const { machine, clock, logger, leadership } = this.options;
     const nowMs = clock.monotonicMs();
-    const pauseMs = Math.floor(machine.state.partitionCount / SEARCHED_PER_MS);
-    if (nowMs < this.searchedMs + pauseMs) {
-      this.search = clock.after(this.searchedMs + pauseMs - nowMs, () => {
-        this.search = null;
-        this.reportNews();
+    const delayMs = Math.floor(machine.state.partitionCount / SCANNED_PARTITIONS_PER_MS);
+    if (nowMs < this.lastScanMs + delayMs) {
+      this.scanTimer = clock.after(this.lastScanMs + delayMs - nowMs, () => {
+        this.scanTimer = null;
+        this.reportChanges();
       });
       return;
     }
-    this.searchedMs = nowMs;
-    const due = this.heartbeats.due(machine.state, nowMs);
-    if (due === null) return;
-    this.reporting = true;
+    this.lastScanMs = nowMs;
+    const changes = this.heartbeats.pending(machine.state, nowMs);
+    if (changes === null) return;
+    this.isReportInFlight = true;
     this.reportAgain = false;
-    leadership.run(report, due).then(() => this.reportAgain, (thrown) => {
-      logger.debug("could not report", { reason: toTrilogError(thrown).message });
-      // The next heartbeat or look at the cluster tries again.
+    leadership.run(report, changes).then(() => this.reportAgain, (thrown) => {
+      logger.debug("cannot replicate the brokers' reports", {
+        reason: toTrilogError(thrown).message,
+      });
+      // The next heartbeat or periodic check retries.
       return false;
     }).then((again) => {
-      this.reporting = false;
-      if (again) this.reportNews();
+      this.isReportInFlight = false;
+      if (again) this.reportChanges();
     });
   }
 
   /**
-   * The other identity that has a broker's name; null for none. Throws `unavailable` until that one has
-   * been silent for long enough.
+   * Returns the replica id that currently holds the requested broker name, or null if no other
+   * replica id does. Throws `unavailable` until that holder has missed heartbeats for long enough
+   * to be replaced.
    */
-  private silentHolder(request: RegisterBrokerRequest, act: string): string | null {
-    const known = this.options.machine.state.brokers.get(request.id);
-    if (known === undefined || known.replicaId === request.replicaId) return null;
-    const sameAddress = known.address === request.address;
-    if (sameAddress && !known.alive) return known.replicaId;
+  private replaceableHolder(request: RegisterBrokerRequest, action: string): string | null {
+    const registered = this.options.machine.state.brokers.get(request.id);
+    if (registered === undefined || registered.replicaId === request.replicaId) return null;
+    const sameAddress = registered.address === request.address;
+    if (sameAddress && !registered.alive) return registered.replicaId;
     const nowMs = this.options.clock.monotonicMs();
     const { liveness } = this.options;
-    if (liveness.takeoverInMs(known.replicaId, sameAddress, nowMs) === 0) return known.replicaId;
-    const isHeard = liveness.takeoverInMs(known.replicaId, true, nowMs) > 0;
-    const state = isHeard
-      ? "the broker of that name is still heard"
-      : `another identity at ${known.address} has that name; it is replaced after ` +
-        `${Math.round((liveness.settings.takeoverMs ?? limits.takeoverMs) / 1_000)} s of silence`;
-    throw new TrilogError("unavailable", `Cannot ${act}: ${state}`);
+    if (liveness.takeoverInMs(registered.replicaId, sameAddress, nowMs) === 0) {
+      return registered.replicaId;
+    }
+    const hasRecentHeartbeat = liveness.takeoverInMs(registered.replicaId, true, nowMs) > 0;
+    const reason = hasRecentHeartbeat
+      ? "a broker with that name is still sending heartbeats"
+      : `a broker with another data directory at ${registered.address} has that name; it can be ` +
+        "replaced after " +
+        `${Math.round((liveness.settings.takeoverMs ?? limits.takeoverMs) / 1_000)} s ` +
+        "without heartbeats";
+    throw new TrilogError("unavailable", `Cannot ${action}: ${reason}`);
   }
 
   private refuseUnknown(replicaId: string): void {
@@ -183,13 +209,16 @@ export class BrokerService {
     if (state.brokerOf(replicaId) !== undefined) return;
     if (state.removed.has(replicaId)) {
       const reason = `identity ${replicaId} was removed from the cluster`;
-      throw new TrilogError("superseded", `Cannot take heartbeat: ${reason}`);
+      throw new TrilogError("superseded", `Cannot process heartbeat: ${reason}`);
     }
     const successor = state.sortedBrokers().find((broker) => broker.superseded.includes(replicaId));
     if (successor !== undefined) {
-      const reason = `its identity was replaced by ${successor.replicaId}`;
-      throw new TrilogError("superseded", `Cannot take heartbeat of ${successor.id}: ${reason}`);
+      const reason = `the broker's identity was replaced by ${successor.replicaId}`;
+      throw new TrilogError("superseded", `Cannot process heartbeat of ${successor.id}: ${reason}`);
     }
-    throw new TrilogError("no_such_broker", "Cannot take heartbeat: the broker is not registered");
+    throw new TrilogError(
+      "no_such_broker",
+      "Cannot process heartbeat: the broker is not registered",
+    );
   }
 }

@@ -1,6 +1,9 @@
-/** How managers are added, replaced and removed while they run: a request to any of them. */
+/**
+ * This module serves the request that adds, replaces or removes a manager while the cluster is
+ * running. Any manager accepts the request.
+ */
 
-import { preceded, token } from "../../base/codec.ts";
+import { prefixed, token } from "../../base/codec.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import {
@@ -13,41 +16,46 @@ import { method } from "../protocol/method.ts";
 import type { GatedContext } from "./gate.ts";
 
 /**
- * Answers what the member is by then; repeated, with the same request id, until it is what was asked
- * for.
+ * Starts or continues a membership change, and returns the member's current state. The client
+ * repeats the request with the same request id until the change is complete.
  */
 export const changeManagersMethod = method(
   "manager.change_managers",
-  preceded({ requestId: token }, memberChangeCodec),
+  prefixed({ requestId: token }, memberChangeCodec),
   memberStateCodec,
 );
 
-/** Brokers ask for the managers once a second: the old one stays until they have the new list. */
-export const LEARN_MS = 2_500;
+/**
+ * The time for which a departing manager keeps running. Brokers fetch the list of managers once per
+ * second, so they have the new list before that manager stops.
+ */
+export const MANAGER_LIST_PROPAGATION_MS = 2_500;
 
 export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedContext): void {
   serve(rpc, changeManagersMethod, async ({ requestId, deadlineMs, ...change }, call) => {
-    await leadership.rightsKnown(call);
+    await leadership.awaitCurrentUsers(call);
     gate.cluster(change, call);
-    /** Each outcome of a request is noted once, however often the request is repeated. */
-    const note = async (outcome: string) => {
+    /** Records an outcome in the audit log once, however often the request is repeated. */
+    const recordOutcome = async (outcome: string) => {
       const id = `${outcome}-${requestId}`.slice(0, limits.nameCharacters);
-      if (!machine.state.requests.has(id)) await leadership.note(call, actOf(change), outcome, id);
+      if (!machine.state.requests.has(id)) {
+        await leadership.recordInAuditLog(call, auditTextOf(change), outcome, id);
+      }
     };
     try {
       const state = await leadership.node.membership.change(change, deadlineMs, call.signal);
-      await note("done");
+      await recordOutcome("done");
       return state;
     } catch (thrown) {
       const { code, retryable } = toTrilogError(thrown);
-      if (!retryable) await note(code);
+      if (!retryable) await recordOutcome(code);
       throw thrown;
     }
   });
 }
 
-/** For the audit log. */
-function actOf({ action, name, address, replaces }: MemberChange): string {
+/** Describes a membership change for the audit log. */
+function auditTextOf({ action, name, address, replaces }: MemberChange): string {
   const manager = address === null ? name : `${name} at ${address}`;
   return action === "replace"
     ? `replace manager ${replaces} with ${manager}`

@@ -1,6 +1,7 @@
 /**
- * The level of a whole cluster is that of its managers. It concerns every registered broker, since
- * partitions follow it.
+ * This module serves the cluster's feature level, which is the feature level of the managers' Raft
+ * group. Every registered broker must support a level before the cluster is raised to that level,
+ * because the partitions adopt the same level.
  */
 
 import {
@@ -11,25 +12,31 @@ import {
 } from "../../consensus/node/level_service.ts";
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
-import { HOMES_SINCE, HOMES_TOPIC } from "../protocol/mod.ts";
+import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
 
-/** The level, and who is missing for the next one; it may be raised at once. */
+/**
+ * Returns the feature level and the servers that do not support the next one. The request can also
+ * raise the level immediately.
+ */
 export const levelMethod = method(LEVEL_METHOD, levelRequestCodec, levelStateCodec);
 
-const NAME_IS_TAKEN = `the topic ${HOMES_TOPIC} has a name that the cluster needs for itself ` +
-  `from level ${HOMES_SINCE} on. Copy the messages that you need to a topic with as many partitions: ` +
-  `\`trilog consume ${HOMES_TOPIC} --json | trilog produce NEW --input json\`, ` +
-  `then run \`trilog topic delete ${HOMES_TOPIC}\``;
+const RESERVED_NAME_IN_USE =
+  `the topic ${COORDINATOR_TOPIC} has a name that the cluster reserves from feature level ` +
+  `${COORDINATOR_LEVEL} on. Copy the messages that you need to a topic with the same number of ` +
+  `partitions: \`trilog consume ${COORDINATOR_TOPIC} --json | trilog produce NEW --input json\`, ` +
+  `then run \`trilog topic delete ${COORDINATOR_TOPIC}\``;
 
 export function serveLevel(context: GatedContext, levels: LevelService): void {
   const { rpc, machine, leadership, gate } = context;
-  levels.others = () =>
+  levels.otherParticipants = () =>
     machine.state.sortedBrokers().map(({ id, replicaId }) => ({ name: id, replicaId }));
   levels.obstacle = (level) =>
-    level < HOMES_SINCE && machine.state.topics.has(HOMES_TOPIC) ? NAME_IS_TAKEN : null;
+    level < COORDINATOR_LEVEL && machine.state.topics.has(COORDINATOR_TOPIC)
+      ? RESERVED_NAME_IN_USE
+      : null;
   serve(rpc, levelMethod, async (request, call) => {
-    await leadership.rightsKnown(call);
+    await leadership.awaitCurrentUsers(call);
     if (request.raise) await gate.cluster(request, call);
     return await levels.answer(request);
   });

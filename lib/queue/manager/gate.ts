@@ -1,103 +1,115 @@
 /**
- * Checks the rights of callers before a manager acts for them. Refusals go to the audit log and to the
- * log of this manager, a few a second at most: a client that is refused all the time must not fill them.
+ * This module checks the permissions of callers before a manager executes their requests. Denied
+ * requests are recorded in the audit log and in this manager's log, at a limited rate, so that a
+ * client that is denied continuously cannot fill either log. In an audit entry, `who` is the
+ * caller, `from` is its address, and `act` describes the operation.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { type Access, CLUSTER, nameOf } from "../access/access.ts";
-import { foundedCluster } from "../metadata/brokers.ts";
+import { type Access, CLUSTER, principalName } from "../access/access.ts";
+import { requireClusterId } from "../metadata/brokers.ts";
 import { refuseTooManyPartitions } from "../metadata/topics.ts";
-import { HOMES_TOPIC } from "../protocol/work.ts";
-import { noteActs, shortAct } from "../metadata/users.ts";
-import type { AuditEntry, Right } from "../protocol/users.ts";
+import { COORDINATOR_TOPIC } from "../protocol/work.ts";
+import { recordAuditEntries, truncateAuditText } from "../metadata/users.ts";
+import type { AuditEntry, Permission } from "../protocol/users.ts";
 import type { Handlers } from "../protocol/calls.ts";
-import type { Check, ServiceContext } from "./leadership.ts";
+import type { PermissionCheck, ServiceContext } from "./leadership.ts";
 
-export interface GateOptions extends ServiceContext {
+export interface PermissionGateOptions extends ServiceContext {
   readonly access: Access;
-  /** Partitions that clients may make, of all topics together. */
+  /** The maximum number of partitions that clients may create, across all topics. */
   readonly maxPartitions: number;
 }
 
-/** What the services that answer clients work with. */
+/** The context of the services that answer clients. */
 export interface GatedContext extends ServiceContext {
   readonly rpc: Handlers<Call>;
-  readonly gate: Gate;
+  readonly gate: PermissionGate;
 }
 
-const NOTE_EVERY_MS = 1_000;
-const NOTED_AT_ONCE = 16;
+const FLUSH_INTERVAL_MS = 1_000;
+const MAX_DENIALS_PER_FLUSH = 16;
 
-export class Gate {
+export class PermissionGate {
   private denials: AuditEntry[] = [];
-  private missed = 0;
-  private noting = false;
+  private droppedDenials = 0;
+  private isFlushScheduled = false;
 
-  constructor(private readonly options: GateOptions) {}
+  constructor(private readonly options: PermissionGateOptions) {}
 
-  /** Asks for the right to administer the cluster. */
-  readonly cluster: Check<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
+  /** Requires the permission to administer the cluster. */
+  readonly cluster: PermissionCheck<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
 
-  /** Checks a permission without an entry in the audit log, for answers that are filtered. */
-  allows(call: Call, right: Right, topic: string): boolean {
-    return this.options.access.allows(call.principal, right, topic);
+  /** Checks a permission without writing to the audit log. It is used to filter responses. */
+  allows(call: Call, permission: Permission, topic: string): boolean {
+    return this.options.access.allows(call.principal, permission, topic);
   }
 
   /** Throws `not_authorized`, `unauthorized` or `unavailable`; see `Access.authorize`. */
-  require(call: Call, right: Right, topic: string): void {
+  require(call: Call, permission: Permission, topic: string): void {
     try {
-      this.options.access.authorize(call.principal, right, topic);
+      this.options.access.authorize(call.principal, permission, topic);
     } catch (thrown) {
       const { code } = toTrilogError(thrown);
       if (code !== "unavailable") {
         const { principal, from, method } = call;
-        const act = `${method} (${right} ${topic})`;
-        this.refused({ who: nameOf(principal), from, act, outcome: code });
+        const action = `${method} (${permission} ${topic})`;
+        this.recordDenial({ who: principalName(principal), from, act: action, outcome: code });
       }
       throw thrown;
     }
   }
 
-  /** Throws `too_many_partitions` where a topic's new partitions are beyond the cluster's limit. */
-  requireRoom(topic: string, added: number): void {
+  /**
+   * Throws `too_many_partitions` if adding partitions to a topic would exceed the cluster's limit.
+   */
+  requirePartitionCapacity(topic: string, added: number): void {
     const { machine, maxPartitions } = this.options;
-    // Before it has a name it is not known how many brokers it needs.
-    foundedCluster(machine.state, `add partitions to ${topic}`);
+    // The number of brokers that a topic needs is unknown until the cluster is initialised.
+    requireClusterId(machine.state, `add partitions to ${topic}`);
     const { partitionCount, topics } = machine.state;
-    // The cluster's own partitions are not among those that people may make.
-    const own = topics.get(HOMES_TOPIC)?.partitions.length ?? 0;
-    const present = { partitionCount: partitionCount - own };
-    refuseTooManyPartitions(`add partitions to ${topic}`, present, added, maxPartitions);
+    // The coordinator partitions do not count towards the limit.
+    const internalPartitions = topics.get(COORDINATOR_TOPIC)?.partitions.length ?? 0;
+    const userPartitions = { partitionCount: partitionCount - internalPartitions };
+    refuseTooManyPartitions(`add partitions to ${topic}`, userPartitions, added, maxPartitions);
   }
 
-  /** Notes a refusal for lack of a right. */
-  refused({ act: wholeAct, ...entry }: Omit<AuditEntry, "timeMs">): void {
+  /** Records a request that was denied for lack of permission. */
+  recordDenial({ act: fullText, ...entry }: Omit<AuditEntry, "timeMs">): void {
     const { logger, clock } = this.options;
     const { who, from } = entry;
-    if (this.denials.length < NOTED_AT_ONCE) {
-      const act = shortAct(wholeAct);
-      logger.warn("refused for lack of a right", { who, from, act });
-      this.denials.push({ timeMs: 0, act, ...entry });
-    } else this.missed += 1;
-    if (this.noting) return;
-    this.noting = true;
-    clock.after(NOTE_EVERY_MS, () => this.flush());
+    if (this.denials.length < MAX_DENIALS_PER_FLUSH) {
+      const action = truncateAuditText(fullText);
+      logger.warn("request denied for lack of permission", { who, from, act: action });
+      this.denials.push({ timeMs: 0, act: action, ...entry });
+    } else this.droppedDenials += 1;
+    if (this.isFlushScheduled) return;
+    this.isFlushScheduled = true;
+    clock.after(FLUSH_INTERVAL_MS, () => this.flush());
   }
 
   private flush(): void {
-    const { denials, missed } = this;
+    const { denials, droppedDenials } = this;
     const { leadership, logger } = this.options;
     this.denials = [];
-    this.missed = 0;
-    this.noting = false;
-    if (missed > 0) {
-      const act = `${missed} more refused requests`;
-      logger.warn("refused for lack of a right", { who: "several", act });
-      denials.push({ timeMs: 0, who: "several", from: "-", act, outcome: "not_authorized" });
+    this.droppedDenials = 0;
+    this.isFlushScheduled = false;
+    if (droppedDenials > 0) {
+      const action = `${droppedDenials} more refused requests`;
+      logger.warn("request denied for lack of permission", { who: "several", act: action });
+      denials.push({
+        timeMs: 0,
+        who: "several",
+        from: "-",
+        act: action,
+        outcome: "not_authorized",
+      });
     }
-    leadership.run(noteActs, { acts: denials }).catch((thrown) => {
-      logger.debug("could not note refusals", { reason: toTrilogError(thrown).message });
+    leadership.run(recordAuditEntries, { acts: denials }).catch((thrown) => {
+      logger.debug("cannot record denied requests in the audit log", {
+        reason: toTrilogError(thrown).message,
+      });
     });
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What the services of a manager share: they replicate commands, read what is committed, and check
- * whether this manager leads. Memory that belongs to one leadership ends with it.
+ * This module gives the services of a manager access to the managers' Raft group. They use it to
+ * replicate commands, to wait for read barriers, and to check whether this manager is the leader.
+ * It also notifies them when a leadership begins or ends, so that they can discard in-memory state.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -15,67 +16,80 @@ import type { MemberService } from "../../consensus/node/member_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { RaftStatus } from "../../consensus/raft/types.ts";
-import { nameOf } from "../access/access.ts";
-import { type Command, decodeAnswer, encodeCommand, refuseLater } from "../metadata/command.ts";
+import { principalName } from "../access/access.ts";
+import {
+  type Command,
+  decodeCommandResult,
+  encodeCommand,
+  refuseUnsupported,
+} from "../metadata/command.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
-import { noteActs } from "../metadata/users.ts";
+import { recordAuditEntries } from "../metadata/users.ts";
 import type { CommandMethod, Consistency } from "../protocol/mod.ts";
-import type { Identified } from "../protocol/method.ts";
+import type { WithRequestId } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 
-/** What the manager needs of its node; `lib/consensus/node/node.ts` has it. */
+/** The part of a Raft node that a manager uses. `lib/consensus/node/node.ts` implements it. */
 export interface ManagerNode {
   readonly service: {
-    /** Replicates a command exactly once, whichever node leads; resolves with the answer. */
+    /**
+     * Replicates a command exactly once, whichever node is the leader, and resolves with its
+     * result.
+     */
     command(command: Uint8Array, deadlineMs?: number): Promise<Packable>;
-    /** Answers after a read barrier, unless `stale`. */
-    query(question: Uint8Array, stale?: boolean, deadlineMs?: number): Promise<Packable>;
+    /** Runs a query after a read barrier, or immediately if `stale` is set. */
+    query(query: Uint8Array, stale?: boolean, deadlineMs?: number): Promise<Packable>;
   };
-  /** Null until the node belongs to a cluster. */
+  /** The local replica, or null until the node belongs to a cluster. */
   readonly replica: {
     status(): Pick<RaftStatus, "role" | "term" | "readReady">;
-    /** The stamp that an entry would get now. */
-    stampMs(): number;
+    /** Returns the timestamp that a log entry would get now. */
+    logTimeMs(): number;
     readonly appliedIndex: number;
     readonly raft?: Pick<Replica["raft"], "pendingVoters">;
     readonly store: Pick<Replica["store"], "lastIndex">;
     readonly repair: Pick<Replica["repair"], "read">;
-    /** The cluster's level. */
+    /** The cluster's feature level. */
     readonly level: number;
   } | null;
-  /** The level that a new cluster gets before anything else. */
-  readonly foundedLevel?: number;
+  /** The feature level to which a new cluster is raised before the cluster id is set. */
+  readonly bootstrapLevel?: number;
   status(): NodeStatus;
   readonly membership: Pick<MemberService, "change">;
 }
 
-/** What every service of a manager works with. */
+/** The dependencies that all services of a manager share. */
 export interface ServiceContext {
-  /** The machine that the node replicates. */
+  /** The state machine that the node replicates. */
   readonly machine: MetadataMachine;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly leadership: Leadership;
 }
 
-/** Throws, or rejects, where a caller may not make a request; see `gate.ts`. */
-export type Check<Request> = (request: Request, call: Call) => void | Promise<void>;
+/** Throws or rejects if the caller may not make a request; see `gate.ts`. */
+export type PermissionCheck<Request> = (request: Request, call: Call) => void | Promise<void>;
 
-/** Any question serves as a read barrier; this one has a short answer. */
-export const BARRIER = pack("cluster");
-/** Time left for an answer's way back. */
-export const MARGIN_MS = 200;
-/** Requests of one user in the shortest time for which one is remembered. */
-export const MOST_OF_USER = limits.requestAnswers / 16;
+/**
+ * The query that is used as a read barrier. Any query would do, but this one has a short result.
+ */
+export const BARRIER_QUERY = pack("cluster");
+/** The part of a deadline that is reserved for sending the response. */
+export const RESPONSE_MARGIN_MS = 200;
+/**
+ * The maximum number of requests with a request id that one user may make within
+ * `limits.minRequestMemoryMs`.
+ */
+export const MAX_REQUESTS_PER_USER = limits.rememberedRequests / 16;
 
 export class Leadership {
   private leadingTerm: number | null = null;
   private readonly listeners: (() => void)[] = [];
-  /** Requests by user since a stamp. */
-  private shares = { sinceMs: -Infinity, counts: new Map<string, number>() };
+  /** The number of requests by each user since the log timestamp `sinceMs`. */
+  private userRequests = { sinceMs: -Infinity, counts: new Map<string, number>() };
   readonly commitTimes = new Histogram();
-  /** How often this manager came to lead since it started. */
-  won = 0;
+  /** The number of elections that this manager has won since it started. */
+  electionsWon = 0;
 
   constructor(readonly node: ManagerNode, private readonly clock: Clock) {}
 
@@ -84,124 +98,150 @@ export class Leadership {
     this.listeners.push(listener);
   }
 
-  /** Term in which this manager leads and may trust its state; null while it does not lead. */
+  /**
+   * The term in which this manager is the leader and its state is current, or null if it is not the
+   * leader.
+   */
   get term(): number | null {
     const status = this.node.replica?.status();
     const leads = status?.role === "leader" && status.readReady;
     const term = leads ? status.term : null;
     if (term !== this.leadingTerm) {
       this.leadingTerm = term;
-      this.won += Number(leads);
+      this.electionsWon += Number(leads);
       for (const listener of this.listeners) listener();
     }
     return term;
   }
 
-  /** The cluster's, as far as this manager has applied. */
+  /** The cluster's feature level, according to the entries that this manager has applied. */
   get level(): number {
     return this.node.replica?.level ?? FIRST_LEVEL;
   }
 
-  /** Throws `not_leader` with the leader's address; or `unavailable` where it is just elected. */
-  require(act: string): void {
+  /**
+   * Throws unless this manager is the leader. The error is `not_leader` with the leader's address,
+   * or `unavailable` if this manager was just elected and is not ready yet.
+   */
+  require(action: string): void {
     if (this.term !== null) return;
     const { role, leaderAddress } = this.node.status();
     if (role === "leader") {
-      throw new TrilogError("unavailable", `Cannot ${act}: the leader was just elected`);
+      throw new TrilogError("unavailable", `Cannot ${action}: the leader was just elected`);
     }
-    throw new TrilogError("not_leader", `Cannot ${act}: this manager does not lead`, {
+    throw new TrilogError("not_leader", `Cannot ${action}: this manager is not the leader`, {
       leader: leaderAddress ?? undefined,
     });
   }
 
   /**
-   * Replicates a command, from any manager; rejects with the refusal. With a request id it takes
-   * effect once, however often it is sent. The call's deadline bounds the time; administrative acts
-   * are noted in the audit log as those of its caller, unless a server asks for itself.
+   * Replicates a command from any manager, and rejects if the state machine refuses it. A command
+   * with a request id takes effect once, however often it is sent. The wait ends at the deadline of
+   * `call`. An administrative operation is recorded in the audit log under the caller's name,
+   * unless the caller is another server.
    */
-  async run<Fields, Answer>(
-    command: Command<Fields, Answer>,
+  async run<Fields, Reply>(
+    command: Command<Fields, Reply>,
     fields: Fields,
     requestId = "",
     call?: Call,
-  ): Promise<Answer> {
-    if (requestId !== "" && call?.principal.kind === "user") this.takeShare(call.principal.name);
+  ): Promise<Reply> {
+    if (requestId !== "" && call?.principal.kind === "user") {
+      this.countUserRequest(call.principal.name);
+    }
     const level = this.node.replica?.level ?? HIGHEST_LEVEL;
-    if (level < HIGHEST_LEVEL) refuseLater(command, fields, level);
-    const isAct = call !== undefined && call.principal.kind !== "peer" &&
+    if (level < HIGHEST_LEVEL) refuseUnsupported(command, fields, level);
+    const isAudited = call !== undefined && call.principal.kind !== "peer" &&
       command.audit !== undefined;
-    const actor = isAct ? { who: nameOf(call.principal), from: call.from } : null;
+    const actor = isAudited ? { who: principalName(call.principal), from: call.from } : null;
     const bytes = encodeCommand(command, fields, requestId, actor);
-    return decodeAnswer(command, await this.replicate(bytes, timeFor(call)));
+    return decodeCommandResult(command, await this.replicate(bytes, timeoutFor(call)));
   }
 
   private async replicate(command: Uint8Array, deadlineMs: number): Promise<Packable> {
     const startMs = this.clock.monotonicMs();
-    const answer = await this.node.service.command(command, deadlineMs);
+    const response = await this.node.service.command(command, deadlineMs);
     this.commitTimes.observeMs(this.clock.monotonicMs() - startMs);
-    return answer;
+    return response;
   }
 
   /**
-   * Bounds how many requests one user may have the managers remember (`metadata/requests.ts`): where
-   * their memory is full every other request is refused. Each manager counts for itself.
+   * Limits the rate of each user's requests that have a request id. The managers store the results
+   * of such requests in a table for deduplication (`metadata/requests.ts`). If one user filled that
+   * table, the requests of all other users would be refused. Each manager counts separately.
    */
-  private takeShare(user: string): void {
-    const nowMs = this.stampMs();
-    if (nowMs - this.shares.sinceMs >= limits.requestLeastMemoryMs) {
-      this.shares = { sinceMs: nowMs, counts: new Map() };
+  private countUserRequest(user: string): void {
+    const nowMs = this.logTimeMs();
+    if (nowMs - this.userRequests.sinceMs >= limits.minRequestMemoryMs) {
+      this.userRequests = { sinceMs: nowMs, counts: new Map() };
     }
-    const count = this.shares.counts.get(user) ?? 0;
-    if (count >= MOST_OF_USER) {
-      const state = `user ${user} has made ${MOST_OF_USER} within a minute`;
-      throw new TrilogError("overloaded", `Cannot take request: ${state}`);
+    const count = this.userRequests.counts.get(user) ?? 0;
+    if (count >= MAX_REQUESTS_PER_USER) {
+      const reason =
+        `user ${user} has made ${MAX_REQUESTS_PER_USER} requests within a minute; try again later`;
+      throw new TrilogError("overloaded", `Cannot accept request: ${reason}`);
     }
-    this.shares.counts.set(user, count + 1);
+    this.userRequests.counts.set(user, count + 1);
   }
 
-  /** Enters an act that is no command of the managers into the audit log, once for each `id`. */
-  async note({ principal, from }: Call, act: string, outcome: string, id: string): Promise<void> {
-    const acts = [{ timeMs: 0, who: nameOf(principal), from, act, outcome }];
-    await this.run(noteActs, { acts }, id.slice(0, limits.nameCharacters));
+  /**
+   * Records in the audit log an operation that is not a metadata command. Each `id` is recorded
+   * once.
+   */
+  async recordInAuditLog(
+    { principal, from }: Call,
+    action: string,
+    outcome: string,
+    id: string,
+  ): Promise<void> {
+    const actions = [{ timeMs: 0, who: principalName(principal), from, act: action, outcome }];
+    await this.run(recordAuditEntries, { acts: actions }, id.slice(0, limits.nameCharacters));
   }
 
-  /** Resolves when the state here is as new as any that was acknowledged before. */
+  /** Resolves when the local state includes every change that was acknowledged before the call. */
   async barrier(call?: Call, consistency: Consistency = "linearizable"): Promise<void> {
-    await this.node.service.query(BARRIER, consistency === "stale", timeFor(call));
+    await this.node.service.query(BARRIER_QUERY, consistency === "stale", timeoutFor(call));
   }
 
   /**
-   * Resolves when the rights of a caller can be judged here. A manager that was away may not have heard
-   * yet that they were taken away, or that the cluster has users; the others carry out what it accepts.
+   * Resolves when the local list of users is current enough to check the caller's permissions. A
+   * manager that was disconnected may not know that a permission was revoked or that the cluster
+   * now has users. No other server checks the permissions again, because the leader executes every
+   * command that a manager forwards.
    */
-  async rightsKnown(call: Call): Promise<void> {
+  async awaitCurrentUsers(call: Call): Promise<void> {
     const { kind } = call.principal;
     if (kind === "user" || kind === "anonymous") await this.barrier(call);
   }
 
-  /** The stamp that an entry would get now, milliseconds since 1970; 0 before there is a log. */
-  stampMs(): number {
-    return this.node.replica?.stampMs() ?? 0;
+  /**
+   * Returns the timestamp that a log entry would get now, in milliseconds since 1970, or 0 before
+   * there is a log.
+   */
+  logTimeMs(): number {
+    return this.node.replica?.logTimeMs() ?? 0;
   }
 }
 
-/** `check` refuses callers. */
-export function serveCommand<Fields, Answer>(
+/**
+ * Serves a method by replicating a command. `check` runs first, and throws to refuse the caller.
+ */
+export function serveCommand<Fields, Reply>(
   rpc: Handlers<Call>,
-  leadership: Pick<Leadership, "run" | "rightsKnown">,
-  method: CommandMethod<Fields, Answer>,
-  command: Command<Fields, Answer>,
-  check: Check<Fields & Identified>,
+  leadership: Pick<Leadership, "run" | "awaitCurrentUsers">,
+  method: CommandMethod<Fields, Reply>,
+  command: Command<Fields, Reply>,
+  check: PermissionCheck<Fields & WithRequestId>,
 ): void {
   serve(rpc, method, async (request, call) => {
-    await leadership.rightsKnown(call);
+    await leadership.awaitCurrentUsers(call);
     await check(request, call);
     return await leadership.run(command, request, request.requestId, call);
   });
 }
 
-function timeFor(call: Call | undefined): number {
-  const allowedMs = limits.answerMs - MARGIN_MS;
+function timeoutFor(call: Call | undefined): number {
+  const allowedMs = limits.responseMs - RESPONSE_MARGIN_MS;
   if (call === undefined) return allowedMs;
-  return Math.max(1, Math.min(allowedMs, call.deadlineMs - MARGIN_MS));
+  return Math.max(1, Math.min(allowedMs, call.deadlineMs - RESPONSE_MARGIN_MS));
 }

@@ -1,12 +1,13 @@
 /**
- * PURE. Which brokers are dead, judged by the leading manager alone, on its own monotonic clock.
- * Nothing of it is stored: what the leader decides becomes a replicated `declare` command.
+ * PURE. This module detects dead brokers. It runs only on the leader of the managers and uses that
+ * process's monotonic clock. Its state is not stored; the leader's decisions are replicated as
+ * `declare` commands.
  *
- * Old news never counts. A new leader counts from zero, and so does one that was itself
- * asleep (paused, or its disk stalled): the heartbeats it missed say nothing about the brokers.
- * What leaders counted before is no old news: they were awake and heard nothing (`silences.ts`). A
- * new leader goes on from there, once it has given the broker a moment to be heard: living brokers
- * send to a new leader at once.
+ * A broker's silence is the time since its last heartbeat. Only time during which a leader was
+ * running counts as silence. A leader that was itself paused (for example by a stalled disk)
+ * restarts the count, because the heartbeats that it missed prove nothing about the brokers. A new
+ * leader continues from the silence that earlier leaders have stored (`silences.ts`), but first
+ * gives each broker a grace period, because a live broker contacts a new leader immediately.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -15,137 +16,157 @@ import type { Silence } from "../metadata/silences.ts";
 import type { Broker } from "../metadata/state.ts";
 
 export interface LivenessSettings {
-  /** How often brokers are asked to send a heartbeat. */
+  /** The interval at which brokers are asked to send heartbeats. */
   readonly intervalMs: number;
-  /** A broker not heard for this long is declared dead; above `intervalMs`. */
+  /**
+   * The time without a heartbeat after which a broker is declared dead. It must exceed
+   * `intervalMs`.
+   */
   readonly timeToDeadMs: number;
   /**
-   * A broker's name goes to another identity at another address only after this much silence: the
-   * one that holds it may be paused or cut off. Default one minute.
+   * The time without a heartbeat after which a broker with another replica id and another address
+   * may take over a broker's name. It is long because the holder may only be paused or
+   * disconnected. The default is one minute.
    */
   readonly takeoverMs?: number;
 }
 
-/** What is known of a broker, as declared so far. */
+/** A broker's replica id and its currently declared state. */
 type DeclaredBroker = Pick<Broker, "replicaId" | "alive">;
 
-/** Replica ids to declare, sorted. */
+/** The replica ids to declare dead and alive, sorted. */
 export interface Declarations {
   readonly dead: readonly string[];
   readonly alive: readonly string[];
 }
 
-/** Time that a new leader gives brokers to be heard, whatever was counted before. */
-const TURN_MS = 5_000;
+/**
+ * The time that a new leader gives brokers to send a heartbeat, regardless of the silence that
+ * earlier leaders counted.
+ */
+const NEW_LEADER_GRACE_MS = 5_000;
 
 export class Liveness {
-  /** When each broker was last heard, in this leadership. */
-  private readonly heardMs = new Map<string, number>();
-  /** When a broker that was not heard yet began to be waited for. */
-  private readonly awaitedMs = new Map<string, number>();
-  private judgedMs: number | null = null;
+  /** The time of each broker's last heartbeat during this leadership. */
+  private readonly heartbeatTimesMs = new Map<string, number>();
+  /** The time from which silence is counted for each broker that has not sent a heartbeat yet. */
+  private readonly waitingSinceMs = new Map<string, number>();
+  private lastCheckMs: number | null = null;
 
   constructor(readonly settings: LivenessSettings) {
     assert(settings.intervalMs > 0, "the heartbeat interval is positive");
     assert(settings.timeToDeadMs > settings.intervalMs, "time to dead exceeds the interval");
   }
 
-  /** Forgets everything: this manager begins to lead, or stops. */
+  /** Discards all state. It is called when a leadership begins or ends. */
   reset(): void {
-    this.heardMs.clear();
-    this.awaitedMs.clear();
-    this.judgedMs = null;
+    this.heartbeatTimesMs.clear();
+    this.waitingSinceMs.clear();
+    this.lastCheckMs = null;
   }
 
-  /** A heartbeat or a registration of a broker arrived. */
-  heard(replicaId: string, nowMs: number): void {
-    this.heardMs.set(replicaId, nowMs);
+  /** Records a heartbeat or a registration of a broker. */
+  recordHeartbeat(replicaId: string, nowMs: number): void {
+    this.heartbeatTimesMs.set(replicaId, nowMs);
   }
 
-  /** Monotonic time of a broker's last heartbeat in this leadership, or null. */
-  lastHeardMs(replicaId: string): number | null {
-    return this.heardMs.get(replicaId) ?? null;
+  /** Returns the monotonic time of a broker's last heartbeat during this leadership, or null. */
+  lastHeartbeatMs(replicaId: string): number | null {
+    return this.heartbeatTimesMs.get(replicaId) ?? null;
   }
 
   /**
-   * How much longer a broker must stay silent before another identity may take its name, in
-   * milliseconds; 0: it may now. An identity at the broker's own address (`sameAddress`) shows that
-   * the broker's process is gone. One not heard yet in this leadership is given the same time.
+   * Returns how many more milliseconds a broker must miss heartbeats before another replica id may
+   * take over its name, or 0 if it may do so now. The wait is short if the new process has the
+   * broker's address (`sameAddress`), because the old process must then have ended. For a broker
+   * that has not sent a heartbeat during this leadership, the wait is counted from the time when
+   * this leader first checked it.
    */
   takeoverInMs(replicaId: string, sameAddress: boolean, nowMs: number): number {
-    this.noticePause(nowMs);
-    const shortMs = 2 * this.settings.intervalMs;
-    const longMs = Math.max(shortMs, this.settings.takeoverMs ?? limits.takeoverMs);
-    const silentMs = nowMs - this.sinceMs(replicaId, nowMs);
-    return Math.max(0, (sameAddress ? shortMs : longMs) - silentMs);
+    this.resetAfterPause(nowMs);
+    const sameAddressWaitMs = 2 * this.settings.intervalMs;
+    const otherAddressWaitMs = Math.max(
+      sameAddressWaitMs,
+      this.settings.takeoverMs ?? limits.takeoverMs,
+    );
+    const unresponsiveMs = nowMs - this.silentSinceMs(replicaId, nowMs);
+    return Math.max(0, (sameAddress ? sameAddressWaitMs : otherAddressWaitMs) - unresponsiveMs);
   }
 
   /**
-   * How often to call {@link judge} while leading: at least twice a second, however seldom
-   * heartbeats are, since a start must not wait.
+   * The interval at which the leader should call {@link check}. It is at most half a second,
+   * however rare heartbeats are, so that starting a cluster is not delayed.
    */
-  get judgeIntervalMs(): number {
+  get checkIntervalMs(): number {
     return Math.min(this.settings.intervalMs, this.settings.timeToDeadMs / 4, 500);
   }
 
   /**
-   * What to declare now. A gap of half the time to dead between two calls means that this process
-   * was asleep, and restarts the count. `counted`: silence that leaders before have stored.
+   * Returns the brokers to declare dead or alive now. A gap of half `timeToDeadMs` between two
+   * calls means that this process was paused, and restarts the count. `storedSilences` contains
+   * each broker's time without heartbeats, as stored by earlier leaders.
    */
-  judge(
+  check(
     brokers: readonly DeclaredBroker[],
     nowMs: number,
-    counted: ReadonlyMap<string, number> = new Map(),
+    storedSilences: ReadonlyMap<string, number> = new Map(),
   ): Declarations {
-    this.noticePause(nowMs);
-    this.judgedMs = nowMs;
+    this.resetAfterPause(nowMs);
+    this.lastCheckMs = nowMs;
     const dead: string[] = [];
     const alive: string[] = [];
     for (const broker of brokers) {
-      const before = counted.get(broker.replicaId) ?? 0;
-      const silentMs = nowMs - this.sinceMs(broker.replicaId, nowMs, before);
-      const present = this.heardMs.has(broker.replicaId) && silentMs < this.settings.timeToDeadMs;
-      if (broker.alive && silentMs >= this.settings.timeToDeadMs) dead.push(broker.replicaId);
-      if (!broker.alive && present) alive.push(broker.replicaId);
+      const storedMs = storedSilences.get(broker.replicaId) ?? 0;
+      const unresponsiveMs = nowMs - this.silentSinceMs(broker.replicaId, nowMs, storedMs);
+      const isResponsive = this.heartbeatTimesMs.has(broker.replicaId) &&
+        unresponsiveMs < this.settings.timeToDeadMs;
+      if (broker.alive && unresponsiveMs >= this.settings.timeToDeadMs) dead.push(broker.replicaId);
+      if (!broker.alive && isResponsive) alive.push(broker.replicaId);
     }
     return { dead: dead.sort(), alive: alive.sort() };
   }
 
   /**
-   * What to store of the silence of living brokers; 0 for those that were heard again. A count is
-   * stored when it has grown by a second. A broker that was heard in this leadership is silent
-   * after one and a half heartbeat intervals.
+   * Returns the silences of live brokers that should be stored, with 0 for brokers whose heartbeats
+   * have resumed. A silence is stored again when it has grown by a second. A broker that has sent a
+   * heartbeat during this leadership counts as silent after one and a half heartbeat intervals.
    */
-  toStore(
+  silencesToStore(
     brokers: readonly DeclaredBroker[],
     nowMs: number,
-    counted: ReadonlyMap<string, number>,
+    storedSilences: ReadonlyMap<string, number>,
   ): Silence[] {
     return brokers.flatMap(({ replicaId, alive }) => {
-      const before = counted.get(replicaId) ?? 0;
-      const heard = this.heardMs.has(replicaId);
-      const silentMs = Math.round(nowMs - this.sinceMs(replicaId, nowMs, before));
-      const usualMs = heard ? 1.5 * this.settings.intervalMs : TURN_MS;
-      if (!alive || (heard && silentMs <= usualMs)) {
-        return before > 0 ? [{ replicaId, silentMs: 0 }] : [];
+      const storedMs = storedSilences.get(replicaId) ?? 0;
+      const hasHeartbeat = this.heartbeatTimesMs.has(replicaId);
+      const unresponsiveMs = Math.round(nowMs - this.silentSinceMs(replicaId, nowMs, storedMs));
+      const toleratedMs = hasHeartbeat ? 1.5 * this.settings.intervalMs : NEW_LEADER_GRACE_MS;
+      if (!alive || (hasHeartbeat && unresponsiveMs <= toleratedMs)) {
+        return storedMs > 0 ? [{ replicaId, unresponsiveMs: 0 }] : [];
       }
-      return silentMs > usualMs && silentMs >= before + 1_000 ? [{ replicaId, silentMs }] : [];
+      return unresponsiveMs > toleratedMs && unresponsiveMs >= storedMs + 1_000
+        ? [{ replicaId, unresponsiveMs }]
+        : [];
     });
   }
 
-  /** A request may arrive after a pause of this process before {@link judge} is called again. */
-  private noticePause(nowMs: number): void {
-    if (this.judgedMs !== null && nowMs - this.judgedMs >= this.settings.timeToDeadMs / 2) {
+  /**
+   * Resets the state if this process was paused. Requests also call this, because one may arrive
+   * before the next call of {@link check}.
+   */
+  private resetAfterPause(nowMs: number): void {
+    if (this.lastCheckMs !== null && nowMs - this.lastCheckMs >= this.settings.timeToDeadMs / 2) {
       this.reset();
     }
   }
 
-  private sinceMs(replicaId: string, nowMs: number, countedMs = 0): number {
-    const heardMs = this.heardMs.get(replicaId);
-    if (heardMs !== undefined) return heardMs;
-    const longestMs = Math.max(0, this.settings.timeToDeadMs - TURN_MS);
-    const awaitedMs = this.awaitedMs.get(replicaId) ?? nowMs - Math.min(countedMs, longestMs);
-    this.awaitedMs.set(replicaId, awaitedMs);
-    return awaitedMs;
+  private silentSinceMs(replicaId: string, nowMs: number, storedSilenceMs = 0): number {
+    const heartbeatMs = this.heartbeatTimesMs.get(replicaId);
+    if (heartbeatMs !== undefined) return heartbeatMs;
+    const maxInheritedSilenceMs = Math.max(0, this.settings.timeToDeadMs - NEW_LEADER_GRACE_MS);
+    const waitingSinceMs = this.waitingSinceMs.get(replicaId) ??
+      nowMs - Math.min(storedSilenceMs, maxInheritedSilenceMs);
+    this.waitingSinceMs.set(replicaId, waitingSinceMs);
+    return waitingSinceMs;
   }
 }

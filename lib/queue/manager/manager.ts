@@ -1,14 +1,15 @@
 /**
- * The manager role: the methods of the managers on top of a node that replicates the metadata.
+ * This module implements the manager role, which corresponds to a KRaft controller in Kafka. It
+ * serves the managers' methods on top of a Raft node that replicates the cluster metadata.
  *
- * Every manager answers metadata and takes changes of topics, which reach the leader by
- * themselves. What depends on the leader's memory (heartbeats, registrations of brokers, the status
- * of the whole cluster) is answered by the leader alone; the others name it. That memory is empty
- * when a leadership begins.
+ * Every manager answers metadata requests and accepts changes to topics, which the node forwards to
+ * the leader. Only the leader answers the requests that depend on its in-memory state, namely
+ * broker heartbeats, broker registrations and the full cluster status. The other managers redirect
+ * those requests to the leader. The in-memory state is empty when a leadership begins.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
-import { CostlyAnswers } from "../../base/costly_answers.ts";
+import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
@@ -18,145 +19,149 @@ import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import type { LevelService } from "../../consensus/node/level_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import { serveDelegated } from "../access/delegation.ts";
-import { declare, foundedCluster, initialise, numberNodes } from "../metadata/brokers.ts";
+import { declareLiveness, initialise, numberNodes, requireClusterId } from "../metadata/brokers.ts";
 import type { Command } from "../metadata/command.ts";
-import { fewestCopies, setFewestCopies } from "../metadata/copies.ts";
+import { requiredMinReplicas, setMinReplicas } from "../metadata/replication_factor.ts";
 import { drain, removeBroker } from "../metadata/drains.ts";
-import { GroupCoordinator } from "../members/group_coordinator.ts";
-import { KafkaGroupCoordinator } from "../members/kafka_group_coordinator.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
-import { place } from "../metadata/moves.ts";
-import { aboveAllSeen, recover } from "../metadata/recoveries.ts";
-import { keepSilences } from "../metadata/silences.ts";
+import { movePartition } from "../metadata/moves.ts";
+import { recover, withNewEpochOffset } from "../metadata/recoveries.ts";
+import { storeSilences } from "../metadata/silences.ts";
 import { configureTopic, createConfiguredTopic, deletedTopics } from "../metadata/topic_options.ts";
 import { alterTopic, createTopic, deleteTopic } from "../metadata/topics.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "../metadata/views.ts";
 import * as protocol from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
 import { Access, CLUSTER } from "../access/access.ts";
-import type { HomesAccess } from "../client/homes.ts";
+import type { CoordinatorAccess } from "../client/coordinators.ts";
 import { BrokerService } from "./broker_service.ts";
 import { serveManagerChanges } from "./change_managers.ts";
-import { Gate, type GatedContext } from "./gate.ts";
+import { type GatedContext, PermissionGate } from "./gate.ts";
 import { serveLevel } from "./cluster_level.ts";
-import { type Check, Leadership, type ManagerNode, serveCommand } from "./leadership.ts";
+import { Leadership, type ManagerNode, type PermissionCheck, serveCommand } from "./leadership.ts";
 import { Liveness, type LivenessSettings } from "./liveness.ts";
-import { MovedGroups } from "./moved_groups.ts";
-import { RegistrationUses, serveRegistrations } from "./registration_service.ts";
+import { LevelOneGroups } from "../compat/manager/level_1_groups.ts";
+import { RegistrationUses, serveRegistrations } from "../registrations/manager_service.ts";
 import { serveRestores } from "./restore_service.ts";
-import { UpkeepService, type UpkeepSettings } from "./upkeep_service.ts";
+import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService } from "./user_service.ts";
 
 export interface ManagerOptions {
   readonly node: ManagerNode;
-  /** The machine that `node` replicates. */
+  /** The state machine that `node` replicates. */
   readonly machine: MetadataMachine;
   readonly rpc: Pick<RpcServer, "handle" | "handler">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly liveness: LivenessSettings;
-  /** Where this manager keeps the users that it has applied: its port admits clients by them. */
+  /**
+   * The access control, which authenticates clients on this manager's port. The manager updates it
+   * whenever a change to users is applied.
+   */
   readonly access?: Access;
-  /** Partitions that clients may make, of all topics; `limits.usualPartitions` by default. */
+  /**
+   * The maximum number of partitions that clients may create, across all topics. The default is
+   * `limits.defaultPartitions`.
+   */
   readonly maxPartitions?: number;
-  /** What this manager moves by itself while it leads; nothing by default. */
-  readonly upkeep?: UpkeepSettings;
-  /** Time after a group's last member left when the group is deleted; 0, the default: never. */
+  /**
+   * The settings for moving replicas automatically while this manager is the leader. By default
+   * nothing is moved.
+   */
+  readonly maintenance?: ReplicaMoveSettings;
+  /**
+   * How long a group is kept after its last member has left. The default is 0, which means forever.
+   */
   readonly groupRetentionMs?: number;
-  /** Looks after the cluster's level. */
+  /** The service that raises the cluster's feature level. */
   readonly levels?: LevelService;
-  /** The way to the homes of groups, which coordinate these from level 2 on. */
-  readonly homes?: HomesAccess;
+  /** The client for the coordinator partitions, which coordinate groups from feature level 2 on. */
+  readonly homes?: CoordinatorAccess;
 }
 
 type Named = { readonly name: string };
 type NewTopic = protocol.RequestOf<typeof protocol.createTopicMethod>;
 
-/** The metadata of so many partitions take no time worth mentioning. */
-const FEW_PARTITIONS = 64;
-const NAMING_MS = 25;
-const NO_UPKEEP: UpkeepSettings = { replaceAfterMs: Infinity, rebalancing: "off" };
+/** A metadata response with at most this many partitions is cheap, and is not throttled. */
+const MAX_CHEAP_PARTITIONS = 64;
+const INITIALISE_INTERVAL_MS = 25;
+const NO_REPLICA_MOVES: ReplicaMoveSettings = { replaceAfterMs: Infinity, rebalancing: "off" };
 
 export class Manager {
   readonly leadership: Leadership;
   private readonly liveness: Liveness;
   private readonly brokers: BrokerService;
-  private readonly groups: GroupCoordinator;
-  private readonly kafkaGroups: KafkaGroupCoordinator;
-  private readonly upkeep: UpkeepService;
+  private readonly groups: LevelOneGroups;
+  private readonly maintenance: ReplicaMover;
   private readonly users: UserService;
   private readonly registrationUses: RegistrationUses;
-  private readonly looks: Timer;
-  private readonly naming: Timer;
-  private readonly costly: CostlyAnswers;
+  private readonly checkTimer: Timer;
+  private readonly initialiseTimer: Timer;
+  private readonly responseThrottle: ResponseThrottle;
 
   constructor(private readonly options: ManagerOptions) {
     const { machine, clock, logger, rpc } = options;
-    const costly = this.costly = new CostlyAnswers(clock);
+    const responseThrottle = this.responseThrottle = new ResponseThrottle(clock);
     this.liveness = new Liveness(options.liveness);
     this.leadership = new Leadership(options.node, clock);
     this.leadership.onChange(() => this.liveness.reset());
     const context = { machine, clock, logger, leadership: this.leadership };
     const access = options.access ?? new Access(true);
-    const { maxPartitions = limits.usualPartitions, groupRetentionMs = 0 } = options;
-    const gate = new Gate({ ...context, access, maxPartitions });
-    const gated = { ...context, rpc, gate };
-    this.users = new UserService({ ...gated, access });
+    const { maxPartitions = limits.defaultPartitions, groupRetentionMs = 0 } = options;
+    const gate = new PermissionGate({ ...context, access, maxPartitions });
+    const gatedContext = { ...context, rpc, gate };
+    this.users = new UserService({ ...gatedContext, access });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
-    // Members that begin to consume do not wait for all that look at the cluster.
-    const costlyGroups = new CostlyAnswers(clock);
-    const moved = new MovedGroups({ ...gated, groupRetentionMs, homes: options.homes ?? null });
-    const ofGroups = moved.newContext();
-    this.kafkaGroups = new KafkaGroupCoordinator({ ...ofGroups, costly: costlyGroups });
-    this.groups = new GroupCoordinator({
-      ...ofGroups,
-      requireConsume: (call, topic) => gate.require(call, "consume", topic),
-      mayConsume: (call, topic) => gate.allows(call, "consume", topic),
-      costly,
-      groupRetentionMs: () => groupRetentionMs,
-      kafkaMembers: this.kafkaGroups.liveness,
-    });
-    this.upkeep = new UpkeepService({
+    const coordinatorPartitions = options.homes ?? null;
+    this.groups = new LevelOneGroups(
+      { ...gatedContext, groupRetentionMs, homes: coordinatorPartitions },
+      responseThrottle,
+    );
+    this.maintenance = new ReplicaMover({
       ...context,
-      settings: options.upkeep ?? NO_UPKEEP,
-      sizeOf: (groupId) => this.brokers.heartbeats.led(groupId)?.sizeBytes ?? 0,
+      settings: options.maintenance ?? NO_REPLICA_MOVES,
+      sizeOf: (raftGroupId) => this.brokers.heartbeats.led(raftGroupId)?.sizeBytes ?? 0,
     });
     this.registrationUses = new RegistrationUses(context);
-    this.serveAll(gated);
-    this.looks = every(clock, this.liveness.judgeIntervalMs, () => {
+    this.serveAll(gatedContext);
+    this.checkTimer = every(clock, this.liveness.checkIntervalMs, () => {
       const { term } = this.leadership;
-      if (term !== null) this.lookAfterCluster(term);
+      if (term !== null) this.checkCluster(term);
     });
-    // A new cluster's first brokers wait for its name.
-    this.naming = every(clock, NAMING_MS, () => {
+    // This timer is fast because the first brokers of a new cluster cannot register until the
+    // cluster has an id.
+    this.initialiseTimer = every(clock, INITIALISE_INTERVAL_MS, () => {
       const { term } = this.leadership;
-      if (machine.state.clusterId !== "") this.naming.cancel();
-      else if (term !== null) this.nameCluster(term);
+      if (machine.state.clusterId !== "") this.initialiseTimer.cancel();
+      else if (term !== null) this.initialiseCluster(term);
     });
   }
 
-  /** Ends the leader's duties; the node is its owner's. */
+  /**
+   * Stops the manager's timers and services. The caller remains responsible for stopping the node.
+   */
   stop(): void {
-    this.looks.cancel();
-    this.naming.cancel();
+    this.checkTimer.cancel();
+    this.initialiseTimer.cancel();
     this.brokers.stop();
     this.groups.stop();
     this.users.stop();
     this.registrationUses.stop();
-    this.kafkaGroups.stop();
   }
 
-  /** The cluster as clients see it. */
+  /** Returns the cluster metadata for clients. */
   async metadata(
     request: protocol.MetadataRequest,
     call?: Call,
   ): Promise<protocol.ClusterMetadata> {
     await this.leadership.barrier(call, request.consistency);
-    if (this.partitionsOf(request.topics) > FEW_PARTITIONS) await this.costly.turn(call);
+    if (this.partitionsOf(request.topics) > MAX_CHEAP_PARTITIONS) {
+      await this.responseThrottle.acquire(call);
+    }
     const { state } = this.options.machine;
     const { leader, members } = this.options.node.status();
     return {
-      clusterId: foundedCluster(state, "read metadata"),
+      clusterId: requireClusterId(state, "read metadata"),
       version: state.version,
       topics: topicsView(state, request.topics),
       brokers: brokersView(state),
@@ -169,14 +174,14 @@ export class Manager {
     };
   }
 
-  /** How many partitions these topics have, or all. */
+  /** Returns the number of partitions of the given topics, or of all topics if `topics` is null. */
   private partitionsOf(topics: readonly string[] | null): number {
     const { state } = this.options.machine;
     const countOf = (name: string) => state.topics.get(name)?.partitions.length ?? 0;
     return topics?.reduce((sum, name) => sum + countOf(name), 0) ?? state.partitionCount;
   }
 
-  /** The same, unless the client has it already. */
+  /** Returns the cluster metadata, unless the client already has the current version. */
   private async update(
     request: protocol.MetadataUpdateRequest,
     call: Call,
@@ -187,48 +192,50 @@ export class Manager {
     return { metadata: await this.metadata({ topics, consistency: "stale" }, call) };
   }
 
-  /** The cluster as its operator sees it; complete on the leader only. */
+  /** Returns the cluster status for operators. It is complete only on the leader. */
   async status(consistency: protocol.Consistency, call?: Call): Promise<protocol.ClusterStatus> {
-    // Without a cluster the barrier fails, with what this manager waits for.
+    // If this manager has not joined a cluster, the barrier fails with an error that explains what
+    // the manager is waiting for.
     const hasJoined = this.options.node.replica !== null;
     if (consistency === "linearizable" && hasJoined) this.leadership.require("read cluster status");
     await this.leadership.barrier(call, consistency);
-    await this.costly.turn(call);
+    await this.responseThrottle.acquire(call);
     const { machine: { state }, clock } = this.options;
     const node = this.options.node.status();
-    // Operators retire a server when the others vote, so a vote counts only once it is committed.
+    // A manager is shown as a voter only once its promotion is committed. Operators shut down an
+    // old manager as soon as the status shows the remaining managers as voters.
     const pending = this.options.node.replica?.raft?.pendingVoters ?? [];
     const members = currentMembers(node.members).map((member) =>
       pending.includes(member.replicaId) ? { ...member, role: "learner" as const } : member
     );
     const { heartbeats } = this.brokers;
-    const memory = {
-      silentMs: (replicaId: string) => {
-        const heardMs = this.liveness.lastHeardMs(replicaId);
+    const leaderState = {
+      unresponsiveMs: (replicaId: string) => {
+        const heardMs = this.liveness.lastHeartbeatMs(replicaId);
         return heardMs === null ? null : Math.max(0, Math.round(clock.monotonicMs() - heardMs));
       },
       commitMs: (replicaId: string) => heartbeats.commitMs(replicaId),
-      led: (groupId: string) => heartbeats.led(groupId),
+      led: (raftGroupId: string) => heartbeats.led(raftGroupId),
       repairing: () => heartbeats.repairing(),
       leaders: () => heartbeats.leaders(),
     };
     return {
-      clusterId: foundedCluster(state, "read cluster status"),
+      clusterId: requireClusterId(state, "read cluster status"),
       version: state.version,
       term: node.term,
       managers: members.map((member) => managerStatus(member, node.leader)),
-      brokers: brokerStatuses(state, memory),
-      partitions: partitionStatuses(state, memory),
+      brokers: brokerStatuses(state, leaderState),
+      partitions: partitionStatuses(state, leaderState),
       tombstones: state.tombstones.size,
       heartbeatIntervalMs: this.liveness.settings.intervalMs,
       closedTopics: [...state.restoredTopics.values()].filter(({ isOpen }) => !isOpen).length,
     };
   }
 
-  private serveCommand<Fields, Answer>(
-    method: protocol.CommandMethod<Fields, Answer>,
-    command: Command<Fields, Answer>,
-    check: Check<Fields & protocol.Identified>,
+  private serveCommand<Fields, Reply>(
+    method: protocol.CommandMethod<Fields, Reply>,
+    command: Command<Fields, Reply>,
+    check: PermissionCheck<Fields & protocol.WithRequestId>,
   ): void {
     serveCommand(this.options.rpc, this.leadership, method, command, check);
   }
@@ -238,20 +245,24 @@ export class Manager {
     const { brokers, options: { levels } } = this;
     serve(rpc, protocol.metadataMethod, (request, call) => this.metadata(request, call));
     serve(rpc, protocol.metadataUpdateMethod, (request, call) => this.update(request, call));
-    serve(rpc, protocol.clusterStatusMethod, (ask, call) => this.status(ask.consistency, call));
+    serve(
+      rpc,
+      protocol.clusterStatusMethod,
+      (request, call) => this.status(request.consistency, call),
+    );
     this.serveTopics(context);
     serve(rpc, protocol.historyMethod, ({ afterMs }) => {
       const { list } = machine.state.history;
       const first = list.findIndex(({ timeMs }) => timeMs > afterMs);
       return { moments: first < 0 ? [] : list.slice(first) };
     });
-    this.serveCommand(protocol.movePartitionMethod, place, gate.cluster);
+    this.serveCommand(protocol.movePartitionMethod, movePartition, gate.cluster);
     this.serveCommand(protocol.drainBrokerMethod, drain, gate.cluster);
     this.serveCommand(protocol.removeBrokerMethod, removeBroker, gate.cluster);
     serve(rpc, protocol.recoverPartitionMethod, async (request, call) => {
-      await leadership.rightsKnown(call);
+      await leadership.awaitCurrentUsers(call);
       gate.cluster(request, call);
-      const { requestId, ...fields } = aboveAllSeen(machine.state, request);
+      const { requestId, ...fields } = withNewEpochOffset(machine.state, request);
       return await leadership.run(recover, fields, requestId, call);
     });
     serve(rpc, protocol.nodeNumbersMethod, (_, call) => {
@@ -262,7 +273,7 @@ export class Manager {
       await leadership.barrier(call);
       gate.cluster(null, call);
       leadership.require("rebalance");
-      return this.upkeep.rebalance(leadership.term!);
+      return this.maintenance.rebalance(leadership.term!);
     });
     serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
     serveManagerChanges(context);
@@ -274,54 +285,67 @@ export class Manager {
   }
 
   private serveTopics({ rpc, machine, leadership, gate }: GatedContext): void {
-    const ownTopic: Check<Named> = ({ name }, call) => {
+    const canAdministerTopic: PermissionCheck<Named> = ({ name }, call) => {
       gate.require(call, "admin", name);
-      // An earlier release let users take the name. They must be able to delete such a topic.
-      const isUserTopic = leadership.level < protocol.HOMES_SINCE && machine.state.topics.has(name);
-      if (name === protocol.HOMES_TOPIC && !isUserTopic) throw isInternal();
+      // An earlier release allowed users to create a topic with the reserved name, and they must be
+      // able to delete that topic.
+      const isUserTopic = leadership.level < protocol.COORDINATOR_LEVEL &&
+        machine.state.topics.has(name);
+      if (name === protocol.COORDINATOR_TOPIC && !isUserTopic) throw internalTopicError();
     };
-    const withRoom: Check<NewTopic> = (request, call) => {
-      ownTopic(request, call);
-      // A repeat takes no room: that of the first one may have been the last.
+    const canCreateTopic: PermissionCheck<NewTopic> = (request, call) => {
+      canAdministerTopic(request, call);
+      // A retry skips the capacity check, because the first attempt may have used up the remaining
+      // capacity.
       if (machine.state.requests.has(request.requestId)) return;
-      gate.requireRoom(request.name, request.partitions);
+      gate.requirePartitionCapacity(request.name, request.partitions);
     };
-    this.serveCommand(protocol.createTopicMethod, createTopic, withRoom);
-    this.serveCommand(protocol.createConfiguredTopicMethod, createConfiguredTopic, withRoom);
+    this.serveCommand(protocol.createTopicMethod, createTopic, canCreateTopic);
+    this.serveCommand(protocol.createConfiguredTopicMethod, createConfiguredTopic, canCreateTopic);
     this.serveCommand(protocol.alterTopicMethod, alterTopic, (request, call) => {
-      ownTopic(request, call);
-      gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
+      canAdministerTopic(request, call);
+      gate.requirePartitionCapacity(
+        request.name,
+        (request.partitions ?? 0) - this.partitionsOf([request.name]),
+      );
     });
-    this.serveCommand(protocol.configureTopicMethod, configureTopic, ownTopic);
-    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, ownTopic);
+    this.serveCommand(protocol.configureTopicMethod, configureTopic, canAdministerTopic);
+    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, canAdministerTopic);
     serve(rpc, protocol.topicOptionsMethod, async ({ consistency }, call) => {
       await leadership.barrier(call, consistency);
       const { state } = machine;
       const topics = [...state.topicOptions.keys()].sort();
       return {
         topics: topics.map((topic) => ({ topic, options: state.topicOptions.get(topic)! })),
-        deleted: deletedTopics(state, leadership.stampMs()),
+        deleted: deletedTopics(state, leadership.logTimeMs()),
       };
     });
-    serve(rpc, protocol.openHomesMethod, async ({ topics }, call) => {
-      await leadership.rightsKnown(call);
+    serve(rpc, protocol.createCoordinatorTopicMethod, async ({ topics }, call) => {
+      await leadership.awaitCurrentUsers(call);
       for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
         gate.require(call, "consume", topic);
       }
-      await this.openHomes(call);
+      await this.createCoordinatorTopic(call);
       return {};
     });
   }
 
-  /** Groups are used for the first time: their homes are made like a topic. */
-  private async openHomes(call: Call): Promise<void> {
+  /**
+   * Creates the internal topic with the coordinator partitions when groups are used for the first
+   * time.
+   */
+  private async createCoordinatorTopic(call: Call): Promise<void> {
     const { leadership } = this;
     await leadership.barrier(call);
-    // Older brokers would take the homes of groups for partitions.
-    if (leadership.level < protocol.HOMES_SINCE) throw tooLow();
-    if (this.options.machine.state.topics.has(protocol.HOMES_TOPIC)) return;
+    // Brokers of the first release would treat coordinator partitions as ordinary partitions.
+    if (leadership.level < protocol.COORDINATOR_LEVEL) throw featureLevelTooLow();
+    if (this.options.machine.state.topics.has(protocol.COORDINATOR_TOPIC)) return;
     const settings = { retentionBytes: 0, retentionMs: 0 };
-    const topic = { name: protocol.HOMES_TOPIC, partitions: protocol.HOMES, settings };
+    const topic = {
+      name: protocol.COORDINATOR_TOPIC,
+      partitions: protocol.COORDINATOR_PARTITIONS,
+      settings,
+    };
     try {
       await leadership.run(createTopic, topic);
     } catch (thrown) {
@@ -329,66 +353,81 @@ export class Manager {
     }
   }
 
-  /** The cluster gets its name, and how many copies partitions must have. */
-  private nameCluster(term: number): void {
+  /**
+   * Sets the cluster id if there is none yet, and keeps the minimum replication factor up to date.
+   */
+  private initialiseCluster(term: number): void {
     const { machine: { state }, node } = this.options;
     const { cluster, members } = node.status();
     const voters = members.filter(({ role }) => role === "voter").length;
-    const fewest = fewestCopies(state, voters);
+    const minimum = requiredMinReplicas(state, voters);
     const { level } = this.leadership;
-    if (level < (node.foundedLevel ?? FIRST_LEVEL)) return;
-    const settled = level >= 2 && fewest !== state.fewestCopies
-      ? this.leadership.run(setFewestCopies, { term, fewest })
+    if (level < (node.bootstrapLevel ?? FIRST_LEVEL)) return;
+    const minimumSet = level >= 2 && minimum !== state.minReplicas
+      ? this.leadership.run(setMinReplicas, { term, minimum })
       : Promise.resolve();
     if (state.clusterId === "" && cluster !== null) {
-      // Brokers register after this, and topics are made after that.
-      const named = settled.then(() => this.leadership.run(initialise, { clusterId: cluster }));
-      this.inBackground("name the cluster", named);
-    } else this.inBackground("say how many copies there may be", settled);
+      // The cluster id is set after the minimum replication factor. As soon as the id exists,
+      // brokers can register and topics can be created.
+      const initialised = minimumSet.then(() =>
+        this.leadership.run(initialise, { clusterId: cluster })
+      );
+      this.inBackground("set the cluster id", initialised);
+    } else this.inBackground("set the minimum replication factor", minimumSet);
   }
 
-  /** The leader's duties. */
-  private lookAfterCluster(term: number): void {
+  /** Performs the leader's periodic tasks. */
+  private checkCluster(term: number): void {
     const { machine: { state }, clock } = this.options;
-    this.nameCluster(term);
+    this.initialiseCluster(term);
     const brokers = state.sortedBrokers();
     const nowMs = clock.monotonicMs();
-    const judged = this.liveness.judge(brokers, nowMs, state.silences);
-    const silences = this.liveness.toStore(brokers, nowMs, state.silences);
+    const declarations = this.liveness.check(brokers, nowMs, state.silences);
+    const silences = this.liveness.silencesToStore(brokers, nowMs, state.silences);
     if (silences.length > 0) {
-      this.inBackground("store silence", this.leadership.run(keepSilences, { term, silences }));
+      this.inBackground(
+        "store the brokers' missed heartbeats",
+        this.leadership.run(storeSilences, { term, silences }),
+      );
     }
-    if (judged.dead.length + judged.alive.length > 0) {
-      this.options.logger.info("declaring brokers", {
-        dead: judged.dead.join(","),
-        alive: judged.alive.join(","),
+    if (declarations.dead.length + declarations.alive.length > 0) {
+      this.options.logger.info("declaring brokers dead or alive", {
+        dead: declarations.dead.join(","),
+        alive: declarations.alive.join(","),
       });
-      this.inBackground("declare brokers", this.leadership.run(declare, { term, ...judged }));
+      this.inBackground(
+        "declare brokers dead or alive",
+        this.leadership.run(declareLiveness, { term, ...declarations }),
+      );
     }
-    this.brokers.reportNews();
-    this.upkeep.look(term);
+    this.brokers.reportChanges();
+    this.maintenance.check(term);
   }
 
-  /** What fails is due again at the next look. */
-  private inBackground(act: string, work: Promise<unknown>): void {
+  /** Logs the failure of a background task. The next periodic check starts the task again. */
+  private inBackground(action: string, work: Promise<unknown>): void {
     work.catch((thrown) => {
-      this.options.logger.debug(`could not ${act}`, { reason: toTrilogError(thrown).message });
+      this.options.logger.debug(`cannot ${action}`, { reason: toTrilogError(thrown).message });
     });
   }
 }
 
-function tooLow(): TrilogError {
-  const state = "the cluster has servers of an earlier release, or had them until lately; " +
-    "`trilog cluster level` says which";
-  return new TrilogError("unsupported_version", `Cannot use work groups yet: ${state}`);
+function featureLevelTooLow(): TrilogError {
+  const reason =
+    "the cluster has, or recently had, servers of an earlier release; run `trilog cluster " +
+    "level` to list them";
+  return new TrilogError("unsupported_version", `Cannot use work groups yet: ${reason}`);
 }
 
-function isInternal(): TrilogError {
-  const message = `Cannot use topic ${protocol.HOMES_TOPIC}: it belongs to the cluster itself`;
+function internalTopicError(): TrilogError {
+  const message = `Cannot use topic ${protocol.COORDINATOR_TOPIC}: it is an internal topic`;
   return new TrilogError("invalid_topic", message);
 }
 
-/** Members under their own names: an identity that is being replaced has another one. */
+/**
+ * Returns the members of the managers' Raft group, except members that are being replaced. A member
+ * that is being replaced has a temporary name, which is not a valid server name.
+ */
 function currentMembers(members: NodeStatus["members"]): NodeStatus["members"] {
   return members.filter(({ name }) => isValidName(name));
 }

@@ -1,4 +1,9 @@
-/** The managers' methods for resumable restores; see `../metadata/restores.ts`. */
+/**
+ * This module serves the managers' methods for resumable restores; see `../metadata/restores.ts`. A
+ * restore creates its topics as closed, which means that clients cannot use them yet. The restore
+ * also stages its users, which means that they are stored but not active yet. Opening the restore
+ * makes the topics and the users available.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Command } from "../metadata/command.ts";
@@ -7,14 +12,14 @@ import { sortedValues } from "../metadata/state.ts";
 import { serve } from "../protocol/calls.ts";
 import * as protocol from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
-import type { Check } from "./leadership.ts";
+import type { PermissionCheck } from "./leadership.ts";
 import { refuseCostlyVerifiers } from "./user_service.ts";
 
 export function serveRestores({ rpc, machine, leadership, gate }: GatedContext): void {
   const serveChange = <Request>(
     method: protocol.Method<Request, protocol.Changed>,
     command: Command<Request, protocol.Changed>,
-    check: Check<Request>,
+    check: PermissionCheck<Request>,
   ) =>
     serve(rpc, method, async (request, call) => {
       // The checks read the state, which must include the caller's earlier requests.
@@ -22,21 +27,28 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
       await check(request, call);
       return await leadership.run(command, request, "", call);
     });
-  // Whoever may create a backup's topics may restore it, unless it has users.
-  const ownsRestore: Check<{ readonly restoreId: string }> = ({ restoreId }, call) => {
+  // A restore requires permission to create its topics. If it includes users, it requires
+  // permission to administer the cluster.
+  const canManageRestore: PermissionCheck<{ readonly restoreId: string }> = (
+    { restoreId },
+    call,
+  ) => {
     const { restoredTopics, stagedUsers } = machine.state;
-    const isOwn = (one: { readonly restoreId: string }) => one.restoreId === restoreId;
-    const topics = [...restoredTopics.values()].filter(isOwn);
-    if (topics.length === 0 || stagedUsers.values().some(isOwn)) gate.cluster(null, call);
+    const belongsToRestore = (record: { readonly restoreId: string }) =>
+      record.restoreId === restoreId;
+    const topics = [...restoredTopics.values()].filter(belongsToRestore);
+    if (topics.length === 0 || stagedUsers.values().some(belongsToRestore)) {
+      gate.cluster(null, call);
+    }
     for (const { topic } of topics) gate.require(call, "admin", topic);
   };
   serveChange(protocol.createClosedTopicMethod, createClosedTopic, ({ name, partitions }, call) => {
     gate.require(call, "admin", name);
-    if (name === protocol.HOMES_TOPIC) {
-      const message = `Cannot restore topic ${name}: it belongs to the cluster itself`;
+    if (name === protocol.COORDINATOR_TOPIC) {
+      const message = `Cannot restore topic ${name}: it is an internal topic`;
       throw new TrilogError("invalid_topic", message);
     }
-    if (!machine.state.topics.has(name)) gate.requireRoom(name, partitions);
+    if (!machine.state.topics.has(name)) gate.requirePartitionCapacity(name, partitions);
   });
   serveChange(protocol.stageUsersMethod, stageUsers, (request, call) => {
     gate.cluster(request, call);
@@ -44,9 +56,9 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
   });
   serveChange(protocol.openRestoreMethod, openRestore, (request, call) => {
     if (request.users > 0) gate.cluster(request, call);
-    return ownsRestore(request, call);
+    return canManageRestore(request, call);
   });
-  serveChange(protocol.endRestoreMethod, endRestore, ownsRestore);
+  serveChange(protocol.endRestoreMethod, endRestore, canManageRestore);
   serve(rpc, protocol.restoredTopicsMethod, async (_, call) => {
     await leadership.barrier(call);
     return { topics: sortedValues(machine.state.restoredTopics) };

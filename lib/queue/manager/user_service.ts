@@ -1,16 +1,19 @@
-/** Users, their rights, and the audit log: served by every manager. */
+/**
+ * This module serves the methods for users, their permissions and the audit log. Every manager
+ * answers them.
+ */
 
 import { displayText } from "../../base/bytes.ts";
-import { Changes } from "../../base/changes.ts";
+import { ChangeNotifier } from "../../base/change_notifier.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { LEAST_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
+import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { MOST_ITERATIONS } from "../../consensus/net/scram.ts";
+import { MAX_ITERATIONS } from "../../consensus/net/scram.ts";
 import { type Access, CLUSTER } from "../access/access.ts";
 import {
   addUser,
-  noteActs,
+  recordAuditEntries,
   removeUser,
   setGrant,
   setPassword,
@@ -23,7 +26,7 @@ import {
   auditMethod,
   grantMethod,
   listUsersMethod,
-  noteActMethod,
+  recordAuditMethod,
   removeUserMethod,
   setPasswordMethod,
   userDirectoryMethod,
@@ -34,58 +37,63 @@ import type { GatedContext } from "./gate.ts";
 import { type ManagerNode, serveCommand } from "./leadership.ts";
 
 export interface UserServiceOptions extends GatedContext {
-  /** Not ready where the port admits clients by it: it becomes so when the users are known. */
+  /**
+   * The access control of this manager's port. If the access control is not ready yet, this service
+   * marks it as ready once the users are known.
+   */
   readonly access: Access;
 }
 
-/** Pause between two attempts to hear whether the cluster has users. */
-const PAUSE_MS = 100;
-/** The log is searched in parts of this size. */
-const PART_BYTES = 1024 * 1024;
+/** The delay between attempts to find out whether the cluster has users. */
+const RETRY_DELAY_MS = 100;
+/** The size of the chunks in which the log is scanned. */
+const SCAN_CHUNK_BYTES = 1024 * 1024;
 
 export class UserService {
-  private readonly changes: Changes;
+  private readonly changes: ChangeNotifier;
   private stopped = false;
 
   constructor(private readonly options: UserServiceOptions) {
     const { machine, clock, access, leadership } = options;
-    this.changes = new Changes(clock);
+    this.changes = new ChangeNotifier(clock);
     access.isCurrent = () => leadership.node.status().leader !== null;
     machine.onUsers(() => {
-      if (access.ready || machine.state.users.size > 0) this.take();
+      if (access.ready || machine.state.users.size > 0) this.loadUsers();
       this.changes.release();
     });
     const { replica } = leadership.node;
-    const isKnown = machine.state.users.size > 0 || (replica !== null && !mayAddUser(replica));
-    if (access.ready || isKnown) this.take();
-    else void this.hearOfUsers();
+    const areUsersKnown = machine.state.users.size > 0 ||
+      (replica !== null && !mayAddUser(replica));
+    if (access.ready || areUsersKnown) this.loadUsers();
+    else void this.awaitUsers();
     this.serveAll();
   }
 
-  /** Answers the brokers that wait for news. */
+  /** Releases the brokers that are waiting for changes to users. */
   stop(): void {
     this.stopped = true;
     this.changes.release();
   }
 
-  private take(): void {
+  private loadUsers(): void {
     const { machine: { state }, access } = this.options;
-    access.take(usersVersion(state), state.users.values());
+    access.setUsers(usersVersion(state), state.users.values());
   }
 
   /**
-   * A manager without a log, because it is new or has lost its disk, has no users, whether or not the
-   * cluster has: it would be open to every client until it has joined. The same holds for one that
-   * cannot know yet whether the first user in its log is committed.
+   * Waits for a successful read barrier and then loads the users. A manager that is new or has lost
+   * its disk has no users even if the cluster has some. Without the wait, such a manager would
+   * admit every client until it has joined the cluster. The same applies to a manager that does not
+   * know yet whether the first user in its log is committed.
    */
-  private async hearOfUsers(): Promise<void> {
+  private async awaitUsers(): Promise<void> {
     const { access, clock, leadership } = this.options;
     while (!access.ready && !this.stopped) {
       try {
         await leadership.barrier();
-        this.take();
+        this.loadUsers();
       } catch {
-        await sleep(clock, PAUSE_MS);
+        await sleep(clock, RETRY_DELAY_MS);
       }
     }
   }
@@ -100,8 +108,8 @@ export class UserService {
     serveCommand(rpc, leadership, grantMethod, setGrant, gate.cluster);
     serveCommand(rpc, leadership, setPasswordMethod, setPassword, ({ user, verifiers }, call) => {
       const { principal } = call;
-      const isOwn = principal.kind === "user" && principal.name === user;
-      if (!isOwn) gate.require(call, "admin", CLUSTER);
+      const isOwnPassword = principal.kind === "user" && principal.name === user;
+      if (!isOwnPassword) gate.require(call, "admin", CLUSTER);
       refuseCostlyVerifiers(verifiers);
     });
     serve(rpc, listUsersMethod, async ({ consistency }, call: Call) => {
@@ -123,11 +131,12 @@ export class UserService {
       gate.require(call, "admin", CLUSTER);
       return { entries: machine.state.audit };
     });
-    serve(rpc, noteActMethod, async ({ requestId: _, ...entry }) => {
-      if (entry.outcome !== "done") gate.refused(entry);
-      // Kafka clients may delete messages all the time. A repeat is noted twice: remembering them all
-      // would leave no room for other requests.
-      else await leadership.run(noteActs, { acts: [{ timeMs: 0, ...entry }] });
+    serve(rpc, recordAuditMethod, async ({ requestId: _, ...entry }) => {
+      if (entry.outcome !== "done") gate.recordDenial(entry);
+      // The command has no request id, so a retry is recorded twice. That is accepted because Kafka
+      // clients may delete messages continuously, and their ids would fill the table of request
+      // ids.
+      else await leadership.run(recordAuditEntries, { acts: [{ timeMs: 0, ...entry }] });
       return {};
     }, "peers");
     serve(rpc, userDirectoryMethod, async ({ knownVersion, maxWaitMs }, call: Call) => {
@@ -136,7 +145,7 @@ export class UserService {
       const waitMs = Math.min(maxWaitMs, call.deadlineMs / 2);
       if (!isNew() && waitMs > 0) await this.changes.wait(isNew, waitMs);
       await leadership.barrier(call);
-      // It may have waited for a change, such as that of the caller's own rights.
+      // The caller's own permissions may have changed during the wait.
       gate.require(call, "admin", CLUSTER);
       const version = usersVersion(machine.state);
       return { version, users: isNew() ? sortedValues(machine.state.users) : null };
@@ -144,13 +153,16 @@ export class UserService {
   }
 }
 
-/** Whether an entry that is not applied yet may add a user; one that has rotted may. */
+/**
+ * Returns whether an entry that has not been applied yet might add a user. A corrupt entry is
+ * assumed to add a user.
+ */
 function mayAddUser({ appliedIndex, store, repair }: NonNullable<ManagerNode["replica"]>): boolean {
   try {
     for (let next = appliedIndex + 1; next <= store.lastIndex();) {
-      const entries = repair.read(next, PART_BYTES);
+      const entries = repair.read(next, SCAN_CHUNK_BYTES);
       if (entries === null) return true;
-      // A command holds its name as it is.
+      // An encoded command contains its name as plain text.
       const addsUser = (text: string) =>
         text.includes(addUser.name) || text.includes(openRestore.name);
       if (entries.some(({ data }) => addsUser(displayText(data)))) return true;
@@ -163,20 +175,22 @@ function mayAddUser({ appliedIndex, store, repair }: NonNullable<ManagerNode["re
   }
 }
 
-/** Bytes of a salt or a key, at most: those of the longer hash. */
-const MOST_BYTES = 64;
+/** The maximum size of a salt or a key, which is the size of a SHA-512 hash. */
+const MAX_VERIFIER_BYTES = 64;
 
 /**
- * Clients compute verifiers, and every server keeps them. It computes as many rounds as they say, at
- * a stretch, where a password comes as it is (HTTP, SASL PLAIN).
+ * Throws `invalid_argument` if password verifiers are too expensive or too weak. Clients compute
+ * the verifiers, but every server stores them, and a server that receives a plain password (HTTP or
+ * SASL PLAIN) runs all of their hash iterations without yielding.
  */
 export function refuseCostlyVerifiers(verifiers: UserVerifiers): void {
   for (const { salt, iterations, storedKey, serverKey } of Object.values(verifiers)) {
-    const isRight = iterations >= LEAST_ITERATIONS && iterations <= MOST_ITERATIONS &&
-      [salt, storedKey, serverKey].every(({ length }) => length <= MOST_BYTES);
-    if (isRight) continue;
-    const state = `its verifiers need ${LEAST_ITERATIONS} to ${MOST_ITERATIONS} rounds, and ` +
-      `salts and keys of at most ${MOST_BYTES} bytes`;
-    throw new TrilogError("invalid_argument", `Cannot set password: ${state}`);
+    const isValid = iterations >= MIN_ITERATIONS && iterations <= MAX_ITERATIONS &&
+      [salt, storedKey, serverKey].every(({ length }) => length <= MAX_VERIFIER_BYTES);
+    if (isValid) continue;
+    const reason =
+      `password verifiers need ${MIN_ITERATIONS} to ${MAX_ITERATIONS} iterations, and salts ` +
+      `and keys of at most ${MAX_VERIFIER_BYTES} bytes`;
+    throw new TrilogError("invalid_argument", `Cannot set password: ${reason}`);
   }
 }

@@ -1,10 +1,13 @@
 /**
- * MACHINE. Commands about brokers: which belong to the cluster, under which identity, and which are
- * dead.
+ * MACHINE. This module defines the commands that register brokers and declare them dead or alive. A
+ * broker has a name, chosen by its operator, and an identity (its replica id), which belongs to its
+ * data directory.
  *
- * A broker without its disk registers its name with a new identity. The old one must have been
- * silent for two heartbeat intervals at the same address, else for `--takeover-after` (one minute),
- * within one leader's term: two processes with one `--id` do not replace each other in turns.
+ * A broker that has lost its disk registers its name with a new identity. This is allowed only
+ * after the old identity has missed heartbeats for long enough within one leader's term. The
+ * required time is two heartbeat intervals if the address is the same, and otherwise
+ * `--takeover-after` (one minute). The wait prevents two processes with the same `--id` from
+ * replacing each other repeatedly.
  */
 
 import * as t from "../../base/codec.ts";
@@ -12,20 +15,23 @@ import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
-import { change, command, decidedChange } from "./command.ts";
+import { change, command, leaderChange } from "./command.ts";
 import { withoutReplica } from "./reports.ts";
 import { type Broker, type MetadataState, sortedValues } from "./state.ts";
 
-/** The cluster's name; throws `unavailable` before it has one. */
-export function foundedCluster(
+/** Returns the cluster id. Throws `unavailable` if the cluster is not initialised yet. */
+export function requireClusterId(
   { clusterId }: Pick<MetadataState, "clusterId">,
-  act: string,
+  action: string,
 ): string {
   if (clusterId !== "") return clusterId;
-  throw new TrilogError("unavailable", `Cannot ${act}: the cluster is being founded`);
+  throw new TrilogError("unavailable", `Cannot ${action}: the cluster is still being initialised`);
 }
 
-/** Proposed by the first leader: fixes the id that brokers adopt. The first one stays. */
+/**
+ * Sets the cluster id, which brokers then adopt. The first leader proposes this command, and the id
+ * never changes.
+ */
 export const initialise = change({
   name: "cluster.initialise",
   fields: t.record({ clusterId: t.token }),
@@ -52,9 +58,9 @@ const registerFields = t.record({
 export type RegisterFields = t.Decoded<typeof registerFields>;
 
 /**
- * A broker starts: new, restarted, moved to another address, or under a new identity since its
- * disk was lost. In the last case the new identity takes the old one's place in every placement,
- * and the old one is never admitted again.
+ * Registers a broker that is new, has restarted, has a new address, or has a new identity because
+ * its disk was lost. In the last case the new identity replaces the old one in the replica list of
+ * every partition, and the old one is never admitted again.
  */
 export const registerBroker = change({
   name: "brokers.register",
@@ -63,10 +69,10 @@ export const registerBroker = change({
 });
 
 /**
- * The same for a new identity, after the leader has found the present one silent for long enough. It
- * is void where another identity has the name by then.
+ * Registers a new identity after the leader has found that the identity `silent` has missed
+ * heartbeats for long enough. The command has no effect if another identity holds the name by then.
  */
-export const replaceBroker = decidedChange({
+export const replaceBroker = leaderChange({
   name: "brokers.replace",
   fields: t.record({
     ...serverFields,
@@ -75,27 +81,31 @@ export const replaceBroker = decidedChange({
     server: t.since(2, t.label, ""),
     publicAddress: t.since(THIRD_LEVEL, t.label, ""),
   }),
-  apply(state, { silent, ...fields }, { timeMs }) {
-    if (state.brokers.get(fields.id)?.replicaId === silent) admitBroker(state, fields, timeMs);
+  apply(state, { silent: unresponsiveReplicaId, ...fields }, { timeMs }) {
+    if (state.brokers.get(fields.id)?.replicaId === unresponsiveReplicaId) {
+      admitBroker(state, fields, timeMs);
+    }
   },
 });
 
 function admitBroker(state: MetadataState, fields: RegisterFields, timeMs: number): void {
   refuseForeignIdentity(state, fields);
-  const known = state.brokers.get(fields.id);
-  const replaced = known !== undefined && known.replicaId !== fields.replicaId;
-  const moved = known?.address !== fields.address || known.rack !== fields.rack ||
-    known.server !== fields.server || known.publicAddress !== fields.publicAddress;
-  if (known?.alive === true && !replaced && !moved) return;
+  const existing = state.brokers.get(fields.id);
+  const replaced = existing !== undefined && existing.replicaId !== fields.replicaId;
+  const moved = existing?.address !== fields.address || existing.rack !== fields.rack ||
+    existing.server !== fields.server || existing.publicAddress !== fields.publicAddress;
+  if (existing?.alive === true && !replaced && !moved) return;
   state.touch(replaced || moved);
   state.setBroker({
     ...fields,
-    registeredAtMs: known?.registeredAtMs ?? timeMs,
+    registeredAtMs: existing?.registeredAtMs ?? timeMs,
     alive: true,
-    aliveSinceMs: known?.alive === true ? known.aliveSinceMs : timeMs,
-    superseded: replaced ? [...known.superseded, known.replicaId] : known?.superseded ?? [],
+    aliveSinceMs: existing?.alive === true ? existing.aliveSinceMs : timeMs,
+    superseded: replaced
+      ? [...existing.superseded, existing.replicaId]
+      : existing?.superseded ?? [],
   });
-  if (replaced) replaceIdentity(state, known, fields.replicaId);
+  if (replaced) replaceIdentity(state, existing, fields.replicaId);
 }
 
 function refuseForeignIdentity(state: MetadataState, { id, replicaId }: RegisterFields): void {
@@ -119,24 +129,24 @@ function replaceIdentity(state: MetadataState, old: Broker, successor: string): 
   const replace = (id: string) => id === old.replicaId ? successor : id;
   for (const before of state.sortedTopics().flatMap(({ partitions }) => partitions)) {
     if (!before.placed.includes(old.replicaId)) continue;
-    const wanted = before.replicas.includes(old.replicaId);
+    const isAssigned = before.replicas.includes(old.replicaId);
     const partition = withoutReplica(before, old.replicaId);
     state.setPartition({
       ...partition,
       replicas: partition.replicas.map(replace),
-      placedVersion: wanted ? state.placementVersion : partition.placedVersion,
-      placed: wanted ? [...partition.placed, successor] : partition.placed,
+      placedVersion: isAssigned ? state.placementVersion : partition.placedVersion,
+      placed: isAssigned ? [...partition.placed, successor] : partition.placed,
       leader: partition.leader === old.replicaId ? null : partition.leader,
     });
   }
   state.removeTombstonesOf(old.replicaId);
 }
 
-/** The leader's judgement on which brokers can be reached. */
-export const declare = decidedChange({
+/** Records which brokers the leader considers dead and which alive. */
+export const declareLiveness = leaderChange({
   name: "brokers.declare",
   fields: t.record({
-    /** Replica ids; those of unknown brokers are passed over. */
+    /** The replica ids to declare. Unknown ones are ignored. */
     dead: t.list(t.token),
     alive: t.list(t.token),
   }),
@@ -156,8 +166,8 @@ export const declare = decidedChange({
 });
 
 /**
- * Gives a number to each registered broker that has none, for protocols that identify servers by one.
- * A name keeps its number for good, also if its broker was removed and returns.
+ * Assigns a number to each registered broker that has none, for protocols that identify servers by
+ * number. A name keeps its number permanently, even if its broker is removed and later returns.
  */
 export const numberNodes = command({
   name: "nodes.number",

@@ -1,49 +1,51 @@
 /**
- * MACHINE. Commands of the metadata machine. Each has a name, its fields, its answer and what it
- * does to the state; `apply` either changes the state and answers, or throws a `TrilogError` before
- * it has changed anything, which becomes the refusal that the proposer gets.
+ * MACHINE. This module defines the form of the metadata state machine's commands. A command has a
+ * name, codecs for its fields and its result, and an `apply` function. `apply` either changes the
+ * state and returns a result, or throws a `TrilogError` before it has changed anything. That error
+ * is returned to the proposer as a refusal.
  *
- * As stored: `[request id or "", command name, fields]`, and for an administrative act as fourth
- * part the user and the address `[who, from]`: the act and its entry in the audit log are one. An
- * answer is `[true, answer]`, a refusal `[false, wire error]`.
+ * A command is stored as `[request id or "", command name, fields]`. An administrative operation
+ * has the caller's name and address `[who, from]` as a fourth element, so that the operation and
+ * its audit entry are applied atomically. A result is encoded as `[true, result]` and a refusal as
+ * `[false, wire error]`.
  */
 
 import * as t from "../../base/codec.ts";
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
-import { FIRST_LEVEL, notYet } from "../../base/levels.ts";
+import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { type Changed, changed } from "../protocol/method.ts";
 import type { MetadataState } from "./state.ts";
 
-interface Named<Fields, State> {
+interface CommandBase<Fields, State> {
   readonly name: string;
-  /** The level that it came with; before that it does not exist. Default: the first. */
+  /** The feature level that introduced the command. The default is the first level. */
   readonly since?: number;
   readonly fields: t.Codec<Fields>;
   /**
-   * Set for administrative acts: the text of their entries in the audit log. Null where the fields,
-   * in the state before, are none.
+   * Returns the text of the command's audit entry. Only administrative operations define it. It
+   * receives the state before the command, and returns null if this call needs no entry.
    */
   audit?(fields: Fields, state: State): string | null;
 }
 
-/** `State`: what it changes; most need the whole state of the managers. */
-export interface Command<Fields, Answer, State = MetadataState> extends Named<Fields, State> {
-  readonly answer: t.Codec<Answer>;
-  apply(state: State, fields: Fields, context: ApplyContext): Answer;
+/** A command that changes a `State`. Most commands operate on the managers' whole state. */
+export interface Command<Fields, Reply, State = MetadataState> extends CommandBase<Fields, State> {
+  readonly answer: t.Codec<Reply>;
+  apply(state: State, fields: Fields, context: ApplyContext): Reply;
 }
 
-/** The source of an administrative act; see `AuditEntry`. */
+/** The caller of an administrative operation; see `AuditEntry`. */
 export interface Actor {
   readonly who: string;
   readonly from: string;
 }
 
-/** A command whose types of fields and answer follow from their codecs. */
-export function command<Fields, Answer, State = MetadataState>(
-  definition: Command<Fields, Answer, State>,
-): Command<Fields, Answer, State> {
+/** Defines a command, inferring the types of its fields and its result from their codecs. */
+export function command<Fields, Reply, State = MetadataState>(
+  definition: Command<Fields, Reply, State>,
+): Command<Fields, Reply, State> {
   return definition;
 }
 
@@ -51,11 +53,11 @@ export function command<Fields, Answer, State = MetadataState>(
 // deno-lint-ignore no-explicit-any
 export type AnyCommand = Command<any, any>;
 
-interface Change<Fields> extends Named<Fields, MetadataState> {
+interface Change<Fields> extends CommandBase<Fields, MetadataState> {
   apply(state: MetadataState, fields: Fields, context: ApplyContext): void;
 }
 
-/** A command whose answer is the metadata version after it. */
+/** Defines a command whose result is the metadata version after it was applied. */
 export function change<Fields>(definition: Change<Fields>): Command<Fields, Changed> {
   return {
     ...definition,
@@ -67,36 +69,36 @@ export function change<Fields>(definition: Change<Fields>): Command<Fields, Chan
   };
 }
 
-/** The term in which the leader decided on a command. */
-interface Decided {
+/** The term in which the leader proposed a command. */
+interface ProposalTerm {
   readonly term: number;
 }
 
 /**
- * A command that the leader decides on by itself, such as one about silent members. Where its entry
- * got into the log in another term, there is another leader by now: the command changes nothing, and
- * its answer is `otherwise`.
+ * Defines a command that is based on the leader's in-memory state, such as expelling members that
+ * have missed heartbeats. If its entry was appended in a different term, the leader has changed
+ * since the decision. The command then changes nothing, and its result is `otherwise`.
  */
-export function decision<Fields extends object, Answer, State = MetadataState>(
-  { otherwise, ...decided }: Command<Fields, Answer, State> & { readonly otherwise: Answer },
-): Command<Fields & Decided, Answer, State> {
+export function leaderDecision<Fields extends object, Reply, State = MetadataState>(
+  { otherwise, ...decided }: Command<Fields, Reply, State> & { readonly otherwise: Reply },
+): Command<Fields & ProposalTerm, Reply, State> {
   return inTerm(decided, () => otherwise);
 }
 
-/** A {@link decision} whose answer is the metadata version after it. */
-export function decidedChange<Fields extends object>(
+/** Defines a {@link leaderDecision} whose result is the metadata version after it was applied. */
+export function leaderChange<Fields extends object>(
   definition: Change<Fields>,
-): Command<Fields & Decided, Changed> {
+): Command<Fields & ProposalTerm, Changed> {
   return inTerm(change(definition), ({ version }) => ({ version }));
 }
 
-function inTerm<Fields extends object, Answer, State>(
-  decided: Command<Fields, Answer, State>,
-  otherwise: (state: State) => Answer,
-): Command<Fields & Decided, Answer, State> {
+function inTerm<Fields extends object, Reply, State>(
+  decided: Command<Fields, Reply, State>,
+  otherwise: (state: State) => Reply,
+): Command<Fields & ProposalTerm, Reply, State> {
   return {
     ...decided,
-    fields: t.preceded({ term: t.whole }, decided.fields),
+    fields: t.prefixed({ term: t.whole }, decided.fields),
     apply(state, { term, ...fields }, context) {
       if (term !== context.term) return otherwise(state);
       return decided.apply(state, fields as unknown as Fields, context);
@@ -105,21 +107,24 @@ function inTerm<Fields extends object, Answer, State>(
 }
 
 /**
- * Throws `unsupported_version` where a cluster of this level does not know the command, or a field
- * that is set in it: its replicas would refuse it as nonsense.
+ * Throws `unsupported_version` if the command, or a field that is set in it, requires a higher
+ * feature level than `level`. The replicas would refuse such a command as malformed.
  */
-export function refuseLater<Fields>(
+export function refuseUnsupported<Fields>(
   { name, fields: codec, since = FIRST_LEVEL }: Command<Fields, unknown>,
   fields: Fields,
   level: number,
 ): void {
-  if (since > level) throw notYet(`run ${name}`, "the cluster", level);
+  if (since > level) throw levelTooLowError(`run ${name}`, "the cluster", level);
   codec.encode(fields, level, (field) => {
-    throw notYet(`run ${name} with ${field}`, "the cluster", level);
+    throw levelTooLowError(`run ${name} with ${field}`, "the cluster", level);
   });
 }
 
-/** The bytes to propose. With a request id the command takes effect once, if it comes twice. */
+/**
+ * Encodes a command for the log. A command with a request id takes effect only once, even if it is
+ * proposed twice.
+ */
 export function encodeCommand<Fields>(
   command: Pick<Command<Fields, unknown>, "name" | "fields">,
   fields: Fields,
@@ -130,20 +135,23 @@ export function encodeCommand<Fields>(
   return pack(actor === null ? parts : [...parts, [actor.who, actor.from]]);
 }
 
-export function encodeSuccess(answer: Packable): Uint8Array {
-  return pack([true, answer]);
+export function encodeSuccess(response: Packable): Uint8Array {
+  return pack([true, response]);
 }
 
 export function encodeRefusal(error: TrilogError): Uint8Array {
   return pack([false, errorToWire(error)]);
 }
 
-/** The answer in what `apply` returned; throws the refusal. */
-export function decodeAnswer<Answer>(
-  command: Pick<Command<unknown, Answer>, "name" | "answer">,
-  answer: Packable,
-): Answer {
-  const [done, content] = unpack(t.binary.decode(answer, "answer")) as readonly [boolean, Packable];
-  if (!done) throw errorFromWire(content as unknown as WireError);
+/** Decodes the result that `apply` returned, or throws the refusal. */
+export function decodeCommandResult<Reply>(
+  command: Pick<Command<unknown, Reply>, "name" | "answer">,
+  response: Packable,
+): Reply {
+  const [isSuccess, content] = unpack(t.binary.decode(response, "answer")) as readonly [
+    boolean,
+    Packable,
+  ];
+  if (!isSuccess) throw errorFromWire(content as unknown as WireError);
   return command.answer.decode(content, `answer to ${command.name}`);
 }

@@ -1,18 +1,21 @@
-/** MACHINE. Brokers that leave: first emptied, then forgotten. */
+/**
+ * MACHINE. This module defines the commands that take a broker out of the cluster. A broker is
+ * first drained, which moves its replicas to other brokers, and then removed.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
-import { drainBrokerMethod, removeBrokerMethod } from "../protocol/upkeep.ts";
+import { drainBrokerMethod, removeBrokerMethod } from "../protocol/maintenance.ts";
 import { change } from "./command.ts";
-import { wantReplicas } from "./moves.ts";
-import { countServers, least } from "./placement.ts";
+import { assignReplicas } from "./moves.ts";
+import { cheapest, countServers } from "./placement.ts";
 import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
 import { usableLoads } from "./topics.ts";
 
 /**
- * Marks a broker as one to be emptied: it gets no new replicas, its leaderships go to other
- * replicas at once, and the leading manager moves its replicas away, a few at a time
- * (`upkeep.ts`).
+ * Starts or cancels the draining of a broker. A draining broker gets no new replicas and
+ * immediately stops being a preferred leader. The leader of the managers moves the broker's
+ * replicas away a few at a time (`move_planner.ts`).
  */
 export const drain = change({
   name: "brokers.drain",
@@ -25,14 +28,14 @@ export const drain = change({
     state.touch(true);
     if (fields.draining) {
       state.draining.add(broker.id);
-      leadElsewhere(state, broker.replicaId);
+      movePreferredLeaders(state, broker.replicaId);
     } else state.draining.delete(broker.id);
   },
 });
 
 /**
- * Forgets a broker that holds nothing. Its identity is never admitted again: replicas on its
- * disk must not take part in groups that went on without them.
+ * Removes a broker that holds no replicas. Its identity is never admitted again, because replicas
+ * on its disk must not rejoin Raft groups that have continued without them.
  */
 export const removeBroker = change({
   name: "brokers.remove",
@@ -40,7 +43,7 @@ export const removeBroker = change({
   fields: removeBrokerMethod.fields,
   apply(state, fields) {
     const broker = existingBroker(state, "remove", fields.broker);
-    refuseHolder(state, broker);
+    refuseUnlessEmpty(state, broker);
     state.touch(true);
     state.removeBroker(broker);
     for (const id of [...broker.superseded, broker.replicaId]) state.removed.add(id);
@@ -48,26 +51,31 @@ export const removeBroker = change({
   },
 });
 
-function existingBroker(state: MetadataView, act: string, id: string): Broker {
+function existingBroker(state: MetadataView, action: string, id: string): Broker {
   const broker = state.brokers.get(id);
   if (broker !== undefined) return broker;
-  const shown = isValidName(id) ? ` ${id}` : "";
+  const nameSuffix = isValidName(id) ? ` ${id}` : "";
   throw new TrilogError(
     "no_such_broker",
-    `Cannot ${act} broker${shown}: there is none of that name`,
+    `Cannot ${action} broker${nameSuffix}: there is none of that name`,
   );
 }
 
-/** Replicas that a broker is wanted for, votes with or may still have data of. */
-export function held(state: MetadataView, replicaId: string): number {
+/**
+ * Returns the number of partitions for which a broker is assigned a replica, is a voter, or may
+ * still have data.
+ */
+export function countHeldReplicas(state: MetadataView, replicaId: string): number {
   return [...state.topics.values()].flatMap(({ partitions }) => partitions)
     .filter(({ placed, voters }) => placed.includes(replicaId) || voters.includes(replicaId))
     .length;
 }
 
 /**
- * Whatever the broker holds: without three others no partition could be placed any more. Of two brokers
- * each may leave where partitions may have one copy.
+ * Refuses a drain that would leave fewer than three other live servers, even if the broker is
+ * empty, because no partition could be placed afterwards. With only two servers, either may be
+ * drained if the minimum replication factor is one. The refusal states how many other servers have
+ * a live broker, and how many are needed.
  */
 function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
   const brokers = [...state.brokers.values()];
@@ -75,7 +83,7 @@ function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
     brokers.filter((other) => other !== broker && other.alive && !state.draining.has(other.id)),
   );
   const { partitionReplicas } = limits;
-  const needed = countServers(brokers) < partitionReplicas ? state.fewestCopies : partitionReplicas;
+  const needed = countServers(brokers) < partitionReplicas ? state.minReplicas : partitionReplicas;
   if (others >= needed) return;
   throw new TrilogError(
     "not_enough_brokers",
@@ -84,26 +92,31 @@ function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
   );
 }
 
-function leadElsewhere(state: MetadataState, replicaId: string): void {
-  // To count them again for each partition would stop every manager for seconds.
-  const kinds = { messages: usableLoads(state, "messages"), homes: usableLoads(state, "homes") };
+function movePreferredLeaders(state: MetadataState, replicaId: string): void {
+  // The loads are computed once, because recomputing them for each partition would block every
+  // manager for seconds. `messages` stands for user partitions and `homes` for coordinator
+  // partitions.
+  const loadsByKind = {
+    messages: usableLoads(state, "messages"),
+    homes: usableLoads(state, "homes"),
+  };
   for (const topic of state.sortedTopics()) {
-    const loads = kinds[kindOf(topic)];
-    for (const { groupId, replicas } of topic.partitions) {
+    const loads = loadsByKind[kindOf(topic)];
+    for (const { raftGroupId, replicas } of topic.partitions) {
       if (replicas[0] !== replicaId) continue;
       const others = loads.filter((load) => replicas.includes(load.replicaId));
       if (others.length === 0) continue;
-      const chosen = least(others, ({ leaders, replicas }) => [leaders, replicas]);
+      const chosen = cheapest(others, ({ leaders, replicas }) => [leaders, replicas]);
       chosen.leaders += 1;
       const first = chosen.replicaId;
-      const rest = replicas.filter((id) => id !== first && id !== replicaId);
-      wantReplicas(state, groupId, [first, ...rest, replicaId]);
+      const otherReplicas = replicas.filter((id) => id !== first && id !== replicaId);
+      assignReplicas(state, raftGroupId, [first, ...otherReplicas, replicaId]);
     }
   }
 }
 
-function refuseHolder(state: MetadataView, broker: Broker): void {
-  const replicas = held(state, broker.replicaId);
+function refuseUnlessEmpty(state: MetadataView, broker: Broker): void {
+  const replicas = countHeldReplicas(state, broker.replicaId);
   if (replicas > 0) {
     const advice = broker.alive ? "drain it first" : "they have to be replaced first";
     throw new TrilogError(
@@ -114,7 +127,7 @@ function refuseHolder(state: MetadataView, broker: Broker): void {
   const deleting = [...state.tombstones.values()]
     .filter(({ replicaId }) => replicaId === broker.replicaId).length;
   if (deleting === 0 || !broker.alive) return;
-  // The deletion ends within a few heartbeats; clients repeat the request until then.
+  // The deletion finishes within a few heartbeats, and clients retry the request until then.
   throw new TrilogError(
     "membership_change_in_progress",
     `Cannot remove broker ${broker.id}: it is still deleting ${deleting} former replicas`,

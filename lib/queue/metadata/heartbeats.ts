@@ -1,297 +1,347 @@
 /**
- * PURE. What brokers said in their last heartbeats: memory of the leading manager, empty after an
- * election. From it follows what is worth a replicated `report`.
+ * PURE. This module keeps the contents of the brokers' latest heartbeats in the memory of the
+ * managers' leader, and determines which changes need to be replicated in a `report` command. The
+ * state is empty after an election. A heartbeat is either full or incremental; an incremental one
+ * lists only the changes since the previous heartbeat. A partition's placement is its list of
+ * assigned replicas, and the placement version is the metadata version of the last change that
+ * brokers must act on.
  */
 
 import {
-  type Buried,
-  isUnwanted,
+  type CompletedTombstone,
+  isObsoleteReplica,
   type PartitionReport,
   type ReplicaReport,
-  reported,
   type ReportFields,
   type Retirement,
-  withReplica,
+  withLeaderReport,
+  withReplicaReport,
 } from "./reports.ts";
 import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/membership.ts";
 import type { MetadataView, Partition } from "./state.ts";
 
-/** A broker that leads a partition by its own last heartbeat. */
+/** A broker that reported in its last heartbeat that it leads a partition. */
 export interface Leader extends Pick<LedPartition, "epoch" | "term"> {
   readonly replicaId: string;
 }
 
 type Heartbeat =
   & Pick<HeartbeatBrokerRequest, "assignmentVersion" | "led" | "hosted" | "commitMs">
-  & Partial<Pick<HeartbeatBrokerRequest, "news">>;
+  & Partial<Pick<HeartbeatBrokerRequest, "updates">>;
 
-/** What a broker has said, in its last heartbeat and in those that this one goes on from. */
+/**
+ * The state of one broker, accumulated from its last full heartbeat and the incremental ones since.
+ */
 class BrokerReport {
   number = 0;
   assignmentVersion = 0;
   commitMs: number | null = null;
   readonly led = new Map<string, LedPartition>();
   readonly hosted = new Map<string, Heartbeat["hosted"][number]>();
-  /** Groups whose entries in the lists may be news to the managers. */
-  readonly ledNews = new Set<string>();
-  readonly hostedNews = new Set<string>();
+  /** The Raft group ids whose entries in `led` and `hosted` may differ from the stored metadata. */
+  readonly changedLed = new Set<string>();
+  readonly changedHosted = new Set<string>();
 }
 
-/** The last report of a partition's latest leader, and the placement that it had then. */
+/** The last report from a partition's most recent leader. */
 interface LatestReport {
-  readonly said: LedPartition;
+  readonly ledState: LedPartition;
   readonly leader: string;
-  /** For a leader that does not say so any more. */
+  /**
+   * The placement version that the leader had when it sent this report. It is set once a later
+   * heartbeat has replaced the report.
+   */
   assignmentVersion: number;
 }
 
-/** Offsets that grow are no news by themselves; they are reported once in this time. */
-const OFFSETS_EVERY_MS = 10_000;
-/** All that brokers said is compared with the state again after this time. */
-const SEARCH_ALL_MS = 10_000;
+/**
+ * The interval at which offsets are replicated. An increased offset alone does not trigger an
+ * earlier report.
+ */
+const OFFSET_REPORT_INTERVAL_MS = 10_000;
+/** The interval at which all heartbeat data is compared with the metadata again. */
+const FULL_SCAN_INTERVAL_MS = 10_000;
 
 export class Heartbeats {
-  /** By replica id. */
-  private readonly last = new Map<string, BrokerReport>();
-  /** By group. */
+  /** The state of each broker, by replica id. */
+  private readonly brokers = new Map<string, BrokerReport>();
+  /** The latest report about each partition, by Raft group id. */
   private readonly latest = new Map<string, LatestReport>();
   private offsetsReportedMs: number | null = null;
-  private searchedAllMs = -Infinity;
-  /** The state's version when nothing was due; null: a heartbeat has brought something since. */
-  private settledVersion: number | null = null;
+  private lastFullScanMs = -Infinity;
+  /**
+   * The metadata version at which the last check found nothing to report. It is null if a heartbeat
+   * has brought changes since that check.
+   */
+  private upToDateVersion: number | null = null;
 
   reset(): void {
-    this.last.clear();
+    this.brokers.clear();
     this.latest.clear();
     this.offsetsReportedMs = null;
-    this.searchedAllMs = -Infinity;
-    this.settledVersion = null;
+    this.lastFullScanMs = -Infinity;
+    this.upToDateVersion = null;
   }
 
-  /** Takes in a heartbeat; false where it goes on from one that was not heard here. */
-  heard(replicaId: string, heartbeat: Heartbeat): boolean {
-    const { news = null, assignmentVersion, commitMs, led, hosted } = heartbeat;
-    const before = this.last.get(replicaId);
-    const isWhole = news === null || news.after === 0;
-    // What a repeated or overtaken one says was heard already.
-    if (!isWhole && before !== undefined && news.number <= before.number) return true;
-    if (!isWhole && before?.number !== news.after) return false;
-    const known = isWhole ? new BrokerReport() : before!;
-    const gone = isWhole ? before?.led.keys() ?? [] : news.ledNoMore;
-    for (const groupId of [...gone, ...led.map((one) => one.groupId)]) {
-      this.noteVersion(groupId, replicaId, before);
+  /**
+   * Records a heartbeat. Returns false if it is incremental and this manager did not receive the
+   * preceding one.
+   */
+  record(replicaId: string, heartbeat: Heartbeat): boolean {
+    const { updates = null, assignmentVersion, commitMs, led, hosted } = heartbeat;
+    const before = this.brokers.get(replicaId);
+    const isFull = updates === null || updates.after === 0;
+    // A duplicate or overtaken heartbeat contains nothing new.
+    if (!isFull && before !== undefined && updates.number <= before.number) return true;
+    if (!isFull && before?.number !== updates.after) return false;
+    const broker = isFull ? new BrokerReport() : before!;
+    const noLongerLed = isFull ? before?.led.keys() ?? [] : updates.noLongerLed;
+    for (const raftGroupId of [...noLongerLed, ...led.map((one) => one.raftGroupId)]) {
+      this.saveAssignmentVersion(raftGroupId, replicaId, before);
     }
-    const isNews = isWhole || assignmentVersion !== known.assignmentVersion ||
-      led.length + hosted.length + news.gone.length + news.ledNoMore.length > 0;
-    if (isNews) this.settledVersion = null;
-    Object.assign(known, { assignmentVersion, commitMs, number: news?.number ?? 0 });
-    for (const groupId of news?.gone ?? []) known.hosted.delete(groupId);
-    for (const groupId of news?.ledNoMore ?? []) known.led.delete(groupId);
+    const hasChanges = isFull || assignmentVersion !== broker.assignmentVersion ||
+      led.length + hosted.length + updates.gone.length + updates.noLongerLed.length > 0;
+    if (hasChanges) this.upToDateVersion = null;
+    Object.assign(broker, { assignmentVersion, commitMs, number: updates?.number ?? 0 });
+    for (const raftGroupId of updates?.gone ?? []) broker.hosted.delete(raftGroupId);
+    for (const raftGroupId of updates?.noLongerLed ?? []) broker.led.delete(raftGroupId);
     for (const replica of hosted) {
-      known.hosted.set(replica.groupId, replica);
-      known.hostedNews.add(replica.groupId);
+      broker.hosted.set(replica.raftGroupId, replica);
+      broker.changedHosted.add(replica.raftGroupId);
     }
-    for (const said of led) this.takeLed(known, replicaId, said);
-    this.last.set(replicaId, known);
+    for (const ledState of led) this.recordLed(broker, replicaId, ledState);
+    this.brokers.set(replicaId, broker);
     return true;
   }
 
-  private takeLed(known: BrokerReport, leader: string, said: LedPartition): void {
-    const { groupId, epoch, term } = said;
-    known.led.set(groupId, said);
-    known.ledNews.add(groupId);
-    const latest = this.latest.get(groupId)?.said;
-    // Terms of two epochs are counted apart: an earlier one may have come further.
+  private recordLed(broker: BrokerReport, leader: string, ledState: LedPartition): void {
+    const { raftGroupId, epoch, term } = ledState;
+    broker.led.set(raftGroupId, ledState);
+    broker.changedLed.add(raftGroupId);
+    const latest = this.latest.get(raftGroupId)?.ledState;
+    // Terms are comparable only within one epoch, because an earlier epoch may have reached a
+    // higher term.
     const isOld = latest !== undefined &&
       (epoch < latest.epoch || (epoch === latest.epoch && term < latest.term));
-    if (!isOld) this.latest.set(groupId, { said, leader, assignmentVersion: 0 });
+    if (!isOld) this.latest.set(raftGroupId, { ledState, leader, assignmentVersion: 0 });
   }
 
-  /** Keeps the placement that a leader had when it last said what is replaced now. */
-  private noteVersion(groupId: string, replicaId: string, before: BrokerReport | undefined): void {
-    const latest = this.latest.get(groupId);
+  /**
+   * Saves the placement version with a leader's report before a newer heartbeat replaces that
+   * report. The saved version is the one that the leader had when it sent the report.
+   */
+  private saveAssignmentVersion(
+    raftGroupId: string,
+    replicaId: string,
+    before: BrokerReport | undefined,
+  ): void {
+    const latest = this.latest.get(raftGroupId);
     if (before === undefined || latest?.leader !== replicaId) return;
-    if (before.led.get(groupId) === latest.said) {
+    if (before.led.get(raftGroupId) === latest.ledState) {
       latest.assignmentVersion = before.assignmentVersion;
     }
   }
 
-  /** What a partition's latest leader last said; undefined where none said anything yet. */
-  led(groupId: string): LedPartition | undefined {
-    return this.latest.get(groupId)?.said;
+  /**
+   * Returns the last report from a partition's most recent leader, or undefined if there has been
+   * none.
+   */
+  led(raftGroupId: string): LedPartition | undefined {
+    return this.latest.get(raftGroupId)?.ledState;
   }
 
-  /** By group: which broker says in its last heartbeat that it leads, in the highest term. */
+  /**
+   * Returns, by Raft group id, the broker whose last heartbeat claims the leadership in the highest
+   * epoch and term.
+   */
   leaders(): Map<string, Leader> {
     const leaders = new Map<string, Leader>();
-    for (const [replicaId, { led }] of this.last) {
-      for (const { groupId, epoch, term } of led.values()) {
-        const known = leaders.get(groupId);
-        const isLater = known === undefined || epoch > known.epoch ||
-          (epoch === known.epoch && term > known.term);
-        if (isLater) leaders.set(groupId, { replicaId, epoch, term });
+    for (const [replicaId, { led }] of this.brokers) {
+      for (const { raftGroupId, epoch, term } of led.values()) {
+        const broker = leaders.get(raftGroupId);
+        const isLater = broker === undefined || epoch > broker.epoch ||
+          (epoch === broker.epoch && term > broker.term);
+        if (isLater) leaders.set(raftGroupId, { replicaId, epoch, term });
       }
     }
     return leaders;
   }
 
-  /** How long commits take at a broker, as it last said; null where it said nothing. */
+  /** Returns the commit latency that a broker last reported, or null if it has reported none. */
   commitMs(replicaId: string): number | null {
-    return this.last.get(replicaId)?.commitMs ?? null;
+    return this.brokers.get(replicaId)?.commitMs ?? null;
   }
 
-  /** By group: brokers that last said that they repair their replica of it. */
+  /**
+   * Returns, by Raft group id, the brokers that last reported that they are repairing their
+   * replica.
+   */
   repairing(): Map<string, string[]> {
     const repairing = new Map<string, string[]>();
-    for (const [replicaId, { hosted }] of this.last) {
-      for (const { groupId, repairing: isRepairing } of hosted.values()) {
+    for (const [replicaId, { hosted }] of this.brokers) {
+      for (const { raftGroupId, repairing: isRepairing } of hosted.values()) {
         if (!isRepairing) continue;
-        repairing.set(groupId, [...repairing.get(groupId) ?? [], replicaId].sort());
+        repairing.set(raftGroupId, [...repairing.get(raftGroupId) ?? [], replicaId].sort());
       }
     }
     return repairing;
   }
 
-  /** What to report now, or null where there is no news. */
-  due(state: MetadataView, nowMs: number): ReportFields | null {
-    for (const replicaId of this.last.keys()) {
-      if (state.brokerOf(replicaId) === undefined) this.last.delete(replicaId);
+  /** Returns the fields of the next `report` command, or null if there is nothing to report. */
+  pending(state: MetadataView, nowMs: number): ReportFields | null {
+    for (const replicaId of this.brokers.keys()) {
+      if (state.brokerOf(replicaId) === undefined) this.brokers.delete(replicaId);
     }
-    if (nowMs - this.searchedAllMs >= SEARCH_ALL_MS) this.doubtAll(nowMs);
-    if (this.settledVersion === state.version) return null;
-    for (const groupId of this.latest.keys()) {
-      if (state.partitionOf(groupId) === undefined) this.latest.delete(groupId);
+    if (nowMs - this.lastFullScanMs >= FULL_SCAN_INTERVAL_MS) this.markAllChanged(nowMs);
+    if (this.upToDateVersion === state.version) return null;
+    for (const raftGroupId of this.latest.keys()) {
+      if (state.partitionOf(raftGroupId) === undefined) this.latest.delete(raftGroupId);
     }
-    const fields = this.search(state, nowMs);
-    this.settledVersion = fields === null ? state.version : null;
+    const fields = this.findChanges(state, nowMs);
+    this.upToDateVersion = fields === null ? state.version : null;
     return fields;
   }
 
-  private search(state: MetadataView, nowMs: number): ReportFields | null {
+  private findChanges(state: MetadataView, nowMs: number): ReportFields | null {
     const waitedMs = nowMs - (this.offsetsReportedMs ?? nowMs);
     this.offsetsReportedMs ??= nowMs;
-    const news = this.newReports(state);
-    const urgent = news.filter((said) => isUrgent(state, said));
+    const updates = this.newReports(state);
+    const urgent = updates.filter((ledState) => isUrgent(state, ledState));
     const retired = this.retirements(state);
-    const buried = this.burials(state);
+    const tombstones = this.completedTombstones(state);
     const replicas = this.replicaReports(state);
-    const quiet = urgent.length + retired.length + buried.length + replicas.length === 0;
-    if (quiet && (news.length === 0 || waitedMs < OFFSETS_EVERY_MS)) return null;
-    if (waitedMs < OFFSETS_EVERY_MS) return { partitions: urgent, retired, buried, replicas };
+    const hasNothingUrgent =
+      urgent.length + retired.length + tombstones.length + replicas.length === 0;
+    if (hasNothingUrgent && (updates.length === 0 || waitedMs < OFFSET_REPORT_INTERVAL_MS)) {
+      return null;
+    }
+    if (waitedMs < OFFSET_REPORT_INTERVAL_MS) {
+      return { partitions: urgent, retired, tombstones, replicas };
+    }
     this.offsetsReportedMs = nowMs;
-    return { partitions: news, retired, buried, replicas };
+    return { partitions: updates, retired, tombstones, replicas };
   }
 
-  /** Has everything compared with the state again. */
-  private doubtAll(nowMs: number): void {
-    this.searchedAllMs = nowMs;
-    this.settledVersion = null;
-    for (const known of this.last.values()) {
-      for (const groupId of known.led.keys()) known.ledNews.add(groupId);
-      for (const groupId of known.hosted.keys()) known.hostedNews.add(groupId);
+  /** Marks all heartbeat data for comparison with the metadata. */
+  private markAllChanged(nowMs: number): void {
+    this.lastFullScanMs = nowMs;
+    this.upToDateVersion = null;
+    for (const broker of this.brokers.values()) {
+      for (const raftGroupId of broker.led.keys()) broker.changedLed.add(raftGroupId);
+      for (const raftGroupId of broker.hosted.keys()) broker.changedHosted.add(raftGroupId);
     }
   }
 
   private newReports(state: MetadataView): PartitionReport[] {
-    const news: PartitionReport[] = [];
-    for (const [leader, { led, ledNews }] of this.last) {
-      for (const groupId of ledNews) {
-        const partition = state.recordOf(groupId);
-        const full = led.get(groupId);
+    const updates: PartitionReport[] = [];
+    for (const [leader, { led, changedLed }] of this.brokers) {
+      for (const raftGroupId of changedLed) {
+        const partition = state.recordOf(raftGroupId);
+        const full = led.get(raftGroupId);
         if (partition !== undefined && full !== undefined) {
-          const { sizeBytes: _, ...said } = full;
-          const report = { ...said, leader };
-          if (reported(partition, report) !== partition) {
-            news.push(report);
+          const { sizeBytes: _, ...ledState } = full;
+          const report = { ...ledState, leader };
+          if (withLeaderReport(partition, report) !== partition) {
+            updates.push(report);
             continue;
           }
         }
-        ledNews.delete(groupId);
+        changedLed.delete(raftGroupId);
       }
     }
-    return news;
+    return updates;
   }
 
-  /** Replicas that have begun, or that were quarantined or rebuilt, under the present placement. */
+  /**
+   * Returns the replicas that have become durable, been quarantined or been rebuilt under the
+   * current placement.
+   */
   private replicaReports(state: MetadataView): ReplicaReport[] {
-    const news: ReplicaReport[] = [];
-    for (const [replicaId, { assignmentVersion, hosted, hostedNews }] of this.last) {
-      for (const groupId of hostedNews) {
-        const partition = state.recordOf(groupId);
-        const replica = hosted.get(groupId);
+    const updates: ReplicaReport[] = [];
+    for (const [replicaId, { assignmentVersion, hosted, changedHosted }] of this.brokers) {
+      for (const raftGroupId of changedHosted) {
+        const partition = state.recordOf(raftGroupId);
+        const replica = hosted.get(raftGroupId);
         if (partition !== undefined && replica !== undefined) {
           const { placedVersion } = partition;
-          // It may list a replica that was deleted since; a later heartbeat has the placement.
+          // A heartbeat from before this placement may list a replica that has since been deleted,
+          // so a later heartbeat is needed.
           if (assignmentVersion < placedVersion) continue;
           const { epoch, quarantined } = replica;
-          const said = { groupId, epoch, replicaId, quarantined, placedVersion };
-          if (withReplica(partition, said) !== partition) {
-            news.push(said);
+          const ledState = { raftGroupId, epoch, replicaId, quarantined, placedVersion };
+          if (withReplicaReport(partition, ledState) !== partition) {
+            updates.push(ledState);
             continue;
           }
         }
-        hostedNews.delete(groupId);
+        changedHosted.delete(raftGroupId);
       }
     }
-    return news;
+    return updates;
   }
 
   private retirements(state: MetadataView): Retirement[] {
-    const due: Retirement[] = [];
+    const pending: Retirement[] = [];
     for (const topic of state.topics.values()) {
       for (const partition of topic.partitions) {
-        const { groupId, epoch, placedVersion } = partition;
-        const unwanted = partition.placed.filter((id) =>
-          isUnwanted(partition, id) && this.isLetGo(partition, id)
+        const { raftGroupId, epoch, placedVersion } = partition;
+        const obsoleteReplicas = partition.placed.filter((id) =>
+          isObsoleteReplica(partition, id) && this.isRemovedByLeader(partition, id)
         );
-        if (unwanted.length === 0 || !this.knownToAll(state, partition)) continue;
-        for (const replicaId of unwanted) due.push({ groupId, epoch, replicaId, placedVersion });
+        if (obsoleteReplicas.length === 0 || !this.isPlacementAcknowledged(state, partition)) {
+          continue;
+        }
+        for (const replicaId of obsoleteReplicas) {
+          pending.push({ raftGroupId, epoch, replicaId, placedVersion });
+        }
       }
     }
-    return due;
+    return pending;
   }
 
   /**
-   * Whether the latest leader, when it had the placement, had a settled membership without a
-   * replica. What the managers have recorded may be older: a leader may have carried out an earlier
-   * wish, promoted that very replica, and lost its leadership before it could report that.
+   * Returns whether the most recent leader, while it had the current placement, reported a stable
+   * membership without the replica. The stored membership is not sufficient, because a leader may
+   * have acted on an earlier placement, promoted this replica, and lost its leadership before it
+   * could report that.
    */
-  private isLetGo(partition: Partition, replicaId: string): boolean {
-    const { groupId, epoch, placedVersion, leaderTerm, membershipIndex } = partition;
-    const latest = this.latest.get(groupId);
+  private isRemovedByLeader(partition: Partition, replicaId: string): boolean {
+    const { raftGroupId, epoch, placedVersion, leaderTerm, membershipIndex } = partition;
+    const latest = this.latest.get(raftGroupId);
     if (latest === undefined) return false;
-    const { said, leader } = latest;
-    const known = this.last.get(leader);
-    const { assignmentVersion } = known?.led.get(groupId) === said ? known : latest;
-    return said.epoch === epoch && said.term >= leaderTerm && assignmentVersion >= placedVersion &&
-      said.membershipIndex >= membershipIndex && !said.voters.includes(replicaId);
+    const { ledState, leader } = latest;
+    const broker = this.brokers.get(leader);
+    const { assignmentVersion } = broker?.led.get(raftGroupId) === ledState ? broker : latest;
+    return ledState.epoch === epoch && ledState.term >= leaderTerm &&
+      assignmentVersion >= placedVersion &&
+      ledState.membershipIndex >= membershipIndex && !ledState.voters.includes(replicaId);
   }
 
   /**
-   * Whether every broker that may lead the group has its placement. Another broker could still ask
-   * a replica back that is about to be deleted.
+   * Returns whether every broker that could lead the partition has received the partition's current
+   * placement. Otherwise one of them could add back a replica that is about to be deleted.
    */
-  private knownToAll(state: MetadataView, partition: Partition): boolean {
+  private isPlacementAcknowledged(state: MetadataView, partition: Partition): boolean {
     return [...partition.voters, ...partition.replicas].every((id) =>
       state.brokerOf(id) === undefined ||
-      (this.last.get(id)?.assignmentVersion ?? 0) >= partition.placedVersion
+      (this.brokers.get(id)?.assignmentVersion ?? 0) >= partition.placedVersion
     );
   }
 
-  private burials(state: MetadataView): Buried[] {
-    const due: Buried[] = [];
-    for (const { groupId, replicaId, version } of state.tombstones.values()) {
-      const known = this.last.get(replicaId);
-      if (known === undefined || known.assignmentVersion < version) continue;
-      if (!known.hosted.has(groupId)) due.push({ groupId, replicaId, version });
+  private completedTombstones(state: MetadataView): CompletedTombstone[] {
+    const pending: CompletedTombstone[] = [];
+    for (const { raftGroupId, replicaId, version } of state.tombstones.values()) {
+      const broker = this.brokers.get(replicaId);
+      if (broker === undefined || broker.assignmentVersion < version) continue;
+      if (!broker.hosted.has(raftGroupId)) pending.push({ raftGroupId, replicaId, version });
     }
-    return due;
+    return pending;
   }
 }
 
-function isUrgent(state: MetadataView, said: PartitionReport): boolean {
-  const partition = state.recordOf(said.groupId);
+function isUrgent(state: MetadataView, ledState: PartitionReport): boolean {
+  const partition = state.recordOf(ledState.raftGroupId);
   if (partition === undefined) return false;
-  const after = reported(partition, said);
+  const after = withLeaderReport(partition, ledState);
   return after.leaderTerm !== partition.leaderTerm || after.voters !== partition.voters;
 }

@@ -1,14 +1,18 @@
 /**
- * MACHINE. What was seen of the cluster in the last day, for people: a few entries a minute at most, so
- * that it outlives any manager. Nothing else depends on it.
+ * MACHINE. This module stores samples of the cluster's state from the last day, for display to
+ * operators. At most a few samples per minute are written. They are replicated so that they outlive
+ * any one manager, and nothing else depends on them.
  */
 
 import * as t from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
-import { decidedChange } from "./command.ts";
+import { leaderChange } from "./command.ts";
 
-/** Moments as the leading manager saw them; clients see no change of the metadata. */
-export const noteMoment = decidedChange({
+/**
+ * Stores one sample from the leader of the managers. `seen` is the encoded sample. The command does
+ * not change the metadata version.
+ */
+export const recordHistorySample = leaderChange({
   name: "cluster.moment",
   since: 2,
   fields: t.record({ seen: t.text }),

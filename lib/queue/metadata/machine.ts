@@ -1,11 +1,11 @@
 /**
- * MACHINE. The managers' state machine. Its commands are in the files named for their subjects;
- * this file dispatches them and keeps the state in snapshots.
+ * MACHINE. This module implements the managers' state machine. It dispatches the commands, which
+ * are defined in one file per subject, and writes and restores snapshots.
  *
- * Snapshot: one byte format version, then a MessagePack list of sections `[name, version, data]`.
- * A subject added later brings commands and a section of its own: a snapshot without that section
- * restores as "none of these yet", one with a section or a version that is not known here was made
- * by a newer trilog and is refused.
+ * A snapshot is one byte with the format version, followed by a MessagePack list of sections
+ * `[name, version, data]`. A new subject adds its own commands and its own section. A missing
+ * section is restored as empty. A snapshot with an unknown section or version was written by a
+ * newer release and is refused.
  */
 
 import * as t from "../../base/codec.ts";
@@ -14,29 +14,45 @@ import { concatBytes } from "../../base/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
-import { pack, type Packable, packListHead, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, packListHead, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
-import { declare, initialise, numberNodes, registerBroker, replaceBroker } from "./brokers.ts";
+import {
+  declareLiveness,
+  initialise,
+  numberNodes,
+  registerBroker,
+  replaceBroker,
+} from "./brokers.ts";
 import { type Actor, type AnyCommand, encodeRefusal, encodeSuccess } from "./command.ts";
-import { groupCommands } from "./group_commands.ts";
-import { GENERATIONS } from "./groups.ts";
-import { setFewestCopies } from "./copies.ts";
+import { setMinReplicas } from "./replication_factor.ts";
 import { drain, removeBroker } from "./drains.ts";
-import { noteMoment } from "./history.ts";
-import { forgetGroups } from "./moved_groups.ts";
+import { recordHistorySample } from "./history.ts";
+import {
+  levelOneGroupCommands,
+  nextGroupGeneration,
+  refuseFrozenGroupCommand,
+} from "../compat/metadata/frozen_groups.ts";
 import { skipVersions } from "./recovery_skip.ts";
-import { place, rearrange } from "./moves.ts";
+import { applyPlannedMoves, movePartition } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
 import { restoreCommands } from "./restores.ts";
-import { forget, noteUses, register, retireConsumer } from "./registrations.ts";
-import { type Items, sections } from "./sections.ts";
-import { keepSilences } from "./silences.ts";
-import { HOMES_SINCE } from "../protocol/work.ts";
+import { recordUses, register, retireConsumer, unregister } from "../registrations/state.ts";
+import type { SectionItems } from "./section_builders.ts";
+import { sections } from "./sections.ts";
+import { storeSilences } from "./silences.ts";
 import { MetadataState, type MetadataView } from "./state.ts";
 import { configureTopic, createConfiguredTopic } from "./topic_options.ts";
 import { alterTopic, createTopic, deleteTopic } from "./topics.ts";
-import { addUser, noteAct, noteActs, removeUser, setGrant, setPassword, USERS } from "./users.ts";
+import {
+  addUser,
+  appendAuditEntry,
+  recordAuditEntries,
+  removeUser,
+  setGrant,
+  setPassword,
+  USERS,
+} from "./users.ts";
 
 const FORMAT_VERSION = 1;
 
@@ -44,42 +60,42 @@ const commandList: readonly AnyCommand[] = [
   initialise,
   registerBroker,
   replaceBroker,
-  declare,
-  keepSilences,
+  declareLiveness,
+  storeSilences,
   createTopic,
   alterTopic,
   createConfiguredTopic,
   configureTopic,
   deleteTopic,
   ...restoreCommands,
-  place,
+  movePartition,
   report,
   register,
   retireConsumer,
-  noteUses,
-  forget,
-  ...groupCommands,
-  forgetGroups,
+  recordUses,
+  unregister,
+  ...levelOneGroupCommands,
   drain,
   removeBroker,
-  rearrange,
+  applyPlannedMoves,
   recover,
   skipVersions,
   numberNodes,
-  setFewestCopies,
+  setMinReplicas,
   addUser,
   setPassword,
   removeUser,
   setGrant,
-  noteActs,
-  noteMoment,
+  recordAuditEntries,
+  recordHistorySample,
 ];
 const actorCodec = t.record({ who: t.text, from: t.text });
 const commands = new Map(commandList.map((command) => [command.name, command]));
-/** From the level that homes of groups came with they change nothing here any more. */
-const ofGroups: ReadonlySet<AnyCommand> = new Set(groupCommands);
 
-/** The name and the fields of a stored command, for people; throws where it is none. */
+/**
+ * Decodes the name and the fields of a stored command for display. Throws if the bytes are not a
+ * known command.
+ */
 export function readCommand(bytes: Uint8Array): { readonly name: string; readonly fields: object } {
   const [, name, fields] = unpack(bytes) as readonly Packable[];
   const command = commands.get(String(name));
@@ -93,12 +109,18 @@ export class MetadataMachine implements StateMachine {
   private readonly groupListeners: (() => void)[] = [];
   private readonly userListeners: (() => void)[] = [];
 
-  /** The present state; replaced as a whole by `restore`, so do not keep it. */
+  /**
+   * The current state. Do not keep a reference to this object, because `restore` replaces the
+   * object.
+   */
   get state(): MetadataView {
     return this.current;
   }
 
-  /** Calls `listener` whenever there is a new placement version. */
+  /**
+   * Calls `listener` whenever there is a new placement version, which marks a change that brokers
+   * must act on.
+   */
   onPlacement(listener: () => void): void {
     this.placementListeners.push(listener);
   }
@@ -108,32 +130,35 @@ export class MetadataMachine implements StateMachine {
     this.groupListeners.push(listener);
   }
 
-  /** Calls `listener` whenever users or their rights have changed. */
+  /** Calls `listener` whenever users or their permissions have changed. */
   onUsers(listener: () => void): void {
     this.userListeners.push(listener);
   }
 
   apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { placementVersion } = this.current;
-    const generation = this.current.counters.get(GENERATIONS);
+    const generation = nextGroupGeneration(this.current);
     const users = this.current.counters.get(USERS);
     try {
-      const answer = this.run(command, context);
+      const result = this.run(command, context);
       if (this.current.placementVersion !== placementVersion) notify(this.placementListeners);
-      if (this.current.counters.get(GENERATIONS) !== generation) notify(this.groupListeners);
+      if (nextGroupGeneration(this.current) !== generation) notify(this.groupListeners);
       if (this.current.counters.get(USERS) !== users) notify(this.userListeners);
-      return answer;
+      return result;
     } catch (thrown) {
       if (thrown instanceof TrilogError) return encodeRefusal(thrown);
       throw thrown;
     }
   }
 
-  /** The data of the section named by `question` (MessagePack text), answered as by `apply`. */
-  query(question: Uint8Array): Uint8Array {
+  /**
+   * Returns the data of one snapshot section. `query` is the section's name as a MessagePack
+   * string. The result is encoded like that of `apply`.
+   */
+  query(query: Uint8Array): Uint8Array {
     try {
-      const wanted = unpack(question);
-      const section = sections.find((section) => section.name === wanted);
+      const sectionName = unpack(query);
+      const section = sections.find((section) => section.name === sectionName);
       if (section === undefined) throw malformed("there is no such section");
       return encodeSuccess([...section.save(this.current)]);
     } catch (thrown) {
@@ -147,14 +172,16 @@ export class MetadataMachine implements StateMachine {
 
   freeze(): Iterable<Uint8Array> {
     const saved = sections.map(({ name, version, save, isOptional = false }) => ({
-      head: [packListHead(3), pack(name), pack(version)],
+      head: [packListHead(3), packFast(name), packFast(version)],
       items: save(this.current),
       isOptional,
     }));
-    return joined(packed(saved.filter(({ isOptional, items }) => !isOptional || items.length > 0)));
+    return inChunks(
+      snapshotPieces(saved.filter(({ isOptional, items }) => !isOptional || items.length > 0)),
+    );
   }
 
-  /** Of the versions and numbers that changes use up, and of how many records there are. */
+  /** Returns a checksum of the versions, the counters and the numbers of records. */
   checksum(): number {
     const { version, placementVersion, counters, brokers, topics, groups, users } = this.current;
     const numbers = [...counters.keys()].sort().map((purpose) => counters.get(purpose)!);
@@ -193,49 +220,49 @@ export class MetadataMachine implements StateMachine {
     }
     const { timeMs } = context;
     return this.current.requests.once(requestId, command.name, timeMs, () => {
-      if (level >= HOMES_SINCE && ofGroups.has(command)) throw moved();
+      refuseFrozenGroupCommand(command, level);
       const fields = command.fields.decode(packedFields, command.name, level);
       const apply = () => command.apply(this.current, fields, context);
-      const act = actor === null ? null : command.audit?.(fields, this.current) ?? null;
-      const result = act === null
+      const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
+      const result = action === null
         ? apply()
-        : audited(this.current, act, actorCodec.decode(actor, "actor"), timeMs, apply);
+        : audited(this.current, action, actorCodec.decode(actor, "actor"), timeMs, apply);
       return encodeSuccess(command.answer.encode(result));
     });
   }
 }
 
-/** A snapshot in pieces, each made when it is taken. */
-function* packed(
-  saved: readonly { readonly head: readonly Uint8Array[]; readonly items: Items }[],
+/** Yields a snapshot in pieces, each of which is encoded on demand. */
+function* snapshotPieces(
+  saved: readonly { readonly head: readonly Uint8Array[]; readonly items: SectionItems }[],
 ): Generator<Uint8Array, void, void> {
   yield new Uint8Array([FORMAT_VERSION]);
   yield packListHead(saved.length);
   for (const { head, items } of saved) {
     yield* head;
     yield packListHead(items.length);
-    for (const item of items) yield pack(item);
+    for (const item of items) yield packFast(item);
   }
 }
 
-/** Pieces as parts of about 64 KiB. */
-function* joined(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void, void> {
-  let some: Uint8Array[] = [];
+/** Concatenates pieces into chunks of about 64 KiB. */
+function* inChunks(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void, void> {
+  let pending: Uint8Array[] = [];
   let bytes = 0;
   for (const piece of pieces) {
-    some.push(piece);
+    pending.push(piece);
     bytes += piece.length;
     if (bytes < 64 * 1024) continue;
-    yield concatBytes(some);
-    some = [];
+    yield concatBytes(pending);
+    pending = [];
     bytes = 0;
   }
-  yield concatBytes(some);
+  yield concatBytes(pending);
 }
 
-/** The sections of a snapshot; throws `unsupported_version` or `malformed`. */
+/** Yields the sections of a snapshot. Throws `unsupported_version` or `malformed`. */
 function* sectionsOf(snapshot: Uint8Array) {
-  if (snapshot[0] !== FORMAT_VERSION) throw newer(`format version ${snapshot[0]}`);
+  if (snapshot[0] !== FORMAT_VERSION) throw unsupportedSnapshot(`format version ${snapshot[0]}`);
   const saved = unpack(snapshot.subarray(1));
   if (!Array.isArray(saved)) throw malformed("not a list of sections");
   for (const part of saved as Packable[]) {
@@ -244,26 +271,27 @@ function* sectionsOf(snapshot: Uint8Array) {
     const section = sections.find((section) => section.name === name);
     const isKnown = section !== undefined && typeof version === "number" && version >= 1 &&
       version <= section.version;
-    if (!isKnown) throw newer(`section ${name} version ${version}`);
+    if (!isKnown) throw unsupportedSnapshot(`section ${name} version ${version}`);
     yield { section, version, data };
   }
 }
 
-/** Runs an administrative act and notes its outcome. */
+/** Runs an administrative operation and records its outcome in the audit log. */
 function audited<T>(
   state: MetadataState,
-  act: string,
+  action: string,
   actor: Actor,
   timeMs: number,
   run: () => T,
 ): T {
-  const note = (outcome: string) => noteAct(state, { ...actor, timeMs, act, outcome });
+  const recordOutcome = (outcome: string) =>
+    appendAuditEntry(state, { ...actor, timeMs, act: action, outcome });
   try {
     const result = run();
-    note("done");
+    recordOutcome("done");
     return result;
   } catch (thrown) {
-    if (thrown instanceof TrilogError) note(thrown.code);
+    if (thrown instanceof TrilogError) recordOutcome(thrown.code);
     throw thrown;
   }
 }
@@ -272,16 +300,11 @@ function notify(listeners: readonly (() => void)[]): void {
   for (const listener of listeners) listener();
 }
 
-/** The sender asks again, and is passed on. */
-function moved(): TrilogError {
-  return new TrilogError("unavailable", "Cannot change group: its home coordinates it from now on");
-}
-
 function malformed(state: string): TrilogError {
   return new TrilogError("malformed", `Cannot apply metadata: ${state}`);
 }
 
-function newer(what: string): TrilogError {
+function unsupportedSnapshot(what: string): TrilogError {
   return new TrilogError(
     "unsupported_version",
     `Cannot restore metadata: ${what} is not known here`,

@@ -1,7 +1,8 @@
 /**
- * MACHINE. Moving partitions: a new list of wanted replicas. Everything else follows from it, here
- * as after any other change: the partition's leader changes the membership and reports it, and what
- * is not wanted any more is retired (`reports.ts`).
+ * MACHINE. This module defines the commands that move partitions. A move only sets a new list of
+ * assigned replicas, which is called the partition's placement. The partition's leader then changes
+ * the Raft membership to match and reports the result, after which the replicas that are no longer
+ * assigned are marked for deletion (`reports.ts`).
  */
 
 import * as t from "../../base/codec.ts";
@@ -9,8 +10,8 @@ import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { movePartitionMethod } from "../protocol/metadata.ts";
-import { change, decidedChange } from "./command.ts";
-import { copiesOf } from "./copies.ts";
+import { change, leaderChange } from "./command.ts";
+import { replicationFactorOf } from "./replication_factor.ts";
 import { serverOf } from "./placement.ts";
 import {
   type Broker,
@@ -20,86 +21,98 @@ import {
   tombstoneKey,
 } from "./state.ts";
 
-export const place = change({
+export const movePartition = change({
   name: "partitions.place",
   audit: ({ topic, partition, brokers }) =>
     `move partition ${topic}/${partition} to ${brokers.join(",")}`,
   fields: movePartitionMethod.fields,
   apply(state, fields) {
     const before = existingPartition(state, "move", fields);
-    const replicas = newPlaces(state, before, fields);
-    state.pinned.add(before.groupId);
+    const replicas = requestedReplicas(state, before, fields);
+    state.pinned.add(before.raftGroupId);
     if (before.replicas.join() === replicas.join()) return;
     state.touch(true);
-    wantReplicas(state, before.groupId, replicas);
+    assignReplicas(state, before.raftGroupId, replicas);
   },
 });
 
-const rearrangement = t.record({
-  groupId: t.token,
-  /** The placement that was rearranged; another one voids it. */
+const plannedMove = t.record({
+  raftGroupId: t.token,
+  /**
+   * The placement version for which the move was planned. The move is ignored if the placement has
+   * changed since.
+   */
   placedVersion: t.whole,
-  /** Replica ids, the preferred leader first. */
+  /** The new replica ids, with the preferred leader first. */
   replicas: t.list(t.token),
 });
-/** New places that the leader planned for the state at that time. */
-export type Rearrangement = t.Decoded<typeof rearrangement>;
+/** A move that the leader of the managers has planned. */
+export type PlannedMove = t.Decoded<typeof plannedMove>;
 
-/** Moves of the cluster's own upkeep (`upkeep.ts`). What does not fit the state is passed over. */
-export const rearrange = decidedChange({
+/**
+ * Applies the automatic moves that `move_planner.ts` has planned. Moves that are no longer valid are
+ * ignored.
+ */
+export const applyPlannedMoves = leaderChange({
   name: "partitions.rearrange",
-  fields: t.record({ moves: t.list(rearrangement) }),
+  fields: t.record({ moves: t.list(plannedMove) }),
   apply(state, { moves }, context) {
-    const fitting = moves.filter((move) => fits(state, move, levelOf(context)));
-    if (fitting.length > 0) state.touch(true);
-    for (const { groupId, replicas } of fitting) {
-      wantReplicas(state, groupId, replicas);
-      state.pinned.delete(groupId);
+    const validMoves = moves.filter((move) => isValidMove(state, move, levelOf(context)));
+    if (validMoves.length > 0) state.touch(true);
+    for (const { raftGroupId, replicas } of validMoves) {
+      assignReplicas(state, raftGroupId, replicas);
+      state.pinned.delete(raftGroupId);
     }
   },
 });
 
-function fits(
+function isValidMove(
   state: MetadataState,
-  { groupId, placedVersion, replicas }: Rearrangement,
+  { raftGroupId, placedVersion, replicas }: PlannedMove,
   level: number,
 ): boolean {
-  const before = state.recordOf(groupId);
+  const before = state.recordOf(raftGroupId);
   if (before === undefined) return false;
-  const most = limits.partitionReplicas;
-  const least = level < 2 ? most : Math.min(state.fewestCopies, before.replicas.length);
+  const max = limits.partitionReplicas;
+  const min = level < 2 ? max : Math.min(state.minReplicas, before.replicas.length);
   const { size } = new Set(replicas);
-  const distinct = size === replicas.length && size >= least && size <= most;
+  const distinct = size === replicas.length && size >= min && size <= max;
   return before.placedVersion === placedVersion && distinct &&
-    replicas.every((id) => mayHold(state, id, groupId)) &&
+    replicas.every((id) => mayHold(state, id, raftGroupId)) &&
     replicas.every((id) => before.replicas.includes(id) || !sharesServer(state, id, replicas));
 }
 
-/** Whether a server has a broker's replica and another of these. */
+/** Returns whether a broker runs on the same server as another of the given replicas. */
 export function sharesServer(
   state: MetadataView,
   replicaId: string,
   replicas: readonly string[],
 ): boolean {
   const servers = replicas.filter((id) => id !== replicaId).map((id) => state.brokerOf(id));
-  const own = state.brokerOf(replicaId);
-  return own !== undefined &&
-    servers.some((other) => other !== undefined && serverOf(other) === serverOf(own));
+  const broker = state.brokerOf(replicaId);
+  return broker !== undefined &&
+    servers.some((other) => other !== undefined && serverOf(other) === serverOf(broker));
 }
 
-/** Whether a broker may be given a replica: it is registered, and not deleting a former one. */
-export function mayHold(state: MetadataView, replicaId: string, groupId: string): boolean {
+/**
+ * Returns whether a broker may be given a replica of a partition, which requires that the broker is
+ * registered and is not deleting a former replica of that partition.
+ */
+export function mayHold(state: MetadataView, replicaId: string, raftGroupId: string): boolean {
   return state.brokerOf(replicaId) !== undefined &&
-    !state.tombstones.has(tombstoneKey(replicaId, groupId));
+    !state.tombstones.has(tombstoneKey(replicaId, raftGroupId));
 }
 
-/** Sets the wanted replicas of a partition, in a placement version that is new already. */
-export function wantReplicas(
+/**
+ * Sets the assigned replicas of a partition. The caller must already have increased the placement
+ * version.
+ */
+export function assignReplicas(
   state: MetadataState,
-  groupId: string,
+  raftGroupId: string,
   replicas: readonly string[],
 ): void {
-  const before = state.recordOf(groupId)!;
+  const before = state.recordOf(raftGroupId)!;
   state.setPartition({
     ...before,
     replicas,
@@ -108,51 +121,51 @@ export function wantReplicas(
   });
 }
 
-/** The partition of that name; throws `no_such_topic` or `no_such_partition`. */
+/** Returns the named partition. Throws `no_such_topic` or `no_such_partition`. */
 export function existingPartition(
   state: MetadataView,
-  act: string,
+  action: string,
   fields: { readonly topic: string; readonly partition: number },
 ): Partition {
   const topic = state.topics.get(fields.topic);
   if (topic === undefined) {
-    const message = `Cannot ${act} partition: there is no topic of that name`;
+    const message = `Cannot ${action} partition: there is no topic of that name`;
     throw new TrilogError("no_such_topic", message);
   }
   if (fields.partition >= topic.partitions.length) {
     throw new TrilogError(
       "no_such_partition",
-      `Cannot ${act} partition ${topic.name}/${fields.partition}: the topic has ` +
+      `Cannot ${action} partition ${topic.name}/${fields.partition}: the topic has ` +
         `${topic.partitions.length} partitions`,
     );
   }
   return topic.partitions[fields.partition];
 }
 
-/** Replica ids of the wanted brokers; throws where they cannot be. */
-function newPlaces(
+/** Returns the replica ids of the requested brokers. Throws if they cannot hold the partition. */
+function requestedReplicas(
   state: MetadataState,
   partition: Partition,
-  fields: t.Decoded<typeof place.fields>,
+  fields: t.Decoded<typeof movePartition.fields>,
 ): string[] {
-  const act = `move partition ${fields.topic}/${fields.partition}`;
+  const action = `move partition ${fields.topic}/${fields.partition}`;
   const { brokers } = fields;
-  const copies = copiesOf(state);
-  if (brokers.length !== copies || new Set(brokers).size !== copies) {
-    const message = `Cannot ${act}: ${copies} different brokers are needed`;
+  const replicationFactor = replicationFactorOf(state);
+  if (brokers.length !== replicationFactor || new Set(brokers).size !== replicationFactor) {
+    const message = `Cannot ${action}: ${replicationFactor} different brokers are needed`;
     throw new TrilogError("invalid_argument", message);
   }
   const replicas = brokers.map((id) => {
     const broker = state.brokers.get(id);
     if (broker === undefined) {
-      const shown = isValidName(id) ? ` ${id}` : " of that name";
-      throw new TrilogError("no_such_broker", `Cannot ${act}: there is no broker${shown}`);
+      const nameSuffix = isValidName(id) ? ` ${id}` : " of that name";
+      throw new TrilogError("no_such_broker", `Cannot ${action}: there is no broker${nameSuffix}`);
     }
-    if (!partition.replicas.includes(broker.replicaId)) refuseNewReplica(state, act, broker);
-    if (state.tombstones.has(tombstoneKey(broker.replicaId, partition.groupId))) {
+    if (!partition.replicas.includes(broker.replicaId)) refuseNewReplica(state, action, broker);
+    if (state.tombstones.has(tombstoneKey(broker.replicaId, partition.raftGroupId))) {
       throw new TrilogError(
         "unavailable",
-        `Cannot ${act}: broker ${id} is still deleting its former replica`,
+        `Cannot ${action}: broker ${id} is still deleting its former replica`,
       );
     }
     return broker.replicaId;
@@ -160,13 +173,15 @@ function newPlaces(
   const shared = replicas.filter((id) => sharesServer(state, id, replicas));
   if (shared.length === 0) return replicas;
   const names = shared.map((id) => state.brokerOf(id)!.id).join(", ");
-  const message = `Cannot ${act}: ${names} are on one server, which may have one copy only`;
+  const message = `Cannot ${action}: ${names} are on one server, which may have one copy only`;
   throw new TrilogError("invalid_argument", message);
 }
 
-/** A broker that has no replica of the partition yet must be able to make one. */
-function refuseNewReplica(state: MetadataView, act: string, { id, alive }: Broker): void {
+/** Throws unless the broker can create a new replica, which a dead or draining broker cannot. */
+function refuseNewReplica(state: MetadataView, action: string, { id, alive }: Broker): void {
   if (alive && !state.draining.has(id)) return;
-  const why = alive ? "is being drained (cluster drain --cancel ends that)" : "is dead";
-  throw new TrilogError("unavailable", `Cannot ${act}: broker ${id} ${why}`, { retryable: false });
+  const reason = alive ? "is being drained (cluster drain --cancel ends that)" : "is dead";
+  throw new TrilogError("unavailable", `Cannot ${action}: broker ${id} ${reason}`, {
+    retryable: false,
+  });
 }

@@ -1,11 +1,13 @@
 /**
- * PURE. Where new replicas go: a pure function of the brokers and of what they already carry, so
- * that every manager decides alike when it applies the command.
+ * PURE. This module chooses the brokers for new replicas. The choice is a pure function of the
+ * brokers and their current load, so every manager reaches the same result when it applies a
+ * command.
  *
- * Leaders are spread first, since a leader costs several times what a follower costs; the other
- * replicas go to the racks that the partition does not use yet, and among those to the brokers
- * that carry least. Racks come before load: a rack with few brokers carries more. Racks are a wish;
- * but two copies never share a server, which may run a broker for each of its cores.
+ * Leaders are spread first, because a leader costs several times as much as a follower. The other
+ * replicas go to racks that the partition does not use yet, and within those to the least loaded
+ * brokers. Racks take priority over load, so the brokers in a small rack get more replicas. Rack
+ * diversity is only a preference, but two replicas of a partition never share a server, which may
+ * run one broker per core.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -13,37 +15,46 @@ import type { Broker } from "./state.ts";
 
 export interface PlacementBroker {
   readonly replicaId: string;
-  /** See {@link serverOf}. */
+  /** The server that the broker is part of; see {@link serverOf}. */
   readonly server: string;
-  /** Failure domain; brokers without one count as a domain each. */
+  /** The failure domain. Each broker without a rack counts as a separate domain. */
   readonly rack: string;
   readonly alive: boolean;
-  /** Being emptied: it gets nothing new. */
+  /** Whether the broker is being drained, in which case it gets no new replicas. */
   readonly draining: boolean;
-  /** Replicas placed on it, and partitions whose preferred leader it is. */
+  /**
+   * The number of replicas on the broker, and the number of partitions that have the broker as
+   * their preferred leader.
+   */
   readonly replicas: number;
   readonly leaders: number;
 }
 
-/** The server that a broker is a part of: its own where it names none. */
+/**
+ * Returns the name of the server that a broker is part of, or the broker's own name if it runs
+ * alone.
+ */
 export function serverOf({ id, server }: Pick<Broker, "id" | "server">): string {
   return server === "" ? id : server;
 }
 
-/** How many copies these brokers can have of a partition. */
+/**
+ * Returns the number of distinct servers, which is the number of replicas of one partition that
+ * these brokers can hold.
+ */
 export function countServers(brokers: Iterable<Pick<Broker, "id" | "server">>): number {
   return new Set(Array.from(brokers, serverOf)).size;
 }
 
-/** Alive, and not being emptied. */
+/** Returns whether a broker is alive and is not being drained. */
 export function isUsable({ alive, draining }: PlacementBroker): boolean {
   return alive && !draining;
 }
 
 /**
- * Replica ids for each of `partitions` new partitions, the preferred leader first. Brokers that
- * are being emptied are not used; dead ones only as far as there are not enough others. Needs at
- * least `replicas` servers with brokers that are not being emptied.
+ * Returns the replica ids for each of `partitions` new partitions, with the preferred leader first.
+ * Draining brokers are never used, and dead brokers only if there are too few others. There must be
+ * at least `replicas` servers with brokers that are not draining.
  */
 export function placePartitions(
   brokers: readonly PlacementBroker[],
@@ -60,12 +71,14 @@ export function placePartitions(
 export type Load = { -readonly [Field in keyof PlacementBroker]: PlacementBroker[Field] };
 
 function placeOne(loads: readonly Load[], replicas: number): string[] {
-  const leader = least(loads, (load) => [Number(!load.alive), load.leaders, load.replicas]);
+  const leader = cheapest(loads, (load) => [Number(!load.alive), load.leaders, load.replicas]);
   leader.leaders += 1;
   const chosen = [leader];
   while (chosen.length < replicas) {
-    const rest = loads.filter(({ server }) => chosen.every((other) => other.server !== server));
-    chosen.push(least(rest, (load) => [
+    const candidates = loads.filter(({ server }) =>
+      chosen.every((other) => other.server !== server)
+    );
+    chosen.push(cheapest(candidates, (load) => [
       Number(!load.alive),
       sharedRacks(load, chosen),
       load.replicas,
@@ -81,14 +94,16 @@ export function sharedRacks(load: Load, chosen: readonly Load[]): number {
   return chosen.filter((other) => other.rack === load.rack).length;
 }
 
-/** The first load whose costs are lowest, compared from left to right. */
-export function least(loads: readonly Load[], costsOf: (load: Load) => readonly number[]): Load {
+/** Returns the first load with the lowest costs, which are compared lexicographically. */
+export function cheapest(loads: readonly Load[], costsOf: (load: Load) => readonly number[]): Load {
   let best = loads[0];
   let bestCosts = costsOf(best);
   for (const load of loads.slice(1)) {
     const costs = costsOf(load);
-    const at = costs.findIndex((cost, index) => cost !== bestCosts[index]);
-    if (at >= 0 && costs[at] < bestCosts[at]) [best, bestCosts] = [load, costs];
+    const firstDifference = costs.findIndex((cost, index) => cost !== bestCosts[index]);
+    if (firstDifference >= 0 && costs[firstDifference] < bestCosts[firstDifference]) {
+      [best, bestCosts] = [load, costs];
+    }
   }
   return best;
 }

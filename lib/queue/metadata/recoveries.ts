@@ -1,22 +1,23 @@
 /**
- * MACHINE. The last resort for a partition whose majority is gone for good: one surviving replica's
- * log goes on in a new epoch, which is another Raft group, so that the old replicas can neither
- * vote nor be heard in it. They are set aside by their brokers when they return.
+ * MACHINE. This module implements unclean recovery, the last resort for a partition that has
+ * permanently lost its majority. The log of one surviving replica continues in a new epoch. Each
+ * epoch is a separate Raft group, so the old replicas can neither vote in it nor send it messages.
+ * If the brokers of the old replicas return, they quarantine those replicas.
  *
- * - The survivors' logs say which voters there are, also in the middle of a move (survivors.ts).
- *   Where they can elect a leader, nothing is recovered. They are looked at again after a moment,
- *   since a lost leader's last words may still arrive.
- * - The highest known offset is a lower bound, since managers store offsets every ten seconds:
- *   `--dry-run` says so, and only `--accept-loss` acts.
- * - If a majority of the old replicas returns together, they may serve the old epoch until they
- *   have registered.
+ * - The survivors' logs determine the voters, even during a move (`survivors.ts`). Nothing is
+ *   recovered if the survivors can elect a leader. The survivors are queried a second time after a
+ *   short delay, because the last messages of a lost leader may still arrive.
+ * - The highest known offset is only a lower bound, because the managers store offsets every ten
+ *   seconds. `--dry-run` states this, and the recovery runs only with `--accept-loss`.
+ * - If a majority of the old replicas returns at the same time, they may serve the old epoch until
+ *   their brokers have registered.
  */
 
 import type * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { isNextRange, nextEpochOffset } from "../protocol/epoch_offsets.ts";
-import { recoverPartitionMethod } from "../protocol/upkeep.ts";
+import { recoverPartitionMethod } from "../protocol/maintenance.ts";
 import { change } from "./command.ts";
 import { existingPartition, mayHold } from "./moves.ts";
 import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
@@ -31,8 +32,8 @@ export const recover = change({
   fields: recoverPartitionMethod.fields,
   apply(state, fields) {
     const before = existingPartition(state, "recover", fields);
-    refuseNeedless(state, before, fields);
-    const { groupId } = before;
+    validateRecovery(state, before, fields);
+    const { raftGroupId } = before;
     const endOffset = Math.max(fields.endOffset, before.endOffset);
     const epoch = before.epoch + 1;
     const replicas = newReplicas(state, before, fields);
@@ -43,87 +44,98 @@ export const recover = change({
       endOffset,
       replicas,
       placedVersion: state.placementVersion,
-      // No replica founds the new epoch: an empty log must never replace the survivor's.
-      founders: [],
+      // No replica bootstraps the new epoch, because an empty log must never replace the
+      // survivor's.
+      initialMembers: [],
       placed: [...new Set([...before.placed, ...replicas])],
       leader: null,
       membershipIndex: 0,
       voters: [],
-      begun: [],
+      durableReplicas: [],
       quarantined: [],
     });
-    state.recoveries.set(groupId, { groupId, epoch, survivor: fields.survivor, endOffset });
+    state.recoveries.set(raftGroupId, { raftGroupId, epoch, survivor: fields.survivor, endOffset });
   },
 });
 
-/** The request as it is replicated: clients of earlier versions name the highest end known. */
-export function aboveAllSeen<Fields extends RecoverFields>(
+/**
+ * Returns the request with an `endOffset` at the start of the new epoch's offset range. Clients of
+ * earlier releases send the highest known end offset instead.
+ */
+export function withNewEpochOffset<Fields extends RecoverFields>(
   { topics }: MetadataView,
   fields: Fields,
 ): Fields {
-  const known = topics.get(fields.topic)?.partitions[fields.partition]?.endOffset ?? 0;
-  if (isNextRange(fields.endOffset, known)) return fields;
-  return { ...fields, endOffset: nextEpochOffset(fields.endOffset, known) };
+  const storedEndOffset = topics.get(fields.topic)?.partitions[fields.partition]?.endOffset ?? 0;
+  if (isNextRange(fields.endOffset, storedEndOffset)) return fields;
+  return { ...fields, endOffset: nextEpochOffset(fields.endOffset, storedEndOffset) };
 }
 
-function refuseNeedless(state: MetadataView, partition: Partition, fields: RecoverFields): void {
+function validateRecovery(state: MetadataView, partition: Partition, fields: RecoverFields): void {
   const refuse = (reason: string) =>
     new TrilogError(
       "invalid_argument",
       `Cannot recover partition ${fields.topic}/${fields.partition}: ${reason}`,
     );
   if (fields.epoch !== partition.epoch) throw refuse(`it is in epoch ${partition.epoch} already`);
-  if (!isLostFor(state, partition, fields.quorums)) {
+  if (!hasLostAnyQuorum(state, partition, fields.quorums)) {
     throw refuse("a majority of its replicas is alive and sound");
   }
   const survivor = state.brokerOf(fields.survivor);
-  const sound = !partition.quarantined.includes(fields.survivor);
-  if (survivor?.alive !== true || !sound || !partition.placed.includes(fields.survivor)) {
+  const isIntact = !partition.quarantined.includes(fields.survivor);
+  if (survivor?.alive !== true || !isIntact || !partition.placed.includes(fields.survivor)) {
     throw refuse("the survivor is not a living broker with a sound replica of it");
   }
 }
 
-/** The survivor's log names the voters for certain: what the managers were told may be older. */
-function isLostFor(
+/**
+ * Returns whether the majority is lost. The voter sets from the survivor's log take precedence,
+ * because the stored voters may be out of date.
+ */
+function hasLostAnyQuorum(
   state: MetadataView,
   partition: Partition,
   quorums: RecoverFields["quorums"],
 ): boolean {
   return quorums.length === 0
     ? lostMajority(state, partition)
-    : quorums.some((voters) => isLost(state, partition, voters));
+    : quorums.some((voters) => hasLostQuorum(state, partition, voters));
 }
 
-/** Whether too few members of a partition are alive, and not quarantined, for it to go on. */
+/** Returns whether a partition lacks a majority of voters that are alive and not quarantined. */
 export function lostMajority(state: MetadataView, partition: Partition): boolean {
-  const { voters, founders } = partition;
-  return isLost(state, partition, voters.length > 0 ? voters : founders);
+  const { voters, initialMembers } = partition;
+  return hasLostQuorum(state, partition, voters.length > 0 ? voters : initialMembers);
 }
 
-function isLost(
+function hasLostQuorum(
   state: MetadataView,
   { quarantined }: Partition,
   voters: readonly string[],
 ): boolean {
-  const living = voters.filter((id) =>
+  const available = voters.filter((id) =>
     state.brokerOf(id)?.alive === true && !quarantined.includes(id)
   );
-  return living.length * 2 <= voters.length;
+  return available.length * 2 <= voters.length;
 }
 
-/** The survivor, then living brokers, those that had the partition first. */
+/**
+ * Returns the replicas of the new epoch. The survivor comes first, followed by live brokers, with a
+ * preference for those that already held the partition.
+ */
 function newReplicas(state: MetadataState, partition: Partition, fields: RecoverFields): string[] {
   const { topic: name, survivor } = fields;
   const loads = placementBrokers(state, kindOf({ name })).filter(({ replicaId }) =>
-    replicaId !== survivor && mayHold(state, replicaId, partition.groupId)
+    replicaId !== survivor && mayHold(state, replicaId, partition.raftGroupId)
   );
-  const had = ({ replicaId }: PlacementBroker) => Number(partition.replicas.includes(replicaId));
+  const wasReplica = ({ replicaId }: PlacementBroker) =>
+    Number(partition.replicas.includes(replicaId));
   loads.sort((left, right) =>
-    Number(isUsable(right)) - Number(isUsable(left)) || had(right) - had(left) ||
+    Number(isUsable(right)) - Number(isUsable(left)) || wasReplica(right) - wasReplica(left) ||
     left.replicas - right.replicas || (left.replicaId < right.replicaId ? -1 : 1)
   );
   const servers = new Set([serverOf(state.brokerOf(survivor)!)]);
   const others = loads.filter(({ server }) => !servers.has(server) && servers.add(server));
-  const places = others.slice(0, limits.partitionReplicas - 1);
-  return [survivor, ...places.map(({ replicaId }) => replicaId)];
+  const chosen = others.slice(0, limits.partitionReplicas - 1);
+  return [survivor, ...chosen.map(({ replicaId }) => replicaId)];
 }

@@ -1,31 +1,39 @@
 /**
- * MACHINE. What the managers forget when they are recovered with loss (`trilog recover`) must not
- * look new or be given out twice: versions and numbers skip all that may have been used.
+ * MACHINE. This module defines the command that follows an unclean recovery of the managers
+ * (`trilog recover`). The lost log entries may have used versions and counter values that clients
+ * and brokers still hold, so the command skips far enough ahead that no version or value is issued
+ * twice.
  */
 
 import * as t from "../../base/codec.ts";
 import { change } from "./command.ts";
 
-/** More changes than can have been lost. */
-const VERSIONS = 1_000_000_000;
-/** More topics, producers and generations than can have been made and lost. */
-const NUMBERS = 1_000_000;
+/**
+ * The number of metadata versions to skip, which exceeds the number of changes that can have been
+ * lost.
+ */
+const SKIPPED_VERSIONS = 1_000_000_000;
+/**
+ * The number of values to skip in each counter, which exceeds the number of topics, producers or
+ * generations that can have been lost.
+ */
+const SKIPPED_NUMBERS = 1_000_000;
 
-/** Every version and every counter goes on far above what it is. */
+/** Advances the metadata version and every counter far beyond its current value. */
 export const skipVersions = change({
   name: "cluster.leap",
-  fields: t.grown(
+  fields: t.extended(
     t.record({
-      /** Purposes of counters that go on there, too, where no number of theirs is known here. */
+      /** The counters that are advanced even if the recovered state has no value for them. */
       purposes: t.list(t.name),
     }),
     { fields: 0, added: [[]] },
   ),
   apply(state, { purposes }) {
-    state.version += VERSIONS;
+    state.version += SKIPPED_VERSIONS;
     state.touch(true);
     for (const purpose of new Set([...state.counters.keys(), ...purposes])) {
-      state.counters.set(purpose, (state.counters.get(purpose) ?? 1) + NUMBERS);
+      state.counters.set(purpose, (state.counters.get(purpose) ?? 1) + SKIPPED_NUMBERS);
     }
   },
 });

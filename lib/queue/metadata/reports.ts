@@ -1,43 +1,49 @@
 /**
- * MACHINE. What brokers report of their partitions, as far as it is agreed on: leaders,
- * memberships, offsets, and the end of replicas that are not wanted any more. The leader collects
- * heartbeats in memory (`heartbeats.ts`) and proposes one `report` for all that is new.
+ * MACHINE. This module stores what brokers report about their partitions, namely leaders,
+ * memberships, offsets and deleted replicas. The leader of the managers collects heartbeats in
+ * memory (`heartbeats.ts`) and proposes one `report` command for all changes.
  *
- * Deleting a replica that a majority counts on would lose acknowledged messages, so:
- * - Only a tombstone with the right group and epoch authorises it, never absence from the
- *   assignments. A leader hands it out after a read barrier.
- * - A replica is retired only when every broker that may lead the group has acknowledged the
- *   placement, and not if that changed meanwhile: an older placement could promote the replica
- *   again.
- * - It also takes a report of the latest leader, made with this placement and no change of members
- *   under way, that does not name the replica as a voter: the recorded membership may be older.
- * - The tombstone stays until a heartbeat that the broker made with it, and with nothing of an
- *   older assignment under way: an earlier one might precede the creation of the very replica.
- * - A retired broker that is wanted again joins blank, after its old replica is gone.
+ * A partition's placement is its list of assigned replicas. A replica that is no longer assigned is
+ * retired, which creates a tombstone. A tombstone instructs a broker to delete the replica.
+ * Deleting a replica that a majority depends on would lose acknowledged messages, so these rules
+ * apply:
+ * - Only a tombstone with the right Raft group id and epoch authorises a deletion. Absence from the
+ *   assignments never does. The leader sends tombstones only after a read barrier.
+ * - A replica is retired only when every broker that could lead the partition has acknowledged the
+ *   placement, and only if the placement has not changed since. A leader with an older placement
+ *   could promote the replica again.
+ * - The partition's most recent leader must also have reported a membership without the replica,
+ *   under this placement and with no membership change in progress. The stored membership may be
+ *   out of date.
+ * - The tombstone is kept until a heartbeat shows that the replica is gone. The broker must have
+ *   sent that heartbeat after receiving the tombstone, and with no older assignment still in
+ *   progress, because an earlier heartbeat might predate the creation of the replica.
+ * - If a broker whose replica was retired is assigned the partition again, the broker joins with an
+ *   empty replica after the old one is deleted.
  */
 
 import * as t from "../../base/codec.ts";
 import { change } from "./command.ts";
-import { ledFields } from "../protocol/membership.ts";
+import { leaderReportFields } from "../protocol/membership.ts";
 import { partitionFields } from "../protocol/method.ts";
 import { type MetadataState, type Partition, tombstoneKey } from "./state.ts";
 
 const partitionReportCodec = t.record({
   ...partitionFields,
-  /** Replica id of the broker that reports itself as the leader in `term`. */
+  /** The replica id of the broker that reports itself as the leader in `term`. */
   leader: t.token,
-  ...ledFields,
+  ...leaderReportFields,
 });
-/** What the leader of a partition said in a heartbeat. */
+/** The state that the leader of a partition reported in a heartbeat. */
 export type PartitionReport = t.Decoded<typeof partitionReportCodec>;
 
 const replicaFields = { ...partitionFields, replicaId: t.token };
 
 const retirementCodec = t.record({ ...replicaFields, placedVersion: t.whole });
 /**
- * A replica to delete, since its group committed a membership without it. `placedVersion` says for
- * which placement that was found out: by then every broker that may lead the group had this
- * placement, so none of them will ask the replica back. Another placement voids it.
+ * A replica to delete, because its Raft group has committed a membership without it. Every broker
+ * that could lead the partition had the placement `placedVersion` at the time, so none of them will
+ * add the replica back. The retirement is ignored if the placement has changed since.
  */
 export type Retirement = t.Decoded<typeof retirementCodec>;
 
@@ -47,114 +53,135 @@ const replicaReportCodec = t.record({
   placedVersion: t.whole,
 });
 /**
- * A replica whose files are durable at its broker, or that is quarantined there. `placedVersion`
- * is the placement that the broker had: another one voids the report.
+ * A report that a replica's files are durable on its broker, or that the replica is quarantined.
+ * `placedVersion` is the placement that the broker had. The report is ignored if the placement has
+ * changed since.
  */
 export type ReplicaReport = t.Decoded<typeof replicaReportCodec>;
 
-const buriedCodec = t.record({ groupId: t.token, replicaId: t.token, version: t.whole });
-/** A tombstone that did its work; `version` is the tombstone's own. */
-export type Buried = t.Decoded<typeof buriedCodec>;
+const completedTombstoneCodec = t.record({
+  raftGroupId: t.token,
+  replicaId: t.token,
+  version: t.whole,
+});
+/** A tombstone whose replica has been deleted. `version` is the version of the tombstone. */
+export type CompletedTombstone = t.Decoded<typeof completedTombstoneCodec>;
 
 const reportFields = t.record({
   partitions: t.list(partitionReportCodec),
   retired: t.list(retirementCodec),
-  buried: t.list(buriedCodec),
+  tombstones: t.list(completedTombstoneCodec),
   replicas: t.list(replicaReportCodec),
 });
 export type ReportFields = t.Decoded<typeof reportFields>;
 
 export const report = change({
   name: "partitions.report",
-  fields: t.grown(reportFields, { fields: 3, added: [[]] }),
+  fields: t.extended(reportFields, { fields: 3, added: [[]] }),
   apply(state, fields) {
-    for (const said of fields.partitions) applyReport(state, said);
-    for (const said of fields.replicas) applyReplicaReport(state, said);
-    const due = fields.retired.filter((retirement) => isDue(state, retirement));
-    if (due.length > 0) state.touch(true);
-    for (const retirement of due) retire(state, retirement);
-    for (const { groupId, replicaId, version } of fields.buried) {
-      const key = tombstoneKey(replicaId, groupId);
+    for (const update of fields.partitions) applyReport(state, update);
+    for (const update of fields.replicas) applyReplicaReport(state, update);
+    const validRetirements = fields.retired.filter((retirement) =>
+      isValidRetirement(state, retirement)
+    );
+    if (validRetirements.length > 0) state.touch(true);
+    for (const retirement of validRetirements) retire(state, retirement);
+    for (const { raftGroupId, replicaId, version } of fields.tombstones) {
+      const key = tombstoneKey(replicaId, raftGroupId);
       if (state.tombstones.get(key)?.version === version) state.tombstones.delete(key);
     }
   },
 });
 
-/** The partition as it is once `said` is taken in; the same object where it says nothing new. */
-export function reported(partition: Partition, said: PartitionReport): Partition {
-  if (said.epoch !== partition.epoch) return partition;
-  const newLeader = said.term > partition.leaderTerm;
-  const newMembers = said.membershipIndex > partition.membershipIndex;
-  const later = said.endOffset > partition.endOffset || said.startOffset > partition.startOffset;
-  if (!newLeader && !newMembers && !later) return partition;
+/**
+ * Returns the partition updated with a leader's report, or the same object if the report contains
+ * nothing new.
+ */
+export function withLeaderReport(partition: Partition, update: PartitionReport): Partition {
+  if (update.epoch !== partition.epoch) return partition;
+  const newLeader = update.term > partition.leaderTerm;
+  const newMembers = update.membershipIndex > partition.membershipIndex;
+  const hasHigherOffsets = update.endOffset > partition.endOffset ||
+    update.startOffset > partition.startOffset;
+  if (!newLeader && !newMembers && !hasHigherOffsets) return partition;
   return {
     ...partition,
-    leader: newLeader ? said.leader : partition.leader,
-    leaderTerm: newLeader ? said.term : partition.leaderTerm,
-    membershipIndex: newMembers ? said.membershipIndex : partition.membershipIndex,
-    voters: newMembers ? said.voters : partition.voters,
-    startOffset: Math.max(partition.startOffset, said.startOffset),
-    endOffset: Math.max(partition.endOffset, said.endOffset),
+    leader: newLeader ? update.leader : partition.leader,
+    leaderTerm: newLeader ? update.term : partition.leaderTerm,
+    membershipIndex: newMembers ? update.membershipIndex : partition.membershipIndex,
+    voters: newMembers ? update.voters : partition.voters,
+    startOffset: Math.max(partition.startOffset, update.startOffset),
+    endOffset: Math.max(partition.endOffset, update.endOffset),
   };
 }
 
-function applyReport(state: MetadataState, said: PartitionReport): void {
-  const before = state.recordOf(said.groupId);
-  if (before === undefined || state.brokerOf(said.leader) === undefined) return;
-  const after = reported(before, said);
+function applyReport(state: MetadataState, update: PartitionReport): void {
+  const before = state.recordOf(update.raftGroupId);
+  if (before === undefined || state.brokerOf(update.leader) === undefined) return;
+  const after = withLeaderReport(before, update);
   if (after === before) return;
   if (after.leaderTerm !== before.leaderTerm || after.voters !== before.voters) state.touch(false);
   state.setPartition(after);
 }
 
-/** The partition as it is once `said` is taken in; the same object where it says nothing new. */
-export function withReplica(partition: Partition, said: ReplicaReport): Partition {
-  const { epoch, replicaId, quarantined, placedVersion } = said;
-  const begun = partition.begun.includes(replicaId);
-  const fits = epoch === partition.epoch && placedVersion === partition.placedVersion &&
+/**
+ * Returns the partition updated with a replica's report, or the same object if the report contains
+ * nothing new.
+ */
+export function withReplicaReport(partition: Partition, update: ReplicaReport): Partition {
+  const { epoch, replicaId, quarantined, placedVersion } = update;
+  const hasDurableFiles = partition.durableReplicas.includes(replicaId);
+  const isCurrent = epoch === partition.epoch && placedVersion === partition.placedVersion &&
     partition.placed.includes(replicaId);
-  if (!fits) return partition;
-  if (begun && quarantined === partition.quarantined.includes(replicaId)) return partition;
+  if (!isCurrent) return partition;
+  if (hasDurableFiles && quarantined === partition.quarantined.includes(replicaId)) {
+    return partition;
+  }
   const others = partition.quarantined.filter((id) => id !== replicaId);
   return {
     ...partition,
-    begun: begun ? partition.begun : [...partition.begun, replicaId],
+    durableReplicas: hasDurableFiles
+      ? partition.durableReplicas
+      : [...partition.durableReplicas, replicaId],
     quarantined: quarantined ? [...others, replicaId] : others,
   };
 }
 
-function applyReplicaReport(state: MetadataState, said: ReplicaReport): void {
-  const before = state.recordOf(said.groupId);
+function applyReplicaReport(state: MetadataState, update: ReplicaReport): void {
+  const before = state.recordOf(update.raftGroupId);
   if (before === undefined) return;
-  const after = withReplica(before, said);
+  const after = withReplicaReport(before, update);
   if (after !== before) state.setPartition(after);
 }
 
-function isDue(state: MetadataState, { groupId, epoch, replicaId, placedVersion }: Retirement) {
-  const partition = state.recordOf(groupId);
+function isValidRetirement(
+  state: MetadataState,
+  { raftGroupId, epoch, replicaId, placedVersion }: Retirement,
+) {
+  const partition = state.recordOf(raftGroupId);
   return partition?.epoch === epoch && partition.placedVersion === placedVersion &&
-    isUnwanted(partition, replicaId);
+    isObsoleteReplica(partition, replicaId);
 }
 
-/** Whether a replica that may have data is neither wanted nor a voter any more. */
-export function isUnwanted(partition: Partition, replicaId: string): boolean {
+/** Returns whether a replica that may still have data is neither assigned nor a voter. */
+export function isObsoleteReplica(partition: Partition, replicaId: string): boolean {
   return partition.membershipIndex > 0 && partition.placed.includes(replicaId) &&
     !partition.replicas.includes(replicaId) && !partition.voters.includes(replicaId);
 }
 
-function retire(state: MetadataState, { groupId, epoch, replicaId }: Retirement): void {
-  const partition = withoutReplica(state.recordOf(groupId)!, replicaId);
-  state.setTombstone({ groupId, epoch, replicaId, version: state.placementVersion });
+function retire(state: MetadataState, { raftGroupId, epoch, replicaId }: Retirement): void {
+  const partition = withoutReplica(state.recordOf(raftGroupId)!, replicaId);
+  state.setTombstone({ raftGroupId, epoch, replicaId, version: state.placementVersion });
   state.setPartition({ ...partition, retired: [...new Set([...partition.retired, replicaId])] });
 }
 
-/** The partition once an identity has no data of it any more. */
+/** Returns the partition without any record that the given replica has data. */
 export function withoutReplica(partition: Partition, replicaId: string): Partition {
   const isOther = (id: string) => id !== replicaId;
   return {
     ...partition,
     placed: partition.placed.filter(isOther),
-    begun: partition.begun.filter(isOther),
+    durableReplicas: partition.durableReplicas.filter(isOther),
     quarantined: partition.quarantined.filter(isOther),
   };
 }

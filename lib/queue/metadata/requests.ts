@@ -1,7 +1,7 @@
 /**
- * MACHINE. Exactly-once for operators and scripts: a command that carries a request id and succeeds
- * leaves its answer behind, and the same request again gets that answer. A refusal changed nothing
- * and is not kept: the repeat is judged again.
+ * MACHINE. This module deduplicates requests, so that a retried command takes effect exactly once.
+ * The result of a successful command with a request id is stored, and a retry gets that result. A
+ * refusal is not stored, because it changed nothing, so its retry is evaluated again.
  */
 
 import * as t from "../../base/codec.ts";
@@ -13,46 +13,52 @@ export const storedRequest = t.record({
   requestId: t.text,
   command: t.token,
   answer: t.binary,
-  /** Stamp of its entry, milliseconds since 1970; 0 where the stored state has none. */
+  /**
+   * The timestamp of the log entry in milliseconds since 1970, or 0 if the snapshot predates this
+   * field.
+   */
   timeMs: t.whole,
 });
 export type StoredRequest = t.Decoded<typeof storedRequest>;
 
-export class AnsweredRequests extends RecentRequests<string, StoredRequest> {
+export class RequestResults extends RecentRequests<string, StoredRequest> {
   constructor() {
-    super(limits.requestAnswers);
+    super(limits.rememberedRequests);
   }
 
   /**
-   * The answer to a request, which `run` makes unless there is one already. Without an id there is
-   * nothing to remember. Throws where another command has the id, and `overloaded` without room.
+   * Returns the stored result of a request, or calls `run` and stores its result. A request without
+   * an id is always run. Throws `invalid_argument` if the id was used for another command. Throws
+   * `overloaded` if the table is full of requests that are too recent to evict; the message states
+   * the number of those requests.
    */
   once(requestId: string, command: string, timeMs: number, run: () => Uint8Array): Uint8Array {
     if (requestId === "") return run();
-    const first = this.get(requestId);
-    if (first?.command === command) return first.answer;
-    if (first !== undefined) {
-      const state = `request ${requestId} was used for ${first.command}`;
-      throw new TrilogError("invalid_argument", `Cannot apply ${command}: ${state}`);
+    const earlier = this.get(requestId);
+    if (earlier?.command === command) return earlier.answer;
+    if (earlier !== undefined) {
+      const reason = `request ${requestId} was used for ${earlier.command}`;
+      throw new TrilogError("invalid_argument", `Cannot apply ${command}: ${reason}`);
     }
-    if (!this.hasRoom(timeMs)) {
-      const state = `${limits.requestAnswers} were taken within ` +
-        `${limits.requestLeastMemoryMs / 1_000} seconds and must be remembered`;
-      throw new TrilogError("overloaded", `Cannot apply request: ${state}`);
+    if (!this.hasCapacity(timeMs)) {
+      const reason = `${limits.rememberedRequests} were taken within ` +
+        `${limits.minRequestMemoryMs / 1_000} seconds and must be remembered`;
+      throw new TrilogError("overloaded", `Cannot apply request: ${reason}`);
     }
-    const answer = run();
-    this.remember(requestId, { requestId, command, answer, timeMs });
-    return answer;
+    const response = run();
+    this.remember(requestId, { requestId, command, answer: response, timeMs });
+    return response;
   }
 
-  /** In log order, since the oldest is dropped first. */
+  /** Returns the requests in log order, which is also the order of eviction. */
   stored(): StoredRequest[] {
     return Array.from(this.entries(), ([, request]) => request);
   }
 
   load(stored: readonly StoredRequest[]): void {
     for (const request of stored) {
-      // The decoded answer is a view into the whole snapshot, which must not be kept alive by it.
+      // The decoded result is copied, because it is a view that would keep the whole snapshot in
+      // memory.
       this.restore(request.requestId, { ...request, answer: request.answer.slice() });
     }
   }

@@ -1,6 +1,8 @@
 /**
- * MACHINE. Commands of a resumable restore. Its topics are created closed and its users are staged;
- * one entry then opens the topics and adds the users. Each command is idempotent.
+ * MACHINE. This module defines the commands of a resumable restore from a backup. The restore
+ * creates its topics closed, which hides them from producers and consumers, and stages its users,
+ * which stores them without activating them. One log entry then opens the topics and adds the
+ * users. Each command is idempotent.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -17,7 +19,7 @@ import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { createConfiguredTopic } from "./topic_options.ts";
 import { deleteTopic } from "./topics.ts";
-import { isClusterAdmin, ownCopy, USERS } from "./users.ts";
+import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",
@@ -42,7 +44,7 @@ export const stageUsers = change({
       throw refusal(`unfinished restores may hold ${limits.users} users; abandon the others first`);
     }
     for (const { key, user } of added) {
-      state.stagedUsers.set(key, { key, restoreId, user: ownCopy(user) });
+      state.stagedUsers.set(key, { key, restoreId, user: detachedUser(user) });
     }
   },
 });
@@ -60,7 +62,7 @@ export const openRestore = change({
     if (topics.length !== expected.topics || staged.length !== expected.users) {
       throw refusal("a part of it was deleted meanwhile; run the same command again");
     }
-    // Users who exist already keep their passwords and permissions.
+    // Users that already exist keep their passwords and permissions.
     const added = staged.map(({ user }) => user).filter(({ name }) => !state.users.has(name));
     if (state.users.size + added.length > limits.users) {
       throw refusal(`the cluster would have more than ${limits.users} users`);
@@ -71,7 +73,8 @@ export const openRestore = change({
     for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
-    // Without topics, only the staged users let a retry of this command pass the count.
+    // A restore without topics keeps its staged users, so that a retry of this command still finds
+    // the expected counts.
     if (topics.length > 0) dropStagedUsers(state, restoreId);
     state.touch(true);
   },
@@ -96,7 +99,10 @@ export const endRestore = change({
 
 export const restoreCommands = [createClosedTopic, stageUsers, openRestore, endRestore];
 
-/** Sorted by name, so that all replicas change them in the same order. */
+/**
+ * Returns the topics of a restore, sorted by name so that all replicas change them in the same
+ * order.
+ */
 function topicsOfRestore({ restoredTopics }: MetadataView, id: string): RestoredTopic[] {
   return sortedValues(restoredTopics).filter(({ restoreId }) => restoreId === id);
 }

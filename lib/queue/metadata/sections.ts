@@ -1,24 +1,35 @@
 /**
- * MACHINE. The parts of a metadata snapshot. Each is canonical: equal states give equal bytes,
- * whatever the order in which they came about.
+ * MACHINE. This module lists the sections of a metadata snapshot. The encoding is canonical, so
+ * equal states give equal bytes regardless of the order of the changes that produced them.
  *
- * Each subject has a versioned section, so a new one changes no stored byte of the others. Unknown
- * ones are refused, since guessing would make replicas differ.
+ * Each subject has its own versioned section, so adding a subject does not change the stored form
+ * of the others. Unknown sections are refused, because ignoring them would make replicas diverge.
  */
 
 import * as t from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { keptMoment } from "../protocol/history.ts";
+import { historySample } from "../protocol/history.ts";
 import { nodeNumber, restoredTopic } from "../protocol/mod.ts";
 import { auditEntry, userRecord } from "../protocol/users.ts";
-import { groupCodec, kafkaGroupCodec, undatedGroupCodec } from "./group_records.ts";
+import {
+  decodeVersion1Requests,
+  decodeVersion1Topics,
+  levelOneGroupSections,
+} from "../compat/metadata/snapshot_sections.ts";
 import { topicOptions } from "../protocol/topic_options.ts";
 import { storedRequest } from "./requests.ts";
-import { ownCopy } from "./users.ts";
+import {
+  listSection,
+  optional,
+  recordSection,
+  type Section,
+  setSection,
+  valueSection,
+} from "./section_builders.ts";
+import { detachedUser } from "./users.ts";
 import {
   brokerCodec,
-  type MetadataState,
   recoveryCodec,
   registrationCodec,
   sortedValues,
@@ -27,32 +38,12 @@ import {
   topicCodec,
 } from "./state.ts";
 
-/** Values of which it is known how many there are; each is made when it is taken. */
-export interface Items extends Iterable<Packable> {
-  readonly length: number;
-}
-
-export interface Section {
-  readonly name: string;
-  /** Of the section's own format, from 1; all earlier ones can be read. */
-  readonly version: number;
-  /** It is left out while it is empty: earlier versions do not know it. */
-  readonly isOptional?: true;
-  /** Shows the state as it is now, whatever is applied before all items are taken. */
-  save(state: MetadataState): Items;
-  /** Adds what was saved to a state in which this section is still empty. */
-  load(state: MetadataState, saved: Packable, version: number): void;
-}
-
 const clusterCodec = t.record({
   clusterId: t.label,
   version: t.whole,
   placementVersion: t.whole,
-  fewestCopies: t.since(2, t.whole, limits.partitionReplicas),
+  minReplicas: t.since(2, t.whole, limits.partitionReplicas),
 });
-
-/** As they were stored before they were forgotten by age. */
-const undatedRequests = t.list(t.grown(storedRequest, { fields: 3, added: [0] }));
 
 /** All sections, in the order in which they are written. */
 export const sections: readonly Section[] = [
@@ -70,8 +61,7 @@ export const sections: readonly Section[] = [
   listSection("topics", topicCodec, {
     all: (state) => state.sortedTopics(),
     add: (state, topic) => state.setTopic(topic),
-    // Partitions did not say which replicas have begun, and which are quarantined.
-    first: t.list(topicCodec).decode,
+    decodeVersion1: decodeVersion1Topics,
   }),
   listSection("tombstones", tombstoneCodec, {
     all: (state) => sortedValues(state.tombstones),
@@ -80,26 +70,20 @@ export const sections: readonly Section[] = [
   listSection("requests", storedRequest, {
     all: (state) => state.requests.stored(),
     add: (state, request) => state.requests.load([request]),
-    first: undatedRequests.decode,
+    decodeVersion1: decodeVersion1Requests,
   }),
   recordSection("producers", registrationCodec, "id", (state) => state.producers),
   recordSection("consumers", registrationCodec, "id", (state) => state.consumers),
-  listSection("groups", groupCodec, {
-    all: (state) => sortedValues(state.groups),
-    add: (state, group) => state.groups.set(group.name, group),
-    first: (saved, thing) =>
-      t.list(undatedGroupCodec).decode(saved, thing).map((group) => ({ ...group, born: 0 })),
-  }),
-  recordSection("kafka_groups", kafkaGroupCodec, "name", (state) => state.kafkaGroups),
+  ...levelOneGroupSections,
   setSection("draining", (state) => state.draining),
   setSection("removed", (state) => state.removed),
   setSection("pinned", (state) => state.pinned),
-  recordSection("recoveries", recoveryCodec, "groupId", (state) => state.recoveries),
+  recordSection("recoveries", recoveryCodec, "raftGroupId", (state) => state.recoveries),
   valueSection("silences", t.token, t.whole, (state) => state.silences),
   recordSection("node_numbers", nodeNumber, "id", (state) => state.nodeNumbers),
   listSection("users", userRecord, {
     all: (state) => sortedValues(state.users),
-    add: (state, user) => state.users.set(user.name, ownCopy(user)),
+    add: (state, user) => state.users.set(user.name, detachedUser(user)),
   }),
   listSection("audit", auditEntry, {
     all: (state) => state.audit,
@@ -109,74 +93,11 @@ export const sections: readonly Section[] = [
   optional(recordSection("restores", restoredTopic, "topic", (state) => state.restoredTopics)),
   optional(listSection("staged_users", stagedUserCodec, {
     all: (state) => sortedValues(state.stagedUsers),
-    add: (state, one) => state.stagedUsers.set(one.key, { ...one, user: ownCopy(one.user) }),
+    add: (state, staged) =>
+      state.stagedUsers.set(staged.key, { ...staged, user: detachedUser(staged.user) }),
   })),
-  optional(listSection("history", keptMoment, {
+  optional(listSection("history", historySample, {
     all: (state) => state.history.list,
-    add: (state, moment) => state.history.add(moment),
+    add: (state, sample) => state.history.add(sample),
   })),
 ];
-
-function optional(section: Section): Section {
-  return { ...section, isOptional: true };
-}
-
-/** Of a map whose records hold their keys. One that was replaced may be at another place in it. */
-function recordSection<Item, Field extends keyof Item>(
-  name: string,
-  codec: t.Codec<Item>,
-  key: Field,
-  mapOf: (state: MetadataState) => Map<Item[Field], Item>,
-): Section {
-  return listSection(name, codec, {
-    all: (state) => [...mapOf(state).values()].sort((one, other) => one[key] < other[key] ? -1 : 1),
-    add: (state, item) => mapOf(state).set(item[key], item),
-  });
-}
-
-/** Of a map from names to values, as pairs. */
-function valueSection<Value>(
-  name: string,
-  key: t.Codec<string>,
-  value: t.Codec<Value>,
-  mapOf: (state: MetadataState) => Map<string, Value>,
-): Section {
-  return listSection(name, t.record<{ key: string; value: Value }>({ key, value }), {
-    all: (state) =>
-      [...mapOf(state).keys()].sort().map((key) => ({ key, value: mapOf(state).get(key)! })),
-    add: (state, { key, value }) => mapOf(state).set(key, value),
-  });
-}
-
-function setSection(name: string, setOf: (state: MetadataState) => Set<string>): Section {
-  return listSection(name, t.token, {
-    all: (state) => [...setOf(state)].sort(),
-    add: (state, item) => setOf(state).add(item),
-  });
-}
-
-interface Listing<T> {
-  /** The records must never change. */
-  all(state: MetadataState): Iterable<T>;
-  add(state: MetadataState, item: T): unknown;
-  /** For a section of version 2: reads version 1. */
-  readonly first?: (saved: Packable, thing: string) => readonly T[];
-}
-
-function listSection<T>(name: string, codec: t.Codec<T>, { all, add, first }: Listing<T>): Section {
-  return {
-    name,
-    version: first === undefined ? 1 : 2,
-    save(state) {
-      // A copy: commands are applied while a checkpoint is written.
-      const records = [...all(state)];
-      // Each is encoded when it is taken: those of large clusters take a second.
-      const encoded = () => records.values().map((record) => codec.encode(record));
-      return { length: records.length, [Symbol.iterator]: encoded };
-    },
-    load(state, saved, version) {
-      const decode = version === 1 && first !== undefined ? first : t.list(codec).decode;
-      for (const item of decode(saved, `${name} section`)) add(state, item);
-    },
-  };
-}

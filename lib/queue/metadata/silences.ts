@@ -1,27 +1,31 @@
 /**
- * MACHINE. How long brokers have been silent so far, over changes of the leading manager. A leader
- * counts silence in memory; were nothing stored, leaderships that are shorter than the time to dead
- * would keep a dead broker alive for good. Stored only while a broker is silent.
+ * MACHINE. This module stores the silence of each broker, which is the time for which it has sent
+ * no heartbeat, so that the count survives a change of the managers' leader. Otherwise a dead
+ * broker would never be declared dead if every leadership were shorter than the timeout. A silence
+ * is stored only while the broker is missing heartbeats.
  */
 
 import * as t from "../../base/codec.ts";
-import { decidedChange } from "./command.ts";
+import { leaderChange } from "./command.ts";
 
-const silenceCodec = t.record({
+const missedHeartbeatsCodec = t.record({
   replicaId: t.token,
-  /** Milliseconds that leaders have counted; 0: it was heard again. */
-  silentMs: t.whole,
+  /**
+   * The milliseconds without a heartbeat that leaders have counted. 0 means that heartbeats have
+   * resumed.
+   */
+  unresponsiveMs: t.whole,
 });
-export type Silence = t.Decoded<typeof silenceCodec>;
+export type Silence = t.Decoded<typeof missedHeartbeatsCodec>;
 
-/** The leader's count; clients see nothing of it. */
-export const keepSilences = decidedChange({
+/** Stores the leader's counts. It does not change the metadata version. */
+export const storeSilences = leaderChange({
   name: "brokers.silent",
-  fields: t.record({ silences: t.list(silenceCodec) }),
+  fields: t.record({ silences: t.list(missedHeartbeatsCodec) }),
   apply(state, { silences }) {
-    for (const { replicaId, silentMs } of silences) {
-      const counts = silentMs > 0 && state.brokerOf(replicaId)?.alive === true;
-      if (counts) state.silences.set(replicaId, silentMs);
+    for (const { replicaId, unresponsiveMs } of silences) {
+      const shouldStore = unresponsiveMs > 0 && state.brokerOf(replicaId)?.alive === true;
+      if (shouldStore) state.silences.set(replicaId, unresponsiveMs);
       else state.silences.delete(replicaId);
     }
   },

@@ -1,7 +1,7 @@
 /**
- * MACHINE. What the managers agree on. Records are never changed in place: a change replaces a
- * record, so a reader may keep what it was given. Only the command files of this folder change the
- * state, and only while a committed command is applied.
+ * MACHINE. This module defines the cluster metadata that the managers replicate. Records are
+ * immutable. A change replaces a record, so a reader may keep a reference to one. Only commands
+ * change the state, and only while a committed entry is being applied.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -10,81 +10,111 @@ import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
 import {
-  type KeptMoment,
+  type HistorySample,
   type NodeNumber,
   type RestoredTopic,
   topicSettings,
 } from "../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
 import { type AuditEntry, type UserRecord, userRecord } from "../protocol/users.ts";
-import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
-import { AnsweredRequests } from "./requests.ts";
-import { HOMES_TOPIC } from "../protocol/work.ts";
+import { LevelOneGroupState } from "../compat/metadata/level_1_group_state.ts";
+import { RequestResults } from "./requests.ts";
+import { COORDINATOR_TOPIC } from "../protocol/work.ts";
 
 export const brokerCodec = t.record({
-  /** Name that its operator gave it; kept when its identity changes. */
+  /**
+   * The name that the operator chose. It stays the same when the broker's identity (`replicaId`)
+   * changes.
+   */
   id: t.name,
   replicaId: t.token,
   address: t.token,
-  /** Failure domain; empty where none was given. */
+  /** The failure domain, or an empty string if none was configured. */
   rack: t.label,
   registeredAtMs: t.whole,
-  /** False once the leader has declared it dead. */
+  /**
+   * Whether the broker is alive. It is false after the leader of the managers has declared it dead.
+   */
   alive: t.flag,
-  /** Leader's stamp of the entry that last changed `alive`. */
+  /** The timestamp of the log entry that last changed `alive`. */
   aliveSinceMs: t.whole,
-  /** Identities of the same name that lost their disk, oldest first: never admitted again. */
+  /**
+   * The earlier replica ids of this broker, whose disks were lost, oldest first. They are never
+   * admitted again.
+   */
   superseded: t.list(t.token),
-  /** Name of the server that it is a part of; empty where it is one by itself. */
+  /** The name of the server that the broker is part of, or an empty string if it runs alone. */
   server: t.since(2, t.label, ""),
-  /** Its address outside a port mapping; empty where it has none. */
+  /**
+   * The address at which clients reach the broker through a port mapping, or an empty string if
+   * there is none.
+   */
   publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 });
 export type Broker = t.Decoded<typeof brokerCodec>;
 
 const fullPartition = t.record({
-  /** Raft group, `p/<topic number>/<partition>`; topic numbers are never reused. */
-  groupId: t.token,
-  /** From 1; rises when the group is recovered with loss. */
+  /** The Raft group id, `p/<topic number>/<partition>`. Topic numbers are never reused. */
+  raftGroupId: t.token,
+  /** The epoch, which starts at 1 and increases with each unclean recovery. */
   epoch: t.whole,
-  /** Replica ids of the brokers that should be voters; the first is the preferred leader. */
+  /**
+   * The assigned replicas, which are the replica ids that should be voters. The first is the
+   * preferred leader.
+   */
   replicas: t.list(t.token),
-  /** Placement version (see {@link MetadataState}) in which `replicas` last changed. */
+  /** The placement version (see {@link MetadataState}) in which `replicas` last changed. */
   placedVersion: t.whole,
-  /** Voters of the group's first membership. */
-  founders: t.list(t.token),
-  /** Every replica id that may still have data of this group: ever wanted, not yet retired. */
+  /** The voters of the initial membership, which bootstrap the Raft group. */
+  initialMembers: t.list(t.token),
+  /**
+   * The replica ids that may still have data of this partition, because they were once assigned and
+   * have not been ordered to delete their replica yet.
+   */
   placed: t.list(t.token),
-  /** Replica ids that were asked to delete their replica; wanted again, they join blank. */
+  /**
+   * The replica ids that were told to delete their replica. If one is assigned again, it joins with
+   * an empty log.
+   */
   retired: t.list(t.token),
-  /** Last reported leader and its term; null and 0 before the first report. */
+  /** The last reported leader and its term. They are null and 0 before the first report. */
   leader: t.nullable(t.token),
   leaderTerm: t.whole,
-  /** Newest committed membership that was reported; 0 and empty before the first report. */
+  /**
+   * The log index and the voters of the latest reported committed membership. They are 0 and empty
+   * before the first report.
+   */
   membershipIndex: t.whole,
   voters: t.list(t.token),
-  /** Highest reported offsets: lower bounds of the truth, kept for recovery and for people. */
+  /**
+   * The highest reported offsets. They are lower bounds, and are used for recovery and for display.
+   */
   startOffset: t.whole,
   endOffset: t.whole,
   /**
-   * Replica ids that reported their replica's files as durable, in this epoch. For these the
-   * `founders` mark is void: a founding happens once in a replica's life.
+   * The replica ids that have reported durable files in this epoch. Such a replica must not
+   * bootstrap again, even if it is in `initialMembers`.
    */
-  begun: t.list(t.token),
-  /** Replica ids whose replica has rotted or is gone, and takes no part until it is rebuilt. */
+  durableReplicas: t.list(t.token),
+  /**
+   * The replica ids whose replica is corrupt or missing, and does not participate until it is
+   * rebuilt.
+   */
   quarantined: t.list(t.token),
 });
 export type Partition = t.Decoded<typeof fullPartition>;
-/** Until these are reported nothing is known of `begun` and `quarantined`, as in older snapshots. */
-const partitionCodec = t.grown(fullPartition, { fields: 13, added: [[], []] });
+/**
+ * Older snapshots lack `durableReplicas` and `quarantined`, which then stay empty until brokers report them.
+ */
+const partitionCodec = t.extended(fullPartition, { fields: 13, added: [[], []] });
 
 export const topicCodec = t.record({
   name: t.name,
-  /** Never reused, unlike the name. */
+  /** A unique number for the topic. Unlike the name, it is never reused. */
   number: t.whole,
   createdAtMs: t.whole,
   settings: topicSettings,
-  /** By partition number. */
+  /** The partitions, indexed by partition number. */
   partitions: t.list(partitionCodec),
 });
 export type Topic = t.Decoded<typeof topicCodec>;
@@ -92,42 +122,54 @@ export type Topic = t.Decoded<typeof topicCodec>;
 export const tombstoneCodec = t.record({
   ...partitionFields,
   replicaId: t.token,
-  /** Placement version that brought it. */
+  /** The placement version in which the tombstone was created. */
   version: t.whole,
 });
-/** Leave for one broker to delete its replica of one group, until it reports that it is gone. */
+/**
+ * An instruction for one broker to delete its replica of one partition. It is kept until the broker
+ * reports that the replica is gone.
+ */
 export type Tombstone = t.Decoded<typeof tombstoneCodec>;
 
 export const recoveryCodec = t.record({
-  /** In the epoch that the recovery began. */
+  /** The partition, with the epoch that the recovery started. */
   ...partitionFields,
-  /** The only replica whose log goes on in that epoch. */
+  /** The only replica whose log continues in that epoch. */
   survivor: t.token,
-  /** Offsets go on here at the lowest: the highest that was known. */
+  /**
+   * The lowest offset at which the new epoch may continue. It is at least the highest offset that
+   * was known.
+   */
   endOffset: t.whole,
 });
-/** A partition that was recovered with loss; see `recoveries.ts`. */
+/** An unclean recovery of a partition; see `recoveries.ts`. */
 export type Recovery = t.Decoded<typeof recoveryCodec>;
 
 const fullRegistration = t.record({
-  /** Never given to another of its kind. */
+  /**
+   * The id. A producer's id is never reused for another producer, and a consumer's id is never
+   * reused for another consumer.
+   */
   id: t.whole,
   topic: t.name,
-  /** Distinguishes the topic from a later one of the same name. */
+  /** The topic's number, which distinguishes it from a later topic with the same name. */
   topicNumber: t.whole,
-  /** The only partition that a consumer reads; null for all, and for producers. */
+  /**
+   * The only partition that a consumer reads. It is null for a consumer of all partitions and for a
+   * producer.
+   */
   partition: t.nullable(t.whole),
-  /** Partitions that the topic had when this was made. */
+  /** The number of partitions that the topic had when the registration was created. */
   partitions: t.whole,
-  /** A consumer that is being deleted. */
+  /** Whether this is a consumer that is being deleted. */
   retired: t.flag,
-  /** Stamp of its making or of a later use, to within an hour. */
+  /** The log timestamp of the registration's creation or last use, accurate to within an hour. */
   usedAtMs: t.whole,
 });
-/** A producer or consumer of the HTTP API; see `registrations.ts`. */
+/** A producer or consumer of the HTTP API; see `../registrations/state.ts`. */
 export type Registration = t.Decoded<typeof fullRegistration>;
-/** Uses were not noted at first. */
-export const registrationCodec = t.grown(fullRegistration, { fields: 6, added: [0] });
+/** Older records lack the `usedAtMs` field. */
+export const registrationCodec = t.extended(fullRegistration, { fields: 6, added: [0] });
 
 export const stagedUserCodec = t.record({
   /** The restore's id, a space, and the user's name. */
@@ -135,118 +177,139 @@ export const stagedUserCodec = t.record({
   restoreId: t.token,
   user: userRecord,
 });
-/** A user whom a restore will add when it opens its topics; see `restores.ts`. */
+/** A user that a restore will add when it opens its topics; see `restores.ts`. */
 export type StagedUser = t.Decoded<typeof stagedUserCodec>;
 
 /** A partition with the topic it belongs to. */
-export interface PlacedPartition {
+export interface PartitionInTopic {
   readonly topic: Topic;
   readonly partition: number;
 }
 
-/** What a broker has by the wanted replicas of all partitions. */
+/** The load of a broker, according to the assigned replicas of all partitions. */
 export interface BrokerLoad {
   readonly replicas: number;
-  /** Partitions whose preferred leader it is. */
+  /** The number of partitions whose preferred leader is this broker. */
   readonly leaders: number;
 }
 
-/** The moments of `history.ts` that are kept, within bounds of time and of size. */
-class Moments {
-  private kept: KeptMoment[] = [];
+/** The samples of the cluster's state (see `history.ts`), limited by age and by total size. */
+class SampleHistory {
+  private moments: HistorySample[] = [];
   private characters = 0;
 
-  /** Oldest first. */
-  get list(): readonly KeptMoment[] {
-    return this.kept;
+  /** The samples, oldest first. */
+  get list(): readonly HistorySample[] {
+    return this.moments;
   }
 
-  add(moment: KeptMoment): void {
-    this.kept.push(moment);
+  add(moment: HistorySample): void {
+    this.moments.push(moment);
     this.characters += moment.seen.length;
     const oldestMs = moment.timeMs - limits.historyMs;
-    let gone = 0;
-    while (this.characters > limits.historyCharacters || this.kept[gone].timeMs < oldestMs) {
-      this.characters -= this.kept[gone].seen.length;
-      gone += 1;
+    let expired = 0;
+    while (this.characters > limits.historyCharacters || this.moments[expired].timeMs < oldestMs) {
+      this.characters -= this.moments[expired].seen.length;
+      expired += 1;
     }
-    // A reader may have the list.
-    if (gone > 0) this.kept = this.kept.slice(gone);
+    // The array is replaced rather than shortened, because a reader may hold a reference to it.
+    if (expired > 0) this.moments = this.moments.slice(expired);
   }
 }
 
-/** What numbers are given out for; see {@link MetadataState.counters}. */
-export const numbered = ["topic", "producer", "consumer", "generation", "users", "node"] as const;
-type Numbered = typeof numbered[number];
+/** The names of the counters; see {@link MetadataState.counters}. */
+export const counterNames = [
+  "topic",
+  "producer",
+  "consumer",
+  "generation",
+  "users",
+  "node",
+] as const;
+type CounterName = typeof counterNames[number];
 
-type Changing =
+type MutatingMethod =
   | "nextNumber"
   | "touch"
   | "noteDeletion"
   | `set${string}`
   | `remove${"Broker" | "Topic" | "Group" | "TombstonesOf"}`;
-type ForReaders<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
+type ReadOnly<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
   : Part extends Set<infer Item> ? ReadonlySet<Item>
   : Part extends (infer Item)[] ? readonly Item[]
-  : Part extends Moments ? Pick<Moments, "list">
-  : Part extends AnsweredRequests ? Pick<AnsweredRequests, "size" | "has" | "get" | "stored">
+  : Part extends SampleHistory ? Pick<SampleHistory, "list">
+  : Part extends RequestResults ? Pick<RequestResults, "size" | "has" | "get" | "stored">
   : Part;
 
-/** The state for readers: only the command files change it. */
+/** A read-only view of the state, for all code other than commands. */
 export type MetadataView = {
-  readonly [Name in Exclude<keyof MetadataState, Changing>]: ForReaders<MetadataState[Name]>;
+  readonly [Name in Exclude<keyof MetadataState, MutatingMethod>]: ReadOnly<MetadataState[Name]>;
 };
 
-export class MetadataState {
-  /** See `GroupsView`. */
-  readonly groupsShare: number = 1;
-  /** Empty before the cluster is initialised. */
+export class MetadataState extends LevelOneGroupState {
+  /** The cluster id, or an empty string before the cluster is initialised. */
   clusterId = "";
-  /** Rises with each change that clients can see. */
+  /** The metadata version, which increases with each change that clients can see. */
   version = 0;
-  /** The version of the last change that brokers must act on. */
+  /**
+   * The placement version, which is the metadata version of the last change that brokers must act
+   * on.
+   */
   placementVersion = 0;
-  /** Partitions may have no fewer replicas; see `copies.ts`. */
-  fewestCopies: number = limits.partitionReplicas;
-  /** Next numbers to hand out, by purpose; never go back. */
+  /** The minimum replication factor; see `replication_factor.ts`. */
+  minReplicas: number = limits.partitionReplicas;
+  /** The next value of each counter, by name. Counters never decrease. */
   readonly counters = new Map<string, number>();
   readonly brokers = new Map<string, Broker>();
   readonly topics = new Map<string, Topic>();
-  /** Settings beside retention, of topics that have some; sorted by name. */
+  /**
+   * The options other than retention, for each topic that has any. Each list is sorted by option
+   * name.
+   */
   readonly topicOptions = new Map<string, readonly TopicOption[]>();
   /** The topics of restores that have not ended, by name. */
   readonly restoredTopics = new Map<string, RestoredTopic>();
   readonly stagedUsers = new Map<string, StagedUser>();
-  /** Stamps of deletions that this manager has applied, by name: no part of the state. */
+  /**
+   * The log timestamps of the topic deletions that this manager has applied, by topic name. They
+   * are not stored in snapshots.
+   */
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();
-  readonly requests = new AnsweredRequests();
-  /** By id, which is the order in which they were made. */
+  readonly requests = new RequestResults();
+  /** The registrations by id, which is also the order of their creation. */
   readonly producers = new Map<number, Registration>();
   readonly consumers = new Map<number, Registration>();
-  readonly groups = new Map<string, ConsumerGroup>();
-  /** Members of those that Kafka clients consume in, or did last. */
-  readonly kafkaGroups = new Map<string, KafkaGroup>();
-  /** Names of brokers that are being emptied. */
+  /** The names of the brokers that are being drained. */
   readonly draining = new Set<string>();
-  /** Identities of brokers that were removed from the cluster: never admitted again. */
+  /** The replica ids of removed brokers, which are never admitted again. */
   readonly removed = new Set<string>();
-  /** Groups that a person placed: they are not moved just to even out the load. */
+  /**
+   * The Raft group ids of the partitions that an operator has moved. Automatic rebalancing leaves
+   * them in place.
+   */
   readonly pinned = new Set<string>();
-  /** The last recovery of each group that had one. */
+  /** The last unclean recovery of each partition that has had one, by Raft group id. */
   readonly recoveries = new Map<string, Recovery>();
-  /** Milliseconds of silence that leaders have counted, of living brokers, by replica id. */
+  /**
+   * The milliseconds without a heartbeat that leaders have counted for live brokers, by replica id.
+   */
   readonly silences = new Map<string, number>();
-  /** Numbers of brokers by name, for protocols that identify servers by a number. */
+  /** The number of each broker, by name, for protocols that identify servers by number. */
   readonly nodeNumbers = new Map<string, NodeNumber>();
   readonly users = new Map<string, UserRecord>();
-  /** Administrative acts, oldest first. */
+  /** The audit log of administrative operations, oldest first. */
   readonly audit: AuditEntry[] = [];
-  /** How the cluster was; see `history.ts`. */
-  readonly history = new Moments();
-  /** Partitions of all topics. Derived, never stored, as are the fields below. */
+  /** The recent samples of the cluster's state; see `history.ts`. */
+  readonly history = new SampleHistory();
+  /**
+   * The total number of partitions. This field and those below are derived, and are never stored.
+   */
   partitionCount = 0;
-  /** By replica id. To count them for each of a thousand new topics would stop every manager. */
+  /**
+   * The load of each broker, by replica id. It is maintained incrementally, because recounting it
+   * for each of a thousand new topics would block every manager.
+   */
   private readonly loads = {
     messages: new Map<string, BrokerLoad>(),
     homes: new Map<string, BrokerLoad>(),
@@ -254,14 +317,17 @@ export class MetadataState {
   private readonly topicNames = new Map<number, string>();
   private readonly brokerIds = new Map<string, string>();
 
-  /** The next number of a counter, from 1. */
-  nextNumber(purpose: Numbered): number {
+  /** Returns the next value of a counter, starting at 1, and increments the counter. */
+  nextNumber(purpose: CounterName): number {
     const number = this.counters.get(purpose) ?? 1;
     this.counters.set(purpose, number + 1);
     return number;
   }
 
-  /** A change that clients can see, and with `placement` one that brokers act on. */
+  /**
+   * Increments the metadata version. If `placement` is set, brokers must act on the change, so the
+   * placement version is updated too.
+   */
   touch(placement: boolean): void {
     this.version += 1;
     if (placement) this.placementVersion = this.version;
@@ -302,14 +368,14 @@ export class MetadataState {
     this.topics.delete(topic.name);
     this.topicNames.delete(topic.number);
     this.restoredTopics.delete(topic.name);
-    const lasting = this.topicOptions.get(topic.name)?.filter(outlivesTopic) ?? [];
-    if (lasting.length > 0) this.topicOptions.set(topic.name, lasting);
+    const retainedOptions = this.topicOptions.get(topic.name)?.filter(outlivesTopic) ?? [];
+    if (retainedOptions.length > 0) this.topicOptions.set(topic.name, retainedOptions);
     else this.topicOptions.delete(topic.name);
     for (const partition of topic.partitions) {
-      const { groupId } = partition;
+      const { raftGroupId } = partition;
       this.addLoad(topic, partition, -1);
-      this.pinned.delete(groupId);
-      this.recoveries.delete(groupId);
+      this.pinned.delete(raftGroupId);
+      this.recoveries.delete(raftGroupId);
     }
     for (const registered of [this.producers, this.consumers]) {
       for (const { id, topicNumber } of registered.values()) {
@@ -318,7 +384,7 @@ export class MetadataState {
     }
   }
 
-  /** The latest deletions are remembered. */
+  /** Records the deletion of a topic. Only the most recent deletions are kept. */
   noteDeletion(topic: string, timeMs: number): void {
     this.deletedTopics.delete(topic);
     this.deletedTopics.set(topic, timeMs);
@@ -328,13 +394,15 @@ export class MetadataState {
 
   /** Replaces the record of a partition that exists. */
   setPartition(changed: Partition): void {
-    const placed = this.partitionOf(changed.groupId);
+    const placed = this.partitionOf(changed.raftGroupId);
     assert(placed !== undefined, "a changed partition's topic exists");
     const { topic, partition } = placed;
     this.setTopic({ ...topic, partitions: topic.partitions.with(partition, changed) });
   }
 
-  /** The identity will delete nothing any more. */
+  /**
+   * Removes the tombstones of a replica id that has left the cluster and will never process them.
+   */
   removeTombstonesOf(replicaId: string): void {
     for (const [key, tombstone] of this.tombstones) {
       if (tombstone.replicaId === replicaId) this.tombstones.delete(key);
@@ -342,7 +410,7 @@ export class MetadataState {
   }
 
   setTombstone(tombstone: Tombstone): void {
-    this.tombstones.set(tombstoneKey(tombstone.replicaId, tombstone.groupId), tombstone);
+    this.tombstones.set(tombstoneKey(tombstone.replicaId, tombstone.raftGroupId), tombstone);
   }
 
   sortedBrokers(): Broker[] {
@@ -362,59 +430,52 @@ export class MetadataState {
     return this.loads[kind].get(replicaId) ?? { replicas: 0, leaders: 0 };
   }
 
-  /** How many members a consumer group has, whatever clients they are. */
-  memberCount(group: string): number {
-    const own = this.groups.get(group)?.members.length ?? 0;
-    return own + (this.kafkaGroups.get(group)?.members.length ?? 0);
-  }
-
-  removeGroup(group: string): void {
-    this.groups.delete(group);
-    this.kafkaGroups.delete(group);
-  }
-
   private addLoad(topic: Topic, { replicas: replicaIds }: Partition, change: 1 | -1): void {
     const kind = kindOf(topic);
-    replicaIds.forEach((replicaId, place) => {
+    replicaIds.forEach((replicaId, index) => {
       const { replicas, leaders } = this.loadOf(replicaId, kind);
       this.loads[kind].set(replicaId, {
         replicas: replicas + change,
-        leaders: place === 0 ? leaders + change : leaders,
+        leaders: index === 0 ? leaders + change : leaders,
       });
     });
   }
 
-  partitionOf(groupId: string): PlacedPartition | undefined {
-    const match = /^p\/(\d+)\/(\d+)$/.exec(groupId);
+  partitionOf(raftGroupId: string): PartitionInTopic | undefined {
+    const match = /^p\/(\d+)\/(\d+)$/.exec(raftGroupId);
     if (match === null) return undefined;
     const topic = this.topics.get(this.topicNames.get(Number(match[1])) ?? "");
     const partition = Number(match[2]);
-    if (topic?.partitions[partition]?.groupId !== groupId) return undefined;
+    if (topic?.partitions[partition]?.raftGroupId !== raftGroupId) return undefined;
     return { topic, partition };
   }
 
-  recordOf(groupId: string): Partition | undefined {
-    const placed = this.partitionOf(groupId);
+  recordOf(raftGroupId: string): Partition | undefined {
+    const placed = this.partitionOf(raftGroupId);
     return placed?.topic.partitions[placed.partition];
   }
 }
 
 /**
- * Each kind is spread over the brokers by itself. Homes of groups cost little: a broker that has many
- * must get its share of the messages all the same.
+ * The kinds of partitions, which are balanced over the brokers separately. Coordinator partitions
+ * (`homes`) cause little load, so a broker that has many of them must still get its share of user
+ * partitions (`messages`).
  */
 export type PartitionKind = "messages" | "homes";
 
 export function kindOf({ name }: Pick<Topic, "name">): PartitionKind {
-  return name === HOMES_TOPIC ? "homes" : "messages";
+  return name === COORDINATOR_TOPIC ? "homes" : "messages";
 }
 
-/** Sorts tombstones by broker, then by group. */
-export function tombstoneKey(replicaId: string, groupId: string): string {
-  return `${replicaId} ${groupId}`;
+/** Returns the key of a tombstone, which sorts by broker and then by partition. */
+export function tombstoneKey(replicaId: string, raftGroupId: string): string {
+  return `${replicaId} ${raftGroupId}`;
 }
 
-/** Values in the order of their keys, by code unit: the same on every machine. */
+/**
+ * Returns the values of a map sorted by key. Keys are compared by code unit, so the order is the
+ * same on every machine.
+ */
 export function sortedValues<T>(map: ReadonlyMap<string, T>): T[] {
   return [...map.keys()].sort().map((key) => map.get(key) as T);
 }

@@ -1,31 +1,38 @@
 /**
- * PURE. What the living replicas of a partition without a leader can still do, judged by what each
- * has answered to `surveyMethod`. In the middle of a move the managers cannot judge it: a leader then
- * needs a majority of the former and of the next voters, and only the logs name these.
+ * PURE. This module determines whether the live replicas of a leaderless partition (its survivors)
+ * can still elect a leader, based on their responses to `surveyMethod`. The managers' metadata is
+ * not sufficient during a move, because a leader then needs a majority of both the old and the new
+ * voters, and only the logs contain those sets.
  */
 
-import type { ClusterStatus, PartitionStatus, SurveyAnswer } from "../protocol/mod.ts";
+import type { ClusterStatus, PartitionStatus, SurveyResponse } from "../protocol/mod.ts";
 import { votersOf } from "../protocol/voters.ts";
 
-/** A living broker that has a sound replica, and what it has. */
-export interface Survivor extends SurveyAnswer {
+/** A live broker with an intact replica, and the state of that replica. */
+export interface Survivor extends SurveyResponse {
   readonly replicaId: string;
 }
 
-/** Below 0 where `left` is the more complete log, as Raft compares logs. */
+/** Compares logs as Raft does. The result is negative if `left` is more up to date. */
 export function byCompleteness(left: Survivor, right: Survivor): number {
   return right.lastTerm - left.lastTerm || right.lastIndex - left.lastIndex;
 }
 
 /**
- * The one to go on with, of survivors in that order. The old messages of a compacted partition are a
- * table: they weigh more than its last ones.
+ * Returns the survivor to recover from, given survivors sorted by {@link byCompleteness}. A replica
+ * with partial data is the last choice, because the old messages of a compacted partition hold its
+ * table of keys and matter more than its newest messages.
  */
-export function bestOf<One extends Survivor>(survivors: readonly One[]): One {
+export function bestSurvivor<Candidate extends Survivor>(
+  survivors: readonly Candidate[],
+): Candidate {
   return survivors.find(({ isPartial }) => !isPartial) ?? survivors[0];
 }
 
-/** Whether one of them can be elected by the others: then the partition goes on by itself. */
+/**
+ * Returns whether the survivors can elect one of themselves, in which case the partition needs no
+ * recovery.
+ */
 export function canElect(survivors: readonly Survivor[]): boolean {
   return survivors.some((candidate) =>
     candidate.quorums.length > 0 && candidate.quorums.every((voters) => {
@@ -38,9 +45,10 @@ export function canElect(survivors: readonly Survivor[]): boolean {
 }
 
 /**
- * Names of the voters, and of those whose broker is alive and whose replica is sound. While the
- * members change there are two lists of voters by the `quorums` of the most complete log: then it is
- * the one that has lost its majority, if one has.
+ * Returns two lists of broker names. One has all voters, and the other has the voters with a live
+ * broker and an intact replica. During a membership change, `quorums` (from the most complete log)
+ * has two voter sets. The result then describes the set that has lost its majority, if there is
+ * one.
  */
 export function membersOf(
   { brokers }: Pick<ClusterStatus, "brokers">,
@@ -48,9 +56,9 @@ export function membersOf(
   quorums: Survivor["quorums"] = [],
 ): { readonly members: readonly string[]; readonly living: readonly string[] } {
   // Until a recovered partition has reported its voters, the survivor is the only one.
-  const first = epoch > 1 ? replicas.slice(0, 1) : votersOf(replicas);
-  const recorded = voters.length > 0 ? voters : first;
-  const found = (quorums.length > 0 ? quorums : [recorded]).map((ids) => {
+  const initialVoters = epoch > 1 ? replicas.slice(0, 1) : votersOf(replicas);
+  const recorded = voters.length > 0 ? voters : initialVoters;
+  const voterSets = (quorums.length > 0 ? quorums : [recorded]).map((ids) => {
     const named = ids.map((replicaId) => {
       const broker = brokers.find((broker) => broker.replicaId === replicaId);
       const alive = broker?.alive === true && !quarantined.includes(replicaId);
@@ -59,5 +67,6 @@ export function membersOf(
     const living = named.filter(({ alive }) => alive).map(({ name }) => name);
     return { members: named.map(({ name }) => name), living };
   });
-  return found.find(({ members, living }) => living.length * 2 <= members.length) ?? found[0];
+  return voterSets.find(({ members, living }) => living.length * 2 <= members.length) ??
+    voterSets[0];
 }

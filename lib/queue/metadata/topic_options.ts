@@ -1,4 +1,7 @@
-/** MACHINE. Settings of topics beside retention; see `../protocol/topic_options.ts`. */
+/**
+ * MACHINE. This module defines the commands that set the options of topics other than retention;
+ * see `../protocol/topic_options.ts`.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -18,10 +21,10 @@ export const createConfiguredTopic = change({
   fields: createConfiguredTopicMethod.fields,
   apply(state, { options, ...fields }, context) {
     const { name } = fields;
-    const lasting = state.topicOptions.get(name) ?? [];
+    const retainedOptions = state.topicOptions.get(name) ?? [];
     refuseTooMany(`create topic ${name}`, options);
     createTopic.apply(state, fields, context);
-    setOptions(state, name, [...lasting, ...options]);
+    setOptions(state, name, [...retainedOptions, ...options]);
   },
 });
 
@@ -33,38 +36,43 @@ export const configureTopic = change({
   apply(state, { options, ...fields }, context) {
     const { name } = fields;
     const changed = new Set(options.map((option) => option.name));
-    const kept = state.topicOptions.get(name)?.filter((option) => !changed.has(option.name)) ?? [];
-    const given = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
-    refuseTooMany(`alter topic ${name}`, [...kept, ...given]);
+    const unchanged = state.topicOptions.get(name)?.filter((option) => !changed.has(option.name)) ??
+      [];
+    const updated = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
+    refuseTooMany(`alter topic ${name}`, [...unchanged, ...updated]);
     alterTopic.apply(state, { ...fields, partitions: null }, context);
-    setOptions(state, name, [...kept, ...given]);
+    setOptions(state, name, [...unchanged, ...updated]);
   },
 });
 
-function refuseTooMany(act: string, options: readonly TopicOption[]): void {
+function refuseTooMany(action: string, options: readonly TopicOption[]): void {
   const { topicOptions, optionCharacters } = limits;
   const isOneTooLong = options.some(({ value }) => value.length > optionCharacters);
   if (options.length <= topicOptions && !isOneTooLong) return;
-  const most = `${topicOptions} settings of ${optionCharacters} characters`;
-  throw new TrilogError("invalid_argument", `Cannot ${act}: a topic has at most ${most}`);
+  const limit = `${topicOptions} settings of ${optionCharacters} characters`;
+  throw new TrilogError("invalid_argument", `Cannot ${action}: a topic has at most ${limit}`);
 }
 
-/** The last one of a name counts. */
+/** Replaces the options of a topic. If a name occurs more than once, its last value is used. */
 function setOptions(state: MetadataState, topic: string, options: readonly TopicOption[]): void {
   const sorted = sortedValues(new Map(options.map((option) => [option.name, option])));
   if (sorted.length === 0) state.topicOptions.delete(topic);
   else state.topicOptions.set(topic, sorted);
 }
 
-/** How long a topic that was deleted is not made again because a client looks at it. */
-const DELETED_MS = 10 * 60_000;
+/**
+ * The time for which a deleted topic is not automatically created again when a client requests it.
+ */
+const AUTO_CREATE_DELAY_MS = 10 * 60_000;
 
-/** Topics without a name any more, which clients may still ask for; `nowMs`: a stamp. */
+/**
+ * Returns the recently deleted topics that have not been created again. `nowMs` is a log timestamp.
+ */
 export function deletedTopics(
   { deletedTopics, topics }: MetadataView,
   nowMs: number,
 ): { readonly topic: string; readonly agoMs: number }[] {
   return [...deletedTopics]
     .map(([topic, timeMs]) => ({ topic, agoMs: Math.max(0, nowMs - timeMs) }))
-    .filter(({ topic, agoMs }) => agoMs < DELETED_MS && !topics.has(topic));
+    .filter(({ topic, agoMs }) => agoMs < AUTO_CREATE_DELAY_MS && !topics.has(topic));
 }

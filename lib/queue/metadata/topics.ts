@@ -1,15 +1,18 @@
-/** MACHINE. Commands about topics. Placement is decided here, while the command is applied. */
+/**
+ * MACHINE. This module defines the commands that create, alter and delete topics. New partitions
+ * are placed on brokers while the command is applied.
+ */
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../protocol/metadata.ts";
 import { votersOf } from "../protocol/voters.ts";
 import { change } from "./command.ts";
-import { copiesOf } from "./copies.ts";
+import { replicationFactorOf } from "./replication_factor.ts";
 import {
+  cheapest,
   countServers,
   isUsable,
-  least,
   type Load,
   type PlacementBroker,
   placePartitions,
@@ -29,16 +32,16 @@ export const createTopic = change({
   audit: ({ name, partitions }) => `create topic ${name}, partitions: ${partitions}`,
   fields: createTopicMethod.fields,
   apply(state, fields, { timeMs }) {
-    const act = `create topic ${fields.name}`;
+    const action = `create topic ${fields.name}`;
     if (!isValidName(fields.name)) {
       throw new TrilogError("invalid_topic", `Cannot create topic: ${NAME_RULE}`);
     }
     if (state.topics.has(fields.name)) {
-      throw new TrilogError("topic_exists", `Cannot ${act}: it exists`);
+      throw new TrilogError("topic_exists", `Cannot ${action}: it exists`);
     }
-    refusePartitionCount(act, fields.partitions);
-    refuseTooManyPartitions(act, state, fields.partitions, limits.partitions);
-    refuseTooFewBrokers(act, state);
+    refusePartitionCount(action, fields.partitions);
+    refuseTooManyPartitions(action, state, fields.partitions, limits.partitions);
+    refuseTooFewBrokers(action, state);
     const number = state.nextNumber("topic");
     state.touch(true);
     state.setTopic({
@@ -57,29 +60,32 @@ export const alterTopic = change({
   fields: alterTopicMethod.fields,
   apply(state, fields) {
     const topic = existingTopic(state, "alter", fields.name);
-    const act = `alter topic ${topic.name}`;
-    const present = topic.partitions.length;
-    const wanted = fields.partitions ?? present;
-    if (wanted < present) {
+    const action = `alter topic ${topic.name}`;
+    const currentCount = topic.partitions.length;
+    const newCount = fields.partitions ?? currentCount;
+    if (newCount < currentCount) {
       throw new TrilogError(
         "invalid_argument",
-        `Cannot ${act}: it has ${present} partitions, which cannot become fewer`,
+        `Cannot ${action}: it has ${currentCount} partitions, which cannot become fewer`,
       );
     }
-    refusePartitionCount(act, wanted);
-    refuseTooManyPartitions(act, state, wanted - present, limits.partitions);
-    if (wanted > present) refuseTooFewBrokers(act, state);
+    refusePartitionCount(action, newCount);
+    refuseTooManyPartitions(action, state, newCount - currentCount, limits.partitions);
+    if (newCount > currentCount) refuseTooFewBrokers(action, state);
     const settings = {
       retentionBytes: fields.retentionBytes ?? topic.settings.retentionBytes,
       retentionMs: fields.retentionMs ?? topic.settings.retentionMs,
     };
     state.touch(true);
-    const added = newPartitions(state, topic, present, wanted - present);
+    const added = newPartitions(state, topic, currentCount, newCount - currentCount);
     state.setTopic({ ...topic, settings, partitions: [...topic.partitions, ...added] });
   },
 });
 
-/** Forgets a topic and has every broker that may have data of it delete that. */
+/**
+ * Deletes a topic, and creates a tombstone (an instruction to delete a replica) for every broker
+ * that may have data of the topic.
+ */
 export const deleteTopic = change({
   name: "topics.delete",
   audit: ({ name }) => `delete topic ${name}`,
@@ -88,16 +94,19 @@ export const deleteTopic = change({
     const topic = existingTopic(state, "delete", fields.name);
     state.touch(true);
     state.noteDeletion(topic.name, timeMs);
-    for (const { groupId, epoch, placed } of topic.partitions) {
+    for (const { raftGroupId, epoch, placed } of topic.partitions) {
       for (const replicaId of placed) {
-        state.setTombstone({ groupId, epoch, replicaId, version: state.placementVersion });
+        state.setTombstone({ raftGroupId, epoch, replicaId, version: state.placementVersion });
       }
     }
     state.removeTopic(topic);
   },
 });
 
-/** Replicas and preferred leaders that each broker carries, as `placement.ts` wants it. */
+/**
+ * Returns the brokers with their numbers of replicas and preferred leaderships, as input for
+ * `placement.ts`.
+ */
 export function placementBrokers(state: MetadataView, kind: PartitionKind): PlacementBroker[] {
   return state.sortedBrokers().map((broker) => ({
     replicaId: broker.replicaId,
@@ -109,7 +118,10 @@ export function placementBrokers(state: MetadataView, kind: PartitionKind): Plac
   }));
 }
 
-/** Brokers that may be given something, as copies for a plan to count on. */
+/**
+ * Returns the brokers that can take new replicas. The records are copies, which a planner may
+ * modify.
+ */
 export function usableLoads(state: MetadataView, kind: PartitionKind): Load[] {
   return placementBrokers(state, kind).filter(isUsable);
 }
@@ -121,17 +133,17 @@ function newPartitions(
   count: number,
 ): Partition[] {
   if (count === 0) return [];
-  const copies = copiesOf(state);
+  const replicationFactor = replicationFactorOf(state);
   const brokers = placementBrokers(state, kindOf(topic));
-  const placements = copies === 2
-    ? placeOnTwo(state, brokers, count)
-    : placePartitions(brokers, count, copies);
-  return placements.map((replicas, at) => ({
-    groupId: `p/${topic.number}/${first + at}`,
+  const placements = replicationFactor === 2
+    ? placeOnTwoServers(state, brokers, count)
+    : placePartitions(brokers, count, replicationFactor);
+  return placements.map((replicas, index) => ({
+    raftGroupId: `p/${topic.number}/${first + index}`,
     epoch: 1,
     replicas,
     placedVersion: state.placementVersion,
-    founders: votersOf(replicas),
+    initialMembers: votersOf(replicas),
     placed: replicas,
     retired: [],
     leader: null,
@@ -140,13 +152,16 @@ function newPartitions(
     voters: [],
     startOffset: 0,
     endOffset: 0,
-    begun: [],
+    durableReplicas: [],
     quarantined: [],
   }));
 }
 
-/** All partitions vote on the same of two servers: then the loss of the other stops none of them. */
-function placeOnTwo(
+/**
+ * Places partitions in a cluster of two servers. Every partition has its only voter on the same
+ * server, so the loss of the other server stops no partition.
+ */
+function placeOnTwoServers(
   state: MetadataView,
   brokers: readonly PlacementBroker[],
   count: number,
@@ -161,56 +176,64 @@ function placeOnTwo(
   const servers = [loads.filter(isOldest), loads.filter((load) => !isOldest(load))];
   return Array.from({ length: count }, () =>
     servers.map((brokers) => {
-      const load = least(brokers, ({ alive, replicas }) => [Number(!alive), replicas]);
+      const load = cheapest(brokers, ({ alive, replicas }) => [Number(!alive), replicas]);
       load.replicas += 1;
       return load.replicaId;
     }));
 }
 
-function existingTopic(state: MetadataState, act: string, topicName: string): Topic {
+function existingTopic(state: MetadataState, action: string, topicName: string): Topic {
   const topic = state.topics.get(topicName);
   if (topic !== undefined) return topic;
-  const shown = isValidName(topicName) ? ` ${topicName}` : "";
-  throw new TrilogError("no_such_topic", `Cannot ${act} topic${shown}: there is none of that name`);
-}
-
-function refusePartitionCount(act: string, partitions: number): void {
-  if (partitions >= 1 && partitions <= limits.topicPartitions) return;
+  const nameSuffix = isValidName(topicName) ? ` ${topicName}` : "";
   throw new TrilogError(
-    "invalid_argument",
-    `Cannot ${act}: ${partitions} partitions are not from 1 to ${limits.topicPartitions}`,
+    "no_such_topic",
+    `Cannot ${action} topic${nameSuffix}: there is none of that name`,
   );
 }
 
-/** Throws `too_many_partitions` where the cluster would have more than `most` with `added`. */
-export function refuseTooManyPartitions(
-  act: string,
-  { partitionCount }: Pick<MetadataView, "partitionCount">,
-  added: number,
-  most: number,
-): void {
-  if (added <= 0 || partitionCount + added <= most) return;
-  const state = `the cluster has ${partitionCount} partitions and may have ${most}`;
-  throw new TrilogError("too_many_partitions", `Cannot ${act}: ${state}`);
+function refusePartitionCount(action: string, partitions: number): void {
+  if (partitions >= 1 && partitions <= limits.topicPartitions) return;
+  throw new TrilogError(
+    "invalid_argument",
+    `Cannot ${action}: ${partitions} partitions are not from 1 to ${limits.topicPartitions}`,
+  );
 }
 
-function refuseTooFewBrokers(act: string, state: MetadataState): void {
+/**
+ * Throws `too_many_partitions` if adding `added` partitions would give the cluster more than
+ * `max`.
+ */
+export function refuseTooManyPartitions(
+  action: string,
+  { partitionCount }: Pick<MetadataView, "partitionCount">,
+  added: number,
+  max: number,
+): void {
+  if (added <= 0 || partitionCount + added <= max) return;
+  const state = `the cluster has ${partitionCount} partitions and may have ${max}`;
+  throw new TrilogError("too_many_partitions", `Cannot ${action}: ${state}`);
+}
+
+function refuseTooFewBrokers(action: string, state: MetadataState): void {
   const brokers = [...state.brokers.values()].filter(({ id }) => !state.draining.has(id));
-  const staying = countServers(brokers);
-  const living = countServers(brokers.filter(({ alive }) => alive));
-  if (staying === 0 && state.fewestCopies < limits.partitionReplicas) {
-    // A server that has just started has its broker in a moment: clients ask again.
-    throw new TrilogError("unavailable", `Cannot ${act}: no broker is registered yet`);
+  const usableServers = countServers(brokers);
+  const liveServers = countServers(brokers.filter(({ alive }) => alive));
+  if (usableServers === 0 && state.minReplicas < limits.partitionReplicas) {
+    // The error is retryable, because a server that has just started registers its broker a moment
+    // later.
+    throw new TrilogError("unavailable", `Cannot ${action}: no broker is registered yet`);
   }
-  const needed = copiesOf(state);
-  // A majority of those that vote.
+  const needed = replicationFactorOf(state);
+  // A majority of the voters must be alive. The refusal below states the numbers of usable and of
+  // live servers, followed by the required number of each.
   const neededAlive = needed < limits.partitionReplicas ? 1 : Math.floor(needed / 2) + 1;
-  if (staying >= needed && living >= neededAlive) return;
+  if (usableServers >= needed && liveServers >= neededAlive) return;
   const drained = [...state.draining].sort().join(", ");
-  const counted = staying < brokers.length ? "servers with brokers" : "registered brokers";
+  const label = usableServers < brokers.length ? "servers with brokers" : "registered brokers";
   throw new TrilogError(
     "not_enough_brokers",
-    `Cannot ${act}: ${counted}: ${staying}, alive: ${living}; ` +
+    `Cannot ${action}: ${label}: ${usableServers}, alive: ${liveServers}; ` +
       `${needed} and ${neededAlive} are needed` +
       (drained === "" ? "" : ` (not counted, since they are drained: ${drained})`),
   );

@@ -1,11 +1,11 @@
 /**
- * MACHINE. Users, what they may do, and the log of administrative acts. Of a password only
- * verifiers are kept (SCRAM, RFC 5802). The rights themselves are checked where requests arrive
- * (`lib/queue/access/access.ts`).
+ * MACHINE. This module defines the commands for users, their permissions and the audit log.
+ * Passwords are stored only as SCRAM verifiers (RFC 5802). Permissions are checked by the server
+ * that receives a request (`lib/queue/access/access.ts`).
  */
 
 import * as t from "../../base/codec.ts";
-import { oldestOfMost } from "../../base/fair_share.ts";
+import { fairEvictionIndex } from "../../base/fair_share.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import {
@@ -21,10 +21,10 @@ import {
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 
-/** The counter that rises with every change of users. */
+/** The name of the counter that increases with every change to users. */
 export const USERS = "users";
 
-/** Version of the users, from 1. */
+/** Returns the version of the list of users, which starts at 1. */
 export function usersVersion(state: MetadataView): number {
   return state.counters.get(USERS) ?? 1;
 }
@@ -34,11 +34,11 @@ export const addUser = change({
   fields: addUserMethod.fields,
   audit: ({ user }) => `add user ${user}`,
   apply(state, { user: name, verifiers, grants }, { timeMs }) {
-    const act = `add user ${isValidName(name) ? name : ""}`.trimEnd();
+    const action = `add user ${isValidName(name) ? name : ""}`.trimEnd();
     const refuse = (state: string) =>
-      new TrilogError("invalid_argument", `Cannot ${act}: ${state}`);
+      new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
     if (!isValidName(name)) throw refuse(NAME_RULE);
-    if (state.users.has(name)) throw new TrilogError("user_exists", `Cannot ${act}: it exists`);
+    if (state.users.has(name)) throw new TrilogError("user_exists", `Cannot ${action}: it exists`);
     if (state.users.size === 0 && !grants.some(isClusterAdmin)) {
       throw refuse(
         "the first user must administer the cluster (--admin), since clients that do not log in " +
@@ -46,8 +46,8 @@ export const addUser = change({
       );
     }
     if (state.users.size >= limits.users) throw refuse(`there are ${limits.users} users`);
-    for (const grant of grants) refuseBadPattern(act, grant);
-    store(state, { name, verifiers, grants: sorted(grants), createdAtMs: timeMs });
+    for (const grant of grants) refuseBadPattern(action, grant);
+    storeUser(state, { name, verifiers, grants: sorted(grants), createdAtMs: timeMs });
   },
 });
 
@@ -56,7 +56,7 @@ export const setPassword = change({
   fields: setPasswordMethod.fields,
   audit: ({ user }) => `change password of user ${user}`,
   apply(state, { user, verifiers }) {
-    store(state, { ...existingUser(state, "change password of", user), verifiers });
+    storeUser(state, { ...existingUser(state, "change password of", user), verifiers });
   },
 });
 
@@ -79,63 +79,69 @@ export const setGrant = change({
     granted ? `grant ${user} ${right} ${topics}` : `revoke ${user} ${right} ${topics}`,
   apply(state, { user: name, grant, granted }) {
     const user = existingUser(state, granted ? "grant rights to" : "revoke rights of", name);
-    const act = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
-    refuseBadPattern(act, grant);
-    const others = user.grants.filter((one) => keyOf(one) !== keyOf(grant));
+    const action = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
+    refuseBadPattern(action, grant);
+    const others = user.grants.filter((existing) => keyOf(existing) !== keyOf(grant));
     if (granted) {
       if (others.length >= limits.userGrants) {
-        throw new TrilogError("invalid_argument", `Cannot ${act}: it has ${others.length}`);
+        throw new TrilogError("invalid_argument", `Cannot ${action}: it has ${others.length}`);
       }
-      return store(state, { ...user, grants: sorted([...others, grant]) });
+      return storeUser(state, { ...user, grants: sorted([...others, grant]) });
     }
     if (others.length === user.grants.length) {
       const text = `it has no right ${grant.right} for ${grant.topics}`;
-      throw new TrilogError("invalid_argument", `Cannot ${act}: ${text}`);
+      throw new TrilogError("invalid_argument", `Cannot ${action}: ${text}`);
     }
-    if (isClusterAdmin(grant)) requireOtherAdmin(state, act, name);
-    store(state, { ...user, grants: others });
-  },
-});
-
-/** Refusals for lack of a right, and acts of brokers: no other command of the managers is for them. */
-export const noteActs = change({
-  name: "audit.denied",
-  fields: t.record({ acts: t.list(auditEntry) }),
-  apply(state, { acts }, { timeMs }) {
-    for (const act of acts) noteAct(state, { ...act, timeMs });
+    if (isClusterAdmin(grant)) requireOtherAdmin(state, action, name);
+    storeUser(state, { ...user, grants: others });
   },
 });
 
 /**
- * Adds an entry to the audit log. Where it is full, the oldest entry goes of the caller that has the
- * most: no user can hide the acts of another one behind many of its own.
+ * Adds audit entries for events that have no metadata command of their own, namely denied requests
+ * and operations that brokers perform.
  */
-export function noteAct({ audit }: Pick<MetadataState, "audit">, entry: AuditEntry): void {
-  audit.push({ ...entry, act: shortAct(entry.act) });
+export const recordAuditEntries = change({
+  name: "audit.denied",
+  fields: t.record({ acts: t.list(auditEntry) }),
+  apply(state, { acts: actions }, { timeMs }) {
+    for (const action of actions) appendAuditEntry(state, { ...action, timeMs });
+  },
+});
+
+/**
+ * Adds an entry to the audit log. If the log is full, the oldest entry of the caller with the most
+ * entries is dropped, so that one user cannot push out the entries of another.
+ */
+export function appendAuditEntry({ audit }: Pick<MetadataState, "audit">, entry: AuditEntry): void {
+  audit.push({ ...entry, act: truncateAuditText(entry.act) });
   if (audit.length > limits.auditEntries) {
-    audit.splice(oldestOfMost(audit.map(({ who }) => who)), 1);
+    audit.splice(fairEvictionIndex(audit.map(({ who }) => who)), 1);
   }
 }
 
-/** An act as the audit log keeps it. */
-export function shortAct(act: string): string {
-  return act.length <= limits.auditCharacters
-    ? act
-    : `${act.slice(0, limits.auditCharacters - 3).toWellFormed()}...`;
+/** Truncates the description of an operation to the length that the audit log stores. */
+export function truncateAuditText(action: string): string {
+  return action.length <= limits.auditCharacters
+    ? action
+    : `${action.slice(0, limits.auditCharacters - 3).toWellFormed()}...`;
 }
 
-/** Whether a grant is the right to administer the cluster. */
+/** Returns whether a grant is the permission to administer the cluster. */
 export function isClusterAdmin({ right, topics }: Grant): boolean {
   return right === "admin" && topics === "*";
 }
 
-function store(state: MetadataState, user: UserRecord): void {
-  state.users.set(user.name, ownCopy(user));
+function storeUser(state: MetadataState, user: UserRecord): void {
+  state.users.set(user.name, detachedUser(user));
   state.nextNumber(USERS);
 }
 
-/** Decoded bytes are views into an entry or a snapshot, which they would keep alive. */
-export function ownCopy(user: UserRecord): UserRecord {
+/**
+ * Copies a user's verifiers. The decoded bytes are views into a log entry or a snapshot, which they
+ * would otherwise keep in memory.
+ */
+export function detachedUser(user: UserRecord): UserRecord {
   const copy = (
     { salt, iterations, storedKey, serverKey }: UserRecord["verifiers"]["sha-256"],
   ) => ({
@@ -151,32 +157,38 @@ export function ownCopy(user: UserRecord): UserRecord {
   };
 }
 
-function existingUser(state: MetadataView, act: string, name: string): UserRecord {
+function existingUser(state: MetadataView, action: string, name: string): UserRecord {
   const user = state.users.get(name);
   if (user !== undefined) return user;
-  const shown = isValidName(name) ? ` ${name}` : "";
-  throw new TrilogError("no_such_user", `Cannot ${act} user${shown}: there is no such user`);
+  const nameSuffix = isValidName(name) ? ` ${name}` : "";
+  throw new TrilogError(
+    "no_such_user",
+    `Cannot ${action} user${nameSuffix}: there is no such user`,
+  );
 }
 
-/** Without an administrator only holders of the cluster's secret could add one. */
-function requireOtherAdmin(state: MetadataView, act: string, name: string): void {
+/**
+ * Throws `last_admin` unless another user administers the cluster. Without an administrator, only
+ * holders of the cluster secret could add one.
+ */
+function requireOtherAdmin(state: MetadataView, action: string, name: string): void {
   const others = [...state.users.values()].filter((user) => user.name !== name);
   if (others.some(({ grants }) => grants.some(isClusterAdmin))) return;
   const text = `${name} is the only user that administers the cluster`;
-  throw new TrilogError("last_admin", `Cannot ${act}: ${text}`);
+  throw new TrilogError("last_admin", `Cannot ${action}: ${text}`);
 }
 
-function refuseBadPattern(act: string, { topics }: Grant): void {
+function refuseBadPattern(action: string, { topics }: Grant): void {
   if (topics === "*" || isValidName(topics.endsWith("*") ? topics.slice(0, -1) : topics)) return;
   const state = "topics are named by one name, or by a beginning and *, such as logs-*";
-  throw new TrilogError("invalid_argument", `Cannot ${act}: ${state}`);
+  throw new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
 }
 
 function keyOf({ right, topics }: Grant): string {
   return `${right} ${topics}`;
 }
 
-/** Each of them once. */
+/** Returns the grants sorted and without duplicates. */
 function sorted(grants: readonly Grant[]): Grant[] {
   return sortedValues(new Map(grants.map((grant) => [keyOf(grant), grant])));
 }

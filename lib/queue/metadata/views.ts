@@ -1,4 +1,7 @@
-/** What managers answer, made from the metadata. Pure. */
+/**
+ * PURE. This module builds the managers' responses from the metadata. These are the metadata for
+ * clients, the assignments for brokers, and the status for operators.
+ */
 
 import type {
   Assignments,
@@ -14,8 +17,8 @@ import type { Leader } from "./heartbeats.ts";
 import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
 
 /**
- * Topics for clients: all but the homes of groups, or those of the given names that exist; sorted by
- * name.
+ * Returns the existing topics among `names`, sorted by name. If `names` is null, returns all topics
+ * except the internal one.
  */
 export function topicsView(state: MetadataView, names: readonly string[] | null): TopicMetadata[] {
   if (names === null) {
@@ -29,9 +32,12 @@ function topicView({ name, settings, partitions }: Topic): TopicMetadata {
   return {
     name,
     settings,
-    partitions: partitions.map(({ groupId, epoch, replicas, leader, leaderTerm }, partition) => ({
+    partitions: partitions.map((
+      { raftGroupId, epoch, replicas, leader, leaderTerm },
       partition,
-      groupId,
+    ) => ({
+      partition,
+      raftGroupId,
       epoch,
       replicas,
       leader,
@@ -51,17 +57,22 @@ function brokerView({ id, replicaId, address, rack, alive }: Broker): BrokerMeta
   return { id, replicaId, address, rack, alive };
 }
 
-/** What one broker should host, and all that it needs for that. */
+/**
+ * Returns the replicas that one broker should host, the broker's tombstones (instructions to delete
+ * replicas), and the addresses of its peers.
+ */
 export function assignmentsView(state: MetadataView, replicaId: string): Assignments {
   const brokers = state.sortedBrokers();
   return {
     version: state.placementVersion,
-    replicas: [...state.topics.values()].flatMap((topic) => assignedOf(state, topic, replicaId))
-      .sort((left, right) => left.groupId < right.groupId ? -1 : 1),
+    replicas: [...state.topics.values()].flatMap((topic) =>
+      assignedReplicasOf(state, topic, replicaId)
+    )
+      .sort((left, right) => left.raftGroupId < right.raftGroupId ? -1 : 1),
     tombstones: [...state.tombstones.values()]
       .filter((tombstone) => tombstone.replicaId === replicaId)
-      .map(({ groupId, epoch }) => ({ groupId, epoch }))
-      .sort((left, right) => left.groupId < right.groupId ? -1 : 1),
+      .map(({ raftGroupId, epoch }) => ({ raftGroupId, epoch }))
+      .sort((left, right) => left.raftGroupId < right.raftGroupId ? -1 : 1),
     peers: brokers.flatMap((broker) =>
       [...broker.superseded, broker.replicaId].map((identity) => ({
         replicaId: identity,
@@ -73,7 +84,7 @@ export function assignmentsView(state: MetadataView, replicaId: string): Assignm
   };
 }
 
-function assignedOf(
+function assignedReplicasOf(
   { recoveries, topicOptions, restoredTopics }: MetadataView,
   topic: Topic,
   replicaId: string,
@@ -82,22 +93,24 @@ function assignedOf(
   const compaction = compactionOf(topicOptions.get(topic.name) ?? []);
   return topic.partitions.flatMap((partition, number) => {
     if (!partition.placed.includes(replicaId)) return [];
-    const { groupId, epoch, replicas, founders, retired } = partition;
-    const begun = partition.begun.includes(replicaId);
-    const recovery = recoveries.get(groupId);
+    const { raftGroupId, epoch, replicas, initialMembers, retired } = partition;
+    const hadDurableFiles = partition.durableReplicas.includes(replicaId);
+    const recovery = recoveries.get(raftGroupId);
     const survives = recovery?.epoch === epoch && recovery.survivor === replicaId;
     return [{
-      groupId,
+      raftGroupId,
       epoch,
       topic: topic.name,
       partition: number,
       replicas,
-      founders,
-      // Once asked to delete its replica, a broker must not begin again with the first membership:
-      // it would forget the votes it gave and the entries it acknowledged as a founder.
-      // The same holds once it has founded: what is missing then was lost.
-      bootstrap: founders.includes(replicaId) && !retired.includes(replicaId) && !begun,
-      begun,
+      initialMembers,
+      // A broker must not bootstrap a replica again that it was ordered to delete, because the new
+      // replica would lack the earlier votes and the acknowledged entries. The same applies once
+      // the broker has reported durable files for the replica (`hadDurableFiles`), because missing
+      // files then mean that data was lost.
+      bootstrap: initialMembers.includes(replicaId) && !retired.includes(replicaId) &&
+        !hadDurableFiles,
+      hadDurableFiles,
       leaderTerm: partition.leaderTerm,
       membershipIndex: partition.membershipIndex,
       settings: topic.settings,
@@ -109,55 +122,58 @@ function assignedOf(
   });
 }
 
-/** What only the leading manager has of brokers and partitions; unknown values elsewhere. */
+/** The in-memory state that only the leader of the managers has. On other managers it is empty. */
 export interface LeaderMemory {
-  /** Milliseconds since a broker's last heartbeat, or null. */
-  silentMs(replicaId: string): number | null;
-  /** How long commits take at a broker, in milliseconds, or null. */
+  /** Returns the milliseconds since a broker's last heartbeat, or null. */
+  unresponsiveMs(replicaId: string): number | null;
+  /** Returns a broker's commit latency in milliseconds, or null. */
   commitMs(replicaId: string): number | null;
-  /** By group: replica ids of brokers that repair their replica of it. */
+  /** Returns, by Raft group id, the replica ids of the brokers that are repairing their replica. */
   repairing(): ReadonlyMap<string, readonly string[]>;
-  /** What the leader of a partition last said of it. */
-  led(groupId: string): LedPartition | undefined;
-  /** By group: brokers that lead by their last heartbeats. */
+  /** Returns the last report from the leader of a partition. */
+  led(raftGroupId: string): LedPartition | undefined;
+  /**
+   * Returns, by Raft group id, the brokers that reported themselves as the leader in their last
+   * heartbeats.
+   */
   leaders(): ReadonlyMap<string, Leader>;
 }
 
 /**
- * The broker that leads a partition by its own last heartbeat. What was reported earlier counts only
- * where this manager has heard nothing of that broker yet.
+ * Returns a function that finds a partition's leader according to the latest heartbeats. The stored
+ * leader is used only if this manager has not yet received a heartbeat from that broker.
  */
 function leadersOf(memory: LeaderMemory): (partition: Partition) => string | null {
   const leaders = memory.leaders();
-  return ({ groupId, epoch, leader, leaderTerm }) => {
-    const found = leaders.get(groupId);
-    if (found?.epoch === epoch && found.term >= leaderTerm) return found.replicaId;
-    return leader !== null && memory.silentMs(leader) === null ? leader : null;
+  return ({ raftGroupId, epoch, leader, leaderTerm }) => {
+    const claimed = leaders.get(raftGroupId);
+    if (claimed?.epoch === epoch && claimed.term >= leaderTerm) return claimed.replicaId;
+    return leader !== null && memory.unresponsiveMs(leader) === null ? leader : null;
   };
 }
 
 export function brokerStatuses(state: MetadataView, memory: LeaderMemory): BrokerStatus[] {
   const leaderOf = leadersOf(memory);
   const topics = [...state.topics.values()];
-  const ofMessages = topics.filter((topic) => kindOf(topic) === "messages");
-  const led = tally(ofMessages, (partition) => {
+  const userTopics = topics.filter((topic) => kindOf(topic) === "messages");
+  const led = tally(userTopics, (partition) => {
     const leader = leaderOf(partition);
     return leader === null ? [] : [leader];
   });
-  const hosted = tally(ofMessages, ({ replicas }) => replicas);
-  const held = tally(topics, ({ placed, voters }) => [...placed, ...voters]);
+  const hosted = tally(userTopics, ({ replicas }) => replicas);
+  const replicasWithData = tally(topics, ({ placed, voters }) => [...placed, ...voters]);
   return state.sortedBrokers().map((broker) => ({
     ...brokerView(broker),
-    lastHeartbeatMs: memory.silentMs(broker.replicaId),
+    lastHeartbeatMs: memory.unresponsiveMs(broker.replicaId),
     led: led.get(broker.replicaId) ?? 0,
     hosted: hosted.get(broker.replicaId) ?? 0,
-    held: held.get(broker.replicaId) ?? 0,
+    held: replicasWithData.get(broker.replicaId) ?? 0,
     draining: state.draining.has(broker.id),
     commitMs: memory.commitMs(broker.replicaId),
   }));
 }
 
-/** By replica id: how many partitions name it, once each. */
+/** Counts, for each replica id, the partitions for which `idsOf` returns it. */
 function tally(
   topics: readonly Topic[],
   idsOf: (partition: Partition) => readonly string[],
@@ -176,18 +192,18 @@ export function partitionStatuses(state: MetadataView, memory: LeaderMemory): Pa
   const leaderOf = leadersOf(memory);
   return state.sortedTopics().flatMap((topic) =>
     topic.partitions.map((partition, number) => {
-      const led = memory.led(partition.groupId);
+      const led = memory.led(partition.raftGroupId);
       return {
         topic: topic.name,
         partition: number,
-        groupId: partition.groupId,
+        raftGroupId: partition.raftGroupId,
         epoch: partition.epoch,
         leader: leaderOf(partition),
         leaderTerm: partition.leaderTerm,
         replicas: partition.replicas,
         voters: partition.voters,
         quarantined: partition.quarantined,
-        repairing: repairing.get(partition.groupId) ?? [],
+        repairing: repairing.get(partition.raftGroupId) ?? [],
         startOffset: Math.max(partition.startOffset, led?.startOffset ?? 0),
         endOffset: Math.max(partition.endOffset, led?.endOffset ?? 0),
         sizeBytes: led?.sizeBytes ?? 0,

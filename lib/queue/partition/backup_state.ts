@@ -1,10 +1,11 @@
 /**
- * MACHINE. What a partition stores for backups and restores: the pins of running backups, and how
- * far a restore has written.
+ * MACHINE. This module holds the state that a partition keeps for backups and restores: the pins of
+ * running backups, and the progress of a restore.
  *
- * A pin stops compaction and `--until-done` from deleting messages. Only a log entry removes a pin,
- * even an expired one. A backup that still finds its pin therefore knows that no leader has started
- * to delete anything since the pin was set.
+ * A pin is a mark with an expiry time that a running backup sets on a partition. It prevents
+ * compaction and the topic option `--until-done` from deleting messages. Even an expired pin stays
+ * until a log entry removes it. If a backup's pin is still present, then no leader has started to
+ * delete anything since the pin was set.
  */
 
 import * as t from "../../base/codec.ts";
@@ -13,7 +14,7 @@ import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
 
-/** The most backups that can pin one partition at a time. */
+/** The maximum number of backups that can pin one partition at a time. */
 const MAX_PINS = 64;
 
 const storedState = t.record({
@@ -23,11 +24,11 @@ const storedState = t.record({
 });
 
 export class BackupState {
-  /** The log time at which each pin expires, by backup id. */
+  /** The log append time at which each pin expires, by backup id. */
   private readonly pins = new Map<string, number>();
-  /** The end offset after the last write of a restore; 0 if there was none. */
+  /** The end offset after the last write of a restore, or 0 if there was none. */
   restoredTo = 0;
-  /** Restored batches below this offset may cover offsets that have no message. */
+  /** The offset below which restored batches may contain offsets without a message. */
   sparseTo = 0;
 
   get isEmpty(): boolean {
@@ -50,7 +51,7 @@ export class BackupState {
     for (const [backupId, untilMs] of this.pins) if (untilMs < timeMs) this.pins.delete(backupId);
   }
 
-  /** Sets, renews or releases a pin. Throws `overloaded` if there are too many. */
+  /** Sets, renews or releases a pin. Throws `overloaded` if the partition has too many pins. */
   pin({ backupId, pinMs, isRenewal }: CommandOf<"pin">, timeMs: number): void {
     if (pinMs === 0) return void this.pins.delete(backupId);
     if (!this.pins.has(backupId)) {
@@ -73,7 +74,7 @@ export class BackupState {
     return storedState.encode({ pins, restoredTo: this.restoredTo, sparseTo: this.sparseTo });
   }
 
-  /** The state that `store` described; throws `malformed`. */
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): BackupState {
     const { pins, restoredTo, sparseTo } = storedState.decode(packed, "backup state");
     const state = Object.assign(new BackupState(), { restoredTo, sparseTo });

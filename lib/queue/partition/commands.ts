@@ -1,21 +1,29 @@
 /**
- * What a partition's log holds and what applying it answers. An entry's data is either a record
- * batch as it is (its first byte is the high byte of base offset 0) or a command: a MessagePack
- * array `[code, ...fields]`, whose first byte is 0x90 to 0x9f.
+ * This module defines the entries of a partition's log and the responses that applying them
+ * returns. An entry contains either an unmodified record batch or a command. The first byte of a
+ * batch is 0, the high byte of its base offset. A command is a MessagePack array `[code,
+ * ...fields]`, so its first byte is 0x90 to 0x9f.
  *
- * Answers are `[0, fields]`, or `[1, code, message]` for a refusal. They are packed only where they
- * leave the process. A batch's never does; it has that form to be compared with earlier releases.
+ * A response is `[0, fields]`, or `[1, code, message]` if the entry was refused. Responses are
+ * serialized only if they leave the process. The response to a batch never does, but it has the
+ * same form so that it can be compared with those of earlier releases.
  */
 
 import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 
-/** What a member of a group claims a partition with. */
+/**
+ * The fields with which a member of a consumer group "claims" a partition. A claim makes that
+ * member the only one that may commit the group's offset in the partition.
+ */
 const claimFields = {
   group: t.name,
-  /** Generation in which the group was made: a lower fence is that of a deleted group. */
+  /**
+   * The generation in which the group was created. A claim with a lower generation belongs to a
+   * deleted group.
+   */
   born: t.whole,
   generation: t.whole,
   member: t.token,
@@ -23,133 +31,183 @@ const claimFields = {
 
 const endedTransaction = t.record({
   producerId: t.whole,
-  /** Batches of lower epochs are refused from then on. */
+  /** The producer's epoch. Batches with a lower epoch are refused from now on. */
   producerEpoch: t.whole,
-  /** Log id of the coordinator's entry that ended it. */
+  /** The term and index of the coordinator's log entry that ended the transaction. */
   decision: t.record({ term: t.whole, index: t.whole }),
   commit: t.flag,
 });
 
-/** `code` is in stored logs: never reuse one. Before the level `since` the command is unknown. */
-function form<T extends object>(code: number, fields: t.Fields<T>, since: number = FIRST_LEVEL) {
+/**
+ * Defines a command. `code` is stored in logs, so it must never be reused. The command is unknown
+ * below the feature level `since`.
+ */
+function defineCommand<T extends object>(
+  code: number,
+  fields: t.Fields<T>,
+  since: number = FIRST_LEVEL,
+) {
   return { code, since, shape: t.record(fields) };
 }
 
-const forms = {
-  /** Takes over the partition for a member of a group; the group's fence rises to its generation. */
-  claim: form(8, claimFields),
-  /** Stores the offset of the next message to consume; only the last claimant may. */
-  commit: form(2, { group: t.name, generation: t.whole, member: t.token, offset: t.whole }),
+const definitions = {
+  /** Claims the partition for a member of a group, and fences the members of lower generations. */
+  claim: defineCommand(8, claimFields),
   /**
-   * Claims and commits in one, as Kafka clients do it: the last offset counts, though it be lower
-   * or beyond the end. Null forgets the offset.
+   * Commits the offset of the next message to consume. Only the member that claimed the partition
+   * last may commit.
    */
-  keep_offset: form(10, {
+  commit: defineCommand(2, {
+    group: t.name,
+    generation: t.whole,
+    member: t.token,
+    offset: t.whole,
+  }),
+  /**
+   * Claims and commits in one step, as Kafka clients do. The last commit wins, even if its offset
+   * is lower than the previous one or beyond the end of the partition. A null offset deletes the
+   * committed offset.
+   */
+  keep_offset: defineCommand(10, {
     ...claimFields,
     offset: t.nullable(t.whole),
-    /** The client's own remark. */
+    /** The metadata string that the client attached to the commit. */
     metadata: t.nullable(t.text),
-    /** Of the last message that the client has read. Only homes keep it. */
+    /**
+     * The leader epoch of the last message that the client has read. Only coordinator partitions
+     * store it.
+     */
     leaderEpoch: t.since(2, t.nullable(t.whole), null),
   }),
   /**
-   * Forgets a group's offset and fence, unless it was claimed in generation `below` or later. The
-   * first release did so whatever the generation.
+   * Deletes a group's committed offset and claim, unless the claim has generation `below` or
+   * higher. The first release deleted them regardless of the generation.
    */
   delete_group: {
     code: 3,
     since: FIRST_LEVEL,
-    shape: t.grown(t.record({ group: t.name, below: t.whole }), {
+    shape: t.extended(t.record({ group: t.name, below: t.whole }), {
       fields: 1,
       added: [Number.MAX_SAFE_INTEGER],
     }),
   },
-  /** Reads and advances: fixes the offset of the next message for a consumer of the HTTP API. */
-  dequeue: form(4, {
+  /** Assigns the next message to a consumer of the HTTP API, and advances the consumer's offset. */
+  dequeue: defineCommand(4, {
     consumer: t.whole,
-    /** The same id as the consumer's last request gets the same answer; null: never a repeat. */
+    /**
+     * A request with the same id as the consumer's last request gets the same response. A null id
+     * is never treated as a retry.
+     */
     requestId: t.nullable(t.token),
     /**
-     * How many requests of the consumer this partition must have answered, unless this is a repeat:
-     * one that arrives late, after others, is refused as `stale_sequence`. Null: any number.
+     * The expected request sequence number, which is the number of this consumer's earlier requests
+     * that this partition has answered. If the actual number differs and the request is not a
+     * retry, it is refused with `stale_sequence`. Null disables the check.
      */
     turn: t.nullable(t.whole),
   }),
-  /** Forgets the position of a consumer of the HTTP API. */
-  delete_consumer: form(5, { consumer: t.whole }),
-  /** Retention: the log begins at entry `index` from now on. */
-  trim: form(6, { index: t.whole }),
-  /** Deletes the messages before one, also where they share a batch with it. */
-  delete_before: form(13, { offset: t.whole }, SECOND_LEVEL),
-  /** Recovery with loss: the next message gets `offset`, and what lies between stays empty. */
-  advance: form(7, { offset: t.whole }),
-  /** Changes nothing: its stamp begins a new segment, so that retention can drop the one before. */
-  stamp: form(9, {}),
+  /** Deletes the offset of a consumer of the HTTP API. */
+  delete_consumer: defineCommand(5, { consumer: t.whole }),
+  /** Applies retention by making entry `index` the start of the log. */
+  trim: defineCommand(6, { index: t.whole }),
+  /** Deletes the messages before `offset`, even those that are in the same batch as that offset. */
+  delete_before: defineCommand(13, { offset: t.whole }, SECOND_LEVEL),
   /**
-   * All positions of groups and consumers as they are here, in parts that follow each other: they
-   * make the commands before superfluous. Changes nothing that a client sees. See positions.ts.
+   * Gives the next message the offset `offset` after an unclean recovery. The skipped offsets
+   * remain empty.
    */
-  summary: form(11, {
-    /** Entry that the leader had applied; a position command after it makes the summary void. */
+  advance: defineCommand(7, { offset: t.whole }),
+  /**
+   * Changes no message. Its timestamp rolls the active segment, so that retention can delete that
+   * segment.
+   */
+  stamp: defineCommand(9, {}),
+  /**
+   * One of the consecutive parts of a "summary", which is a copy of all committed offsets. A
+   * complete summary makes earlier offset commands redundant, and changes nothing that is visible
+   * to clients. See `../compat/partition/stored_offsets.ts`.
+   */
+  summary: defineCommand(11, {
+    /**
+     * The last entry that the leader had applied when it took the summary. A later offset command
+     * invalidates the summary.
+     */
     asOf: t.whole,
-    /** Number of this part, from 0, and how many there are. */
+    /** The number of this part, starting at 0, and the total number of parts. */
     part: t.whole,
     parts: t.whole,
     content: t.binary,
   }),
-  /** The homes of groups have taken over all positions that were kept here. */
-  drop_positions: form(12, {}, SECOND_LEVEL),
-  /** Recovery with loss: the log that goes on has no entries before `index`, though messages lay there. */
-  lose: form(15, { index: t.whole }, SECOND_LEVEL),
-  /** A backup's batch of a compacted partition: it follows all others, with the offsets that it had. */
-  restore: form(16, { batch: t.binary }, SECOND_LEVEL),
   /**
-   * A restore appends a batch at `offset`, or without a batch moves the end there. It applies only if
-   * the partition ends at `after`, and has no effect if it was applied before.
+   * Deletes the committed offsets in this partition, after all of them have been copied to the
+   * coordinator partitions.
    */
-  restore_at: form(40, {
+  drop_positions: defineCommand(12, {}, SECOND_LEVEL),
+  /**
+   * Records after an unclean recovery that the surviving log lacks the entries before `index`,
+   * although those entries contained messages.
+   */
+  lose: defineCommand(15, { index: t.whole }, SECOND_LEVEL),
+  /**
+   * Appends a batch from the backup of a compacted partition. The batch follows all other batches
+   * and keeps its original offsets.
+   */
+  restore: defineCommand(16, { batch: t.binary }, SECOND_LEVEL),
+  /**
+   * Appends a restored batch at `offset` or, if the batch is null, moves the end offset there. It
+   * applies only if the partition ends at `after`, and has no effect if it has been applied before.
+   */
+  restore_at: defineCommand(40, {
     after: t.whole,
     offset: t.whole,
     batch: t.nullable(t.binary),
   }, THIRD_LEVEL),
-  /** A backup pins the partition for `pinMs`, or releases its pin with 0. See backup_state.ts. */
-  pin: form(41, { backupId: t.token, pinMs: t.whole, isRenewal: t.flag }, THIRD_LEVEL),
   /**
-   * Compaction: what is left of some batches that follow each other, as one batch with their offsets. It
-   * stands for them from now on. See places.ts.
+   * Pins the partition for `pinMs`, which protects its messages from compaction during a backup.
+   * Releases the pin if `pinMs` is 0. See `backup_state.ts`.
    */
-  place: form(14, {
+  pin: defineCommand(41, { backupId: t.token, pinMs: t.whole, isRenewal: t.flag }, THIRD_LEVEL),
+  /**
+   * Replaces consecutive batches with one compacted batch, which contains their surviving messages
+   * at the original offsets. See `compacted_batches.ts`.
+   */
+  place: defineCommand(14, {
     batch: t.binary,
-    /** Stamp of its newest message when that was first in the log. */
+    /** The original log append time of the newest message in the batch. */
     newestMs: t.whole,
-    /** Set where a round ends with it. */
+    /** The result of the round of compaction if this is its last batch, and null otherwise. */
     ended: t.nullable(t.record({
-      /** Tombstones before this offset were left out. */
+      /** The offset before which the round has removed tombstones. */
       deletedTo: t.whole,
-      /** How many messages the round has removed. */
+      /** The number of messages that the round has removed. */
       dropped: t.whole,
     })),
   }, SECOND_LEVEL),
-  /** Ends the transactions of producers here, or notes that they have ended. See transactions.ts. */
-  close: form(17, {
+  /**
+   * Ends the open transactions of the given producers, and records their outcomes even if none is
+   * open here. See `transactions.ts`.
+   */
+  close: defineCommand(17, {
     ended: t.list(endedTransaction),
-    /** Only where the transaction began at this offset; null: whatever is open. */
+    /** If this is not null, the command applies only to a transaction that began at this offset. */
     beganAt: t.since(2, t.nullable(t.whole), null),
   }, SECOND_LEVEL),
 };
 
-type Kind = keyof typeof forms;
+type Kind = keyof typeof definitions;
 export type EndedTransaction = t.Decoded<typeof endedTransaction>;
-export type CommandOf<K extends Kind> = { readonly kind: K } & t.Decoded<typeof forms[K]["shape"]>;
+export type CommandOf<K extends Kind> =
+  & { readonly kind: K }
+  & t.Decoded<typeof definitions[K]["shape"]>;
 export type PartitionCommand = { [K in Kind]: CommandOf<K> }[Kind];
 
 /**
- * From this level on positions are kept in the homes of groups. The commands below change nothing in a
- * partition any more, and are answered with null.
+ * The feature level from which the coordinator partitions store committed offsets. At this level
+ * and above, the commands below have no effect on a message partition, and their response is null.
  */
-export const POSITIONS_MOVED_AT = 2;
+export const COORDINATOR_OFFSETS_LEVEL = 2;
 
-const positionKinds = [
+const offsetCommandKinds = [
   "claim",
   "commit",
   "keep_offset",
@@ -157,30 +215,38 @@ const positionKinds = [
   "dequeue",
   "delete_consumer",
 ] as const;
-/** What moves a consumer group or a consumer of the HTTP API. */
-export type PositionCommand = Extract<PartitionCommand, { kind: typeof positionKinds[number] }>;
+/**
+ * A command that changes the committed offset of a consumer group or of a consumer of the HTTP API.
+ */
+export type OffsetCommand = Extract<PartitionCommand, { kind: typeof offsetCommandKinds[number] }>;
 
-/** Whether a command does nothing that the next summary does not hold. */
-export function isPositionCommand(command: PartitionCommand): command is PositionCommand {
-  return (positionKinds as readonly string[]).includes(command.kind);
+/** Returns whether a command affects only committed offsets. */
+export function isOffsetCommand(command: PartitionCommand): command is OffsetCommand {
+  return (offsetCommandKinds as readonly string[]).includes(command.kind);
 }
 
-/** A claim of earlier versions, which did not say when its group was made. */
-const UNDATED_CLAIM = 1;
-const undatedClaim = t.record({ group: t.name, generation: t.whole, member: t.token });
+/**
+ * The code of the claim command of earlier releases, which lacks the generation in which the group
+ * was created.
+ */
+const LEGACY_CLAIM = 1;
+const legacyClaim = t.record({ group: t.name, generation: t.whole, member: t.token });
 
-const kindOf = new Map(Object.entries(forms).map(([kind, { code }]) => [code, kind as Kind]));
-/** Transactions that one `close` ends. */
-export const MOST_ENDED = 100;
-/** More values than any command or answer to one has. */
-const MOST_VALUES = 8 * MOST_ENDED;
+const kindOf = new Map(Object.entries(definitions).map(([kind, { code }]) => [code, kind as Kind]));
+/** The maximum number of transactions that one `close` command ends. */
+export const MAX_ENDED_PER_COMMAND = 100;
+/** An upper bound on the number of values in any command or response. */
+const MAX_VALUES = 8 * MAX_ENDED_PER_COMMAND;
 
-/** Whether an entry's data is a record batch rather than a command. */
+/** Returns whether an entry's data is a record batch rather than a command. */
 export function isBatch(data: Uint8Array): boolean {
   return data.length > 0 && data[0] === 0;
 }
 
-/** The batch that an entry holds, as it is or appended again by a compaction; a view. */
+/**
+ * Returns a view of the batch in an entry, which is either a produced batch or a command that
+ * contains one.
+ */
 export function batchIn(data: Uint8Array): Uint8Array {
   if (isBatch(data)) return data;
   const command = decodeCommand(data);
@@ -190,92 +256,111 @@ export function batchIn(data: Uint8Array): Uint8Array {
 }
 
 export function encodeCommand(command: PartitionCommand): Uint8Array {
-  const { code, shape } = forms[command.kind] as { code: number; shape: t.Codec<unknown> };
-  return pack([code, ...(shape.encode(command) as readonly Packable[])]);
+  const { code, shape } = definitions[command.kind] as { code: number; shape: t.Codec<unknown> };
+  return packFast([code, ...(shape.encode(command) as readonly Packable[])]);
 }
 
-/** Throws `malformed` on anything that `encodeCommand` does not make, or did not make at `level`. */
+/**
+ * Decodes a command. Throws `malformed` for anything that `encodeCommand` cannot produce at feature
+ * level `level`.
+ */
 export function decodeCommand(data: Uint8Array, level: number = Infinity): PartitionCommand {
-  const packed = unpack(data, MOST_VALUES);
-  if (Array.isArray(packed) && packed[0] === UNDATED_CLAIM) {
-    return { kind: "claim", born: 0, ...undatedClaim.decode(packed.slice(1), "claim") };
+  const packed = unpack(data, MAX_VALUES);
+  if (Array.isArray(packed) && packed[0] === LEGACY_CLAIM) {
+    return { kind: "claim", born: 0, ...legacyClaim.decode(packed.slice(1), "claim") };
   }
   const kind = Array.isArray(packed) ? kindOf.get(packed[0]) : undefined;
-  if (kind === undefined || forms[kind].since > level) {
+  if (kind === undefined || definitions[kind].since > level) {
     throw new TrilogError("malformed", "Cannot decode partition command: its kind is unknown");
   }
-  const fields = forms[kind].shape.decode((packed as readonly Packable[]).slice(1), kind, level);
+  const fields = definitions[kind].shape.decode(
+    (packed as readonly Packable[]).slice(1),
+    kind,
+    level,
+  );
   return { kind, ...fields } as PartitionCommand;
 }
 
-/** One kind of answer, in both directions. */
-export interface AnswerCodec<T> {
-  encode(answer: T): Packable;
-  /** Throws the `TrilogError` of a refusal, or `malformed`. */
-  decode(answer: Packable): T;
+/** The encoder and decoder of one kind of response. */
+export interface ResponseCodec<T> {
+  encode(response: T): Packable;
+  /**
+   * Decodes a response. Throws its `TrilogError` if it is a refusal, or `malformed` if it is
+   * invalid.
+   */
+  decode(packed: Packable): T;
 }
 
-export function answer<T>(shape: t.Codec<T>): AnswerCodec<T> {
+export function responseCodec<T>(shape: t.Codec<T>): ResponseCodec<T> {
   return {
     encode: (value) => [0, shape.encode(value)],
-    decode: (packed) => shape.decode(accepted(packed), "answer"),
+    decode: (packed) => shape.decode(unwrapResponse(packed), "answer"),
   };
 }
 
-export const produceAnswer = answer(t.record({
-  /** Offset of the batch's first message; the first answer's for a duplicate. */
+export const produceResponse = responseCodec(t.record({
+  /**
+   * The offset of the batch's first message. For a duplicate, it is the offset of the original
+   * batch.
+   */
   baseOffset: t.whole,
-  /** The leader's stamp of the entry that took the offset, milliseconds since 1970. */
+  /** The log append time of the entry that received the offset, in milliseconds since 1970. */
   timeMs: t.whole,
-  /** Whether the batch was in the log already; then this entry took no offset. */
+  /** Whether the batch was already in the log, in which case this entry received no offset. */
   duplicate: t.flag,
 }));
-/** Answer to a record batch. */
-export type ProduceResult = ReturnType<typeof produceAnswer.decode>;
+/** The response to a record batch. */
+export type ProduceResult = ReturnType<typeof produceResponse.decode>;
 
-export const groupAnswer = answer(t.record({
-  /** The committed offset: that of the next message to consume; null where there is none. */
+export const groupResponse = responseCodec(t.record({
+  /**
+   * The committed offset, which is the offset of the next message to consume, or null if there is
+   * none.
+   */
   offset: t.nullable(t.whole),
 }));
-/** Answer to `claim` and `commit`. */
-export type GroupResult = ReturnType<typeof groupAnswer.decode>;
+/** The response to `claim` and `commit`. */
+export type GroupResult = ReturnType<typeof groupResponse.decode>;
 
-export const dequeueAnswer = answer(t.record({
-  /** The message that is now this consumer's; null: there is none left. */
+export const dequeueResponse = responseCodec(t.record({
+  /** The offset of the message that was assigned to the consumer, or null if no message is left. */
   offset: t.nullable(t.whole),
-  /** Messages that retention took away before this consumer came to them. */
+  /** The number of messages that retention deleted before this consumer reached them. */
   skipped: t.whole,
 }));
-export type DequeueResult = ReturnType<typeof dequeueAnswer.decode>;
+export type DequeueResult = ReturnType<typeof dequeueResponse.decode>;
 
-export const boundsAnswer = answer(t.record({ startOffset: t.whole, endOffset: t.whole }));
-/** Answer to `trim`, `delete_before`, `advance`, `place`, `lose`, `restore` and `close`. */
-export type BoundsResult = ReturnType<typeof boundsAnswer.decode>;
+export const boundsResponse = responseCodec(t.record({ startOffset: t.whole, endOffset: t.whole }));
+/** The response to `trim`, `delete_before`, `advance`, `place`, `lose`, `restore` and `close`. */
+export type BoundsResult = ReturnType<typeof boundsResponse.decode>;
 
-export const deletedAnswer = answer(t.record({
-  /** False where there was nothing to delete. */
+export const deletedResponse = responseCodec(t.record({
+  /** Whether there was anything to delete. */
   existed: t.flag,
 }));
 
-export const summaryAnswer = answer(t.record({
-  /** Whether all parts are there, and no position command came between. */
+export const summaryResponse = responseCodec(t.record({
+  /** Whether all parts have been applied, with no offset command between them. */
   complete: t.flag,
 }));
 
-/** A refusal is an answer, and leaves the state as it was; any other error is a bug and passes. */
-export function answered(act: () => Packable): Packable {
+/**
+ * Runs `action` and converts a `TrilogError` into a refusal response. A refused command must leave the
+ * state unchanged. Any other error is a bug and is rethrown.
+ */
+export function catchRefusal(action: () => Packable): Packable {
   try {
-    return act();
+    return action();
   } catch (thrown) {
     if (thrown instanceof TrilogError) return [1, thrown.code, thrown.message];
     throw thrown;
   }
 }
 
-function accepted(packed: Packable): Packable {
+function unwrapResponse(packed: Packable): Packable {
   if (Array.isArray(packed) && packed[0] === 0) return packed[1];
   if (Array.isArray(packed) && packed[0] === 1 && isErrorCode(packed[1])) {
     throw new TrilogError(packed[1], String(packed[2]));
   }
-  throw new TrilogError("malformed", "Cannot decode partition answer: its form is unknown");
+  throw new TrilogError("malformed", "Cannot decode partition response: its format is unknown");
 }

@@ -1,6 +1,7 @@
 /**
- * PURE. Joins what is left of batches that follow each other into larger ones, with their offsets. A new
- * one begins where a batch begins; so each stands for whole batches.
+ * PURE. This module builds the compacted batches of a round of compaction. It merges the surviving
+ * ("live") messages of consecutive batches into larger batches, and preserves their offsets. A
+ * source batch is never split, so each compacted batch replaces a whole number of source batches.
  */
 
 import { emptyBatch, patchBaseOffset, readBatchHeader } from "../batch/batch_header.ts";
@@ -9,60 +10,69 @@ import { BatchBuilder, RECORD_OVERHEAD_BYTES } from "../batch/batch_writer.ts";
 import type { Compression } from "../batch/compression.ts";
 import type { CommandOf } from "./commands.ts";
 
-/** Records of one batch, unpacked: they are compressed in one turn of the event loop. */
-const PART_BYTES = 256 * 1024;
-/** A batch names offsets in 31 bits. */
-const MOST_OFFSETS = 2 ** 31 - 1;
+/**
+ * The maximum uncompressed size of a merged batch. It is small enough to be compressed in one
+ * event-loop turn.
+ */
+const MAX_MERGED_BYTES = 256 * 1024;
+/**
+ * The maximum number of offsets in a batch, because the batch format stores offset deltas in 31
+ * bits.
+ */
+const MAX_OFFSETS = 2 ** 31 - 1;
 
-/** A batch of the log. */
-export interface Source {
-  /** With its offset there. */
+/** A batch from the log that is to be compacted. */
+export interface SourceBatch {
+  /** The batch, with its base offset filled in. */
   readonly batch: Uint8Array;
-  /** Stamp of its newest message when that was first in the log. */
+  /** The original log append time of its newest message. */
   readonly newestMs: number;
-  /** None of its messages stays: they were aborted. */
-  readonly isVoid?: boolean;
+  /** Whether the batch belongs to an aborted transaction, so that none of its messages survives. */
+  readonly wasAborted?: boolean;
 }
 
-export type Placed = Pick<CommandOf<"place">, "batch" | "newestMs">;
+export type MergedBatch = Pick<CommandOf<"place">, "batch" | "newestMs">;
 
-/** What goes into one batch. */
-interface Part {
+/** A compacted batch that is being built. */
+interface PendingBatch {
   readonly from: number;
   to: number;
   newestMs: number;
   readonly builder: BatchBuilder;
-  /** That of its first batch. */
+  /** The compression of its first source batch. */
   readonly compression: Compression;
 }
 
 export class LiveBatches {
-  /** How many messages were left out. */
+  /** The number of messages that have been removed. */
   dropped = 0;
-  private part: Part | null = null;
+  private pending: PendingBatch | null = null;
 
   /**
-   * `isLive`: which messages stay. `spanMs`: time is divided into spans of this length, and messages
-   * of different spans are not joined, so that they can expire by age.
+   * `isLive` selects the messages that survive. Time is divided into spans of length `spanMs`, and
+   * messages of different spans are not merged, so that they can expire by age.
    */
   constructor(
     private readonly isLive: (record: StoredRecord) => boolean,
     private readonly spanMs: number,
   ) {}
 
-  /** Takes the next batch; returns one that has become full, or null. */
-  add(source: Source): Placed | null {
-    const { batch, newestMs, isVoid = false } = source;
+  /**
+   * Adds the next source batch. Returns a compacted batch if one has been completed, and null
+   * otherwise.
+   */
+  add(source: SourceBatch): MergedBatch | null {
+    const { batch, newestMs, wasAborted = false } = source;
     const { baseOffset: from, offsets, count, compression, baseTimestampMs } = readBatchHeader(
       batch,
     );
-    const live = isVoid ? [] : [...recordsAsStored(batch)].filter(this.isLive);
-    const { part } = this;
+    const live = wasAborted ? [] : [...recordsAsStored(batch)].filter(this.isLive);
+    const { pending } = this;
     const to = from + offsets;
-    const full = part !== null && this.mayJoin(part, from, to, newestMs, live)
+    const completed = pending !== null && this.mayMerge(pending, from, to, newestMs, live)
       ? null
       : this.finish();
-    const next: Part = this.part ?? {
+    const next: PendingBatch = this.pending ?? {
       from,
       to,
       newestMs,
@@ -74,38 +84,39 @@ export class LiveBatches {
     }
     next.to = to;
     next.newestMs = Math.max(next.newestMs, newestMs);
-    this.part = next;
+    this.pending = next;
     this.dropped += count - live.length;
-    return full;
+    return completed;
   }
 
-  /** The last batch; null where there was none. */
-  finish(): Placed | null {
-    const { part } = this;
-    this.part = null;
-    if (part === null) return null;
-    const { from, to, builder, compression, newestMs } = part;
+  /** Completes and returns the batch that is being built, or returns null if there is none. */
+  finish(): MergedBatch | null {
+    const { pending } = this;
+    this.pending = null;
+    if (pending === null) return null;
+    const { from, to, builder, compression, newestMs } = pending;
     if (builder.count === 0) return { batch: emptyBatch(from, to, 0), newestMs };
     const batch = builder.finish({ compression, offsets: to - from });
     patchBaseOffset(batch, from, 0);
     return { batch, newestMs };
   }
 
-  /** Whether more messages certainly have room in a batch. */
-  private mayJoin(
-    part: Part,
+  /** Returns whether the messages can be merged into the batch that is being built. */
+  private mayMerge(
+    pending: PendingBatch,
     from: number,
     to: number,
     newestMs: number,
     live: readonly StoredRecord[],
   ): boolean {
-    if (part.to !== from || to - part.from > MOST_OFFSETS) return false;
-    // Spans are fixed: otherwise each round would join a newer message, and the batch never expire.
-    if (Math.floor(newestMs / this.spanMs) !== Math.floor(part.newestMs / this.spanMs)) {
+    if (pending.to !== from || to - pending.from > MAX_OFFSETS) return false;
+    // The spans are fixed. Otherwise each round could merge a newer message into the batch, and the
+    // batch would never expire.
+    if (Math.floor(newestMs / this.spanMs) !== Math.floor(pending.newestMs / this.spanMs)) {
       return false;
     }
     const bytes = live.reduce((sum, record) => sum + sizeOf(record), 0);
-    return part.builder.sizeBytes + bytes <= PART_BYTES;
+    return pending.builder.sizeBytes + bytes <= MAX_MERGED_BYTES;
   }
 }
 

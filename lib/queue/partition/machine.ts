@@ -1,371 +1,415 @@
 /**
- * The state machine of a queue partition. The log itself is the queue: record batches stay where
- * they are, and this machine decides, in the order of the log, which offsets each one took, which
- * were repeats, and how far each group and consumer has come. It keeps no message.
+ * This module implements the state machine of a message partition. The Raft log itself is the
+ * queue: record batches stay in their log entries, and the state machine stores no message. It
+ * decides, in log order, which offsets each batch receives and which batches are duplicates. It
+ * also tracks transactions, compaction and backups.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import {
   type BatchHeader,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
   NO_PRODUCER,
-  ONE_BATCH_PRODUCERS_FROM,
   readBatchHeader,
-  requireDense,
+  requireContiguous,
   requireNoTransaction,
 } from "../batch/batch_header.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { BackupState } from "./backup_state.ts";
 import {
-  answered,
-  boundsAnswer,
+  boundsResponse,
+  catchRefusal,
   type CommandOf,
   decodeCommand,
   isBatch,
-  isPositionCommand,
+  isOffsetCommand,
+  type OffsetCommand,
   type PartitionCommand,
-  type PositionCommand,
-  POSITIONS_MOVED_AT,
-  produceAnswer,
+  produceResponse,
   type ProduceResult,
-  summaryAnswer,
+  summaryResponse,
 } from "./commands.ts";
 import { type Location, OffsetIndex } from "./offset_index.ts";
-import { type Place, placeOf, type Places } from "./places.ts";
-import { changePosition, Positions, type PositionTables } from "./positions.ts";
+import {
+  type CompactedBatch,
+  type CompactedBatches,
+  compactedBatchOf,
+} from "./compacted_batches.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
 import { RequestTable } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions, TRANSACTIONS_SINCE } from "./transactions.ts";
+import {
+  areOfFirstRelease,
+  FIRST_VERSION,
+  restoreFirstTables,
+  type SenderTables,
+  tablesForEntry,
+} from "../compat/partition/first_release.ts";
+import { StoredOffsets } from "../compat/partition/stored_offsets.ts";
 
-/** Highest offset to advance to: far beyond any real one, and no number overflows above it. */
-const HIGHEST_ADVANCE = 2 ** 52;
+/**
+ * The highest offset to which a partition can be advanced. It is far beyond any real offset, and
+ * leaves enough safe integers above it.
+ */
+const MAX_ADVANCE_OFFSET = 2 ** 52;
 
 const SNAPSHOT_VERSION = 2;
-/** It had one list of producers, and requests as producers with one batch. */
-const FIRST_VERSION = 1;
-/** The last two are there only after transactions, and after pins or a restore. */
-const MOST_FIELDS = 10;
+/**
+ * The maximum number of fields in a snapshot. The last two are optional. They hold the transaction
+ * state and the backup state, if the partition has any.
+ */
+const MAX_FIELDS = 10;
 const FIELDS_BEFORE_SUMMARIES = 7;
 
 export class PartitionMachine implements StateMachine {
   private index = new OffsetIndex();
-  private times = new TimeIndex();
-  private producers = new ProducerTable();
-  /** The first release remembered them as it did producers. */
-  private requests: RequestTable | ProducerTable = new RequestTable();
-  private positions = new Positions();
-  private known = new Transactions();
+  private timeIndex = new TimeIndex();
+  private senders: SenderTables = { producers: new ProducerTable(), requests: new RequestTable() };
+  private storedOffsets = new StoredOffsets();
+  private transactionState = new Transactions();
   backups = new BackupState();
   /**
-   * Entry that the log may begin at by the last trim seen since the start; 0 before the first. Not
-   * a part of the state: the broker drops what lies before it.
+   * The log index before which the broker may delete entries. It comes from the `trim` commands
+   * that were applied since the process started, and is 0 if there were none. It is not part of the
+   * replicated state.
    */
   trimmedTo = 0;
-  /** Stamps of commands seen since the start, like `trimmedTo` no part of the state. */
-  private readonly stamps = { term: 0, lastMs: 0, ofEarlierTermsMs: 0 };
+  /**
+   * The log append times of the entries applied since the process started. They are not part of the
+   * replicated state.
+   */
+  private readonly appendTimes = { term: 0, lastMs: 0, ofEarlierTermsMs: 0 };
 
-  /** Offset of the first message that is kept; the end offset where there is none. */
+  /** The offset of the first retained message, or the end offset if there is none. */
   get startOffset(): number {
     return this.index.startOffset;
   }
 
-  /** Offset that the next message will get. */
+  /** The offset that the next message will get. */
   get endOffset(): number {
     return this.index.endOffset;
   }
 
-  /** Before it all is decided: messages are committed, or aborted. */
+  /** The last stable offset. Every message before it is either committed or aborted. */
   get stableOffset(): number {
-    return Math.max(this.startOffset, Math.min(this.endOffset, this.known.firstOffset));
+    return Math.max(this.startOffset, Math.min(this.endOffset, this.transactionState.firstOffset));
   }
 
   get transactions(): Pick<
     Transactions,
     | "open"
     | "of"
-    | "knows"
+    | "hasDecision"
     | "requireEpoch"
     | "isAborted"
     | "hasAborted"
     | "lastAbortOf"
     | "followsAbort"
   > {
-    return this.known;
+    return this.transactionState;
   }
 
   /**
-   * The entry that holds the message at `offset`, or the first after it where nothing has that
-   * offset (before the start, or in a gap that a recovery left); null at or beyond the end.
+   * Returns the location of the entry that contains `offset`. If no entry does, because the offset
+   * is before the start or in a gap, returns the location of the next entry. Returns null at or
+   * beyond the end offset.
    */
   locate(offset: number): Location | null {
     return this.index.locate(offset);
   }
 
   /**
-   * The first offset of the batch in log entry `index`; null where that entry holds no batch, or
-   * one that was refused, repeated or trimmed. Cheap for entries in order.
+   * Returns the base offset of the batch in log entry `index`. Returns null if the entry holds no
+   * batch, or if its batch was refused, was a duplicate or has been trimmed. Calls for consecutive
+   * entries are cheap.
    */
   baseOffsetOf(index: number): number | null {
     return this.index.baseOffsetOf(index);
   }
 
-  /** The first offset that was taken at or after log entry `index`, or the end offset. */
+  /**
+   * Returns the first offset that was assigned at or after log entry `index`, or the end offset if
+   * there is none.
+   */
   offsetFrom(index: number): number {
     return this.index.offsetFrom(index);
   }
 
-  /** What a compaction has appended again: all messages before those of {@link offsetFrom}. */
-  get places():
-    & Pick<Places, "isEmpty" | "end" | "judgedTo" | "last" | "ripening" | "sizeBytes">
-    & Iterable<Place> {
-    return this.index.places;
+  /**
+   * The batches that compaction has appended to the log again. They hold the oldest messages of the
+   * partition. {@link offsetFrom} considers only the later, uncompacted batches.
+   */
+  get compactedBatches():
+    & Pick<
+      CompactedBatches,
+      "isEmpty" | "end" | "firstDirtyOffset" | "last" | "deleteHorizonRound" | "sizeBytes"
+    >
+    & Iterable<CompactedBatch> {
+    return this.index.compactedBatches;
   }
 
-  /** Bytes of the batches before log entry `index` that no compaction has touched; right to within a mebibyte. */
+  /**
+   * Returns the total size of the uncompacted batches before log entry `index`, accurate to one
+   * mebibyte.
+   */
   sizeBefore(index: number): number {
-    return this.times.sizeBefore(index);
+    return this.timeIndex.sizeBefore(index);
   }
 
-  /** The lowest entry that holds a message; `Infinity` without one. */
+  /** The index of the first log entry that contains a message, or `Infinity` if there is none. */
   get lowestIndex(): number {
     return this.index.lowestIndex;
   }
 
   /**
-   * Where to begin reading, batch by batch, for the first message from `offset` on whose producer's
-   * timestamp is at or after `timestampMs`; null where no message is. It usually follows within about
-   * a mebibyte; where it does not, ask again from there.
+   * Returns the location at which to start scanning for the first message at or after `offset`
+   * whose producer timestamp is at least `timestampMs`. Returns null if there is no such message.
+   * The message is usually within about one mebibyte of the location. If it is not, the caller
+   * calls this method again with a later offset.
    */
   searchFrom(timestampMs: number, offset: number = 0): Location | null {
-    for (const { from, to, maxTimestampMs } of this.index.places) {
+    for (const { from, to, maxTimestampMs } of this.index.compactedBatches) {
       if (to > offset && maxTimestampMs >= timestampMs) return this.index.locate(from);
     }
     const from = this.index.runLocation(offset);
-    const index = from && this.times.searchFrom(timestampMs, from.index);
+    const index = from && this.timeIndex.searchFrom(timestampMs, from.index);
     return index === null ? null : this.index.runLocation(this.index.offsetFrom(index));
   }
 
-  /** Latest of the producers' timestamps, milliseconds since 1970; 0 where no message is kept. */
+  /** The latest producer timestamp in milliseconds since 1970, or 0 if no message is retained. */
   get latestTimestampMs(): number {
-    return [...this.index.places].reduce(
+    return [...this.index.compactedBatches].reduce(
       (latest, { maxTimestampMs }) => Math.max(latest, maxTimestampMs),
-      this.times.latestTimestampMs,
+      this.timeIndex.latestTimestampMs,
     );
   }
 
-  /** Ranges of offsets that were left out, up to the start and behind it. */
+  /**
+   * The ranges of offsets that have been skipped, including a range that ends at the start offset.
+   */
   get missingOffsets(): readonly { readonly from: number; readonly to: number }[] {
     return this.index.gaps;
   }
 
   /**
-   * How many messages lie from `offset` to the end: the lag of a group at that offset. Those that a
-   * compaction has left out count.
+   * Returns the number of messages from `offset` to the end, which is the lag of a group at that
+   * offset. Messages that compaction has removed are included.
    */
   messagesFrom(offset: number): number {
     return this.index.messagesFrom(offset);
   }
 
-  /** What was kept here before the homes of groups took over; null: they have all of it. */
-  get positionsLeft(): PositionTables | null {
-    return this.positions.isEmpty ? null : this.positions;
+  /**
+   * The committed offsets that this partition stored at feature level 1 and that have not moved to
+   * the coordinator partitions yet, or null if there are none.
+   */
+  get unmigratedOffsetTables(): Pick<StoredOffsets, "groups" | "consumers"> | null {
+    return this.storedOffsets.isEmpty ? null : this.storedOffsets;
   }
 
-  knowsProducer(producerId: number): boolean {
-    return this.producers.has(producerId);
+  hasProducer(producerId: number): boolean {
+    return this.senders.producers.has(producerId);
   }
 
   /**
-   * Whether a batch opens a transaction with a sequence number from before the last abort. Clients
-   * reuse the numbers of batches whose acknowledgement they missed, so this batch is no duplicate.
+   * Returns whether a batch opens a transaction with a sequence number that was used before the
+   * last abort. Clients reuse the numbers of batches whose acknowledgement they did not receive, so
+   * such a batch is not a duplicate.
    */
   reusesSequence(header: BatchHeader): boolean {
-    return header.isTransactional && this.known.of(header.producerId) === undefined &&
-      this.known.followsAbort(header) && this.producers.remembersSequence(header);
+    return header.isTransactional && this.transactionState.of(header.producerId) === undefined &&
+      this.transactionState.followsAbort(header) &&
+      this.senders.producers.remembersSequence(header);
   }
 
-  /** Producers whose sequences are remembered; those of single requests are none. */
+  /**
+   * Returns the producers whose sequence numbers are tracked. Single-batch requests are not
+   * included.
+   */
   activeProducers(): ActiveProducer[] {
-    return [...this.producers.list()];
+    return [...this.senders.producers.list()];
   }
 
-  /** Offsets of the partition, and positions of all groups and consumers. */
+  /** Returns the partition's offset range and size, and the committed offsets that it stores. */
   describe() {
     return {
       startOffset: this.startOffset,
       endOffset: this.endOffset,
-      /** Of batches from the start on; right to within a mebibyte after a trim. */
-      sizeBytes: this.times.sizeBytes + this.index.places.sizeBytes,
-      producers: this.producers.size + this.requests.size,
-      groups: this.positions.groups.list(),
-      consumers: this.positions.consumers.list(),
+      /** The total size of the retained batches. After a trim it is accurate to one mebibyte. */
+      sizeBytes: this.timeIndex.sizeBytes + this.index.compactedBatches.sizeBytes,
+      producers: this.senders.producers.size + this.senders.requests.size,
+      groups: this.storedOffsets.groups.list(),
+      consumers: this.storedOffsets.consumers.list(),
     };
   }
 
-  /** Stamp of the last command seen from leaders before `term`; 0 where there was none. */
-  stampBefore(term: number): number {
-    const { stamps } = this;
-    return stamps.term < term ? stamps.lastMs : stamps.ofEarlierTermsMs;
+  /**
+   * Returns the log append time of the last applied entry from a term before `term`, or 0 if there
+   * was none.
+   */
+  appendTimeBefore(term: number): number {
+    const { appendTimes } = this;
+    return appendTimes.term < term ? appendTimes.lastMs : appendTimes.ofEarlierTermsMs;
   }
 
-  private noteStamp({ term, timeMs }: ApplyContext): void {
-    const { stamps } = this;
-    if (term !== stamps.term) stamps.ofEarlierTermsMs = stamps.lastMs;
-    stamps.term = term;
-    stamps.lastMs = timeMs;
+  private recordAppendTime({ term, timeMs }: ApplyContext): void {
+    const { appendTimes } = this;
+    if (term !== appendTimes.term) appendTimes.ofEarlierTermsMs = appendTimes.lastMs;
+    appendTimes.term = term;
+    appendTimes.lastMs = timeMs;
   }
 
   apply(command: Uint8Array, context: ApplyContext): Packable {
-    this.noteStamp(context);
-    this.noteRelease(context);
-    return answered(() =>
+    this.recordAppendTime(context);
+    this.senders = tablesForEntry(this.senders, context);
+    return catchRefusal(() =>
       isBatch(command)
-        ? produceAnswer.encode(this.append(command, context))
+        ? produceResponse.encode(this.append(command, context))
         : this.run(decodeCommand(command, levelOf(context)), context)
     );
   }
 
-  /** An emptied position command. */
-  passOver(context: ApplyContext): void {
-    this.noteStamp(context);
-    this.positions.passOver(context.index);
+  /**
+   * Applies an "emptied" entry, whose offset command was erased because a later summary of all
+   * committed offsets made it redundant (see `../compat/partition/stored_offsets.ts`).
+   */
+  applyEmptied(context: ApplyContext): void {
+    this.recordAppendTime(context);
+    this.storedOffsets.applyEmptied(context.index);
   }
 
-  /** False between emptied commands and the next summary: positions may be old or missing. */
+  /**
+   * Returns false between an emptied entry and the next summary, when committed offsets may be
+   * outdated or missing.
+   */
   isExact(): boolean {
-    return this.positions.known;
+    return this.storedOffsets.isExact;
   }
 
-  /** Whether this is a state as the first release had it. */
+  /** Whether the state has the format and follows the rules of the first release. */
   get isOfFirstRelease(): boolean {
-    return this.requests instanceof ProducerTable;
+    return areOfFirstRelease(this.senders);
   }
 
-  /** What the first release wrote is decided as it was there, so that messages keep their offsets. */
-  private noteRelease({ isOfFirstRelease = false }: ApplyContext): void {
-    const { requests } = this;
-    if (isOfFirstRelease === requests instanceof ProducerTable) return;
-    if (requests instanceof ProducerTable) {
-      this.producers = this.producers.succeeded();
-      this.requests = RequestTable.restoreFirstVersion(requests.store());
-    } else if (this.producers.size + requests.size === 0) {
-      this.producers = new ProducerTable(true);
-      this.requests = new ProducerTable(true);
-    }
-  }
-
-  /** Brokers read the machine itself. */
+  /** There are no queries, because the broker reads the state machine directly. */
   query(): Packable {
     return null;
   }
 
-  /** Canonical: equal machines give equal bytes. */
+  /** Returns a snapshot. The encoding is canonical, so equal states produce equal bytes. */
   snapshot(): Uint8Array {
-    return pack([
+    return packFast([
       this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
       this.index.store(),
-      this.times.store(),
-      this.producers.store(),
-      this.requests.store(),
-      this.positions.groups.store(),
-      this.positions.consumers.store(),
-      this.positions.store(),
-      ...this.known.isBlank && this.backups.isEmpty ? [] : [this.known.store()],
+      this.timeIndex.store(),
+      this.senders.producers.store(),
+      this.senders.requests.store(),
+      this.storedOffsets.groups.store(),
+      this.storedOffsets.consumers.store(),
+      this.storedOffsets.store(),
+      ...this.transactionState.isUnused && this.backups.isEmpty
+        ? []
+        : [this.transactionState.store()],
       ...this.backups.isEmpty ? [] : [this.backups.store()],
     ]);
   }
 
   /**
-   * Of offsets and transactions alone. Positions of groups and consumers are left out: an entry with an
-   * outdated one may have been emptied in the log of a replica that takes it again.
+   * Returns a checksum of the offsets, transactions and backup state. Committed offsets are
+   * excluded, because a replica that replays the log may find that entries with outdated commits
+   * have been emptied.
    */
   checksum(): number {
     const { index, backups } = this;
     const sum = backups.isEmpty ? index.checksum() : mixOf(index.checksum(), backups.checksum());
-    return this.known.isBlank ? sum : mixOf(sum, this.known.checksum());
+    return this.transactionState.isUnused ? sum : mixOf(sum, this.transactionState.checksum());
   }
 
-  /** The head of a short list and a small number are a byte each. */
+  /**
+   * Throws `unsupported_version` for an unknown snapshot format. In MessagePack, the array header
+   * and the version number take one byte each.
+   */
   requireKnown(snapshot: Iterable<Uint8Array>): void {
-    for (const [head, version] of snapshot) return checkForm(head & 0x0f, version);
+    for (const [head, version] of snapshot) return requireSupportedFormat(head & 0x0f, version);
   }
 
   restore(snapshot: Uint8Array): void {
     this.requireKnown([snapshot]);
     const packed = unpack(snapshot) as readonly Packable[];
-    const [version, index, times, producers, requests, ...others] = packed;
-    const [groups, consumers, positions = null, known, backups] = others;
-    const isFirst = version === FIRST_VERSION;
+    const [version, index, timeIndex, producers, requests, ...laterFields] = packed;
+    const [groups, consumers, storedOffsets = null, transactionState, backups] = laterFields;
     this.index = OffsetIndex.restore(index);
-    this.times = TimeIndex.restore(times);
-    this.producers = isFirst
-      ? ProducerTable.restoreFirstVersion(producers)
-      : ProducerTable.restore(producers);
-    this.requests = isFirst
-      ? ProducerTable.restoreFirstVersion(requests)
-      : RequestTable.restore(requests);
-    this.positions = Positions.restore(groups, consumers, positions);
-    this.known = known === undefined ? new Transactions() : Transactions.restore(known);
+    this.timeIndex = TimeIndex.restore(timeIndex);
+    this.senders = version === FIRST_VERSION
+      ? restoreFirstTables(producers, requests)
+      : { producers: ProducerTable.restore(producers), requests: RequestTable.restore(requests) };
+    this.storedOffsets = StoredOffsets.restore(groups, consumers, storedOffsets);
+    this.transactionState = transactionState === undefined
+      ? new Transactions()
+      : Transactions.restore(transactionState);
     this.backups = backups === undefined ? new BackupState() : BackupState.restore(backups);
-    if (!this.index.places.isEmpty) this.trimmedTo = this.lowestIndex;
+    if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
   }
 
   /**
-   * Throws `overloaded` where the sender of a batch, stamped `timeMs`, could not be remembered:
-   * then it need not be appended to find out.
+   * Throws `overloaded` if there is no capacity to track the producer of a batch with the log
+   * append time `timeMs`. The leader calls this first, to avoid appending a batch that would be
+   * refused.
    */
-  requireRoom(header: BatchHeader, timeMs: number): void {
-    if (header.producerId !== NO_PRODUCER) this.senderTable(header).requireRoom(header, timeMs);
+  requireCapacity(header: BatchHeader, timeMs: number): void {
+    if (header.producerId !== NO_PRODUCER) this.senderTable(header).requireCapacity(header, timeMs);
   }
 
   private senderTable({ producerId }: BatchHeader): ProducerTable | RequestTable {
-    return producerId >= ONE_BATCH_PRODUCERS_FROM ? this.requests : this.producers;
+    return producerId >= FIRST_SINGLE_BATCH_PRODUCER_ID
+      ? this.senders.requests
+      : this.senders.producers;
   }
 
-  /** Decides the offsets of a batch. The leader validated its records before it was proposed. */
+  /** Assigns offsets to a batch. The leader validated its records before it proposed the batch. */
   private append(batch: Uint8Array, context: ApplyContext): ProduceResult {
     const header = readBatchHeader(batch);
-    requireDense(header);
+    requireContiguous(header);
     if (header.sizeBytes !== batch.length) {
+      // The entry contains extra bytes after the end of the batch.
       throw new TrilogError("invalid_batch", "Cannot append batch: bytes follow it");
     }
     const { timeMs } = context;
     if (levelOf(context) < TRANSACTIONS_SINCE) requireNoTransaction(header);
-    this.known.requireEpoch(header);
+    this.transactionState.requireEpoch(header);
     const senders = this.senderTable(header);
-    const named = header.producerId !== NO_PRODUCER;
+    const hasProducerId = header.producerId !== NO_PRODUCER;
     const isReused = this.reusesSequence(header);
-    if (isReused) this.producers.forgetProducer(header.producerId);
-    const repeated = named && !isReused ? senders.check(header, timeMs) : null;
-    if (repeated !== null) {
-      return { baseOffset: repeated.baseOffset, timeMs: repeated.timeMs, duplicate: true };
+    if (isReused) this.senders.producers.forgetProducer(header.producerId);
+    const original = hasProducerId && !isReused ? senders.check(header, timeMs) : null;
+    if (original !== null) {
+      return { baseOffset: original.baseOffset, timeMs: original.timeMs, duplicate: true };
     }
     const baseOffset = this.index.append(context.index, header.count);
-    this.times.append(context.index, header.sizeBytes, header.maxTimestampMs);
-    if (named) senders.accept(header, baseOffset, timeMs);
-    if (header.isTransactional) this.known.take(header, baseOffset, timeMs);
+    this.timeIndex.append(context.index, header.sizeBytes, header.maxTimestampMs);
+    if (hasProducerId) senders.accept(header, baseOffset, timeMs);
+    if (header.isTransactional) this.transactionState.recordBatch(header, baseOffset, timeMs);
     return { baseOffset, timeMs, duplicate: false };
   }
 
   private run(command: PartitionCommand, context: ApplyContext): Packable {
-    if (isPositionCommand(command)) {
-      if (levelOf(context) >= POSITIONS_MOVED_AT) return null;
-      this.positions.note(context.index);
-      return changePosition(this.positions, command, this.index);
-    }
+    if (isOffsetCommand(command)) return this.storedOffsets.apply(command, context, this.index);
     if (command.kind === "summary") {
-      return summaryAnswer.encode({ complete: this.positions.take(command, context.index) });
+      return summaryResponse.encode({
+        complete: this.storedOffsets.applySummaryPart(command, context.index),
+      });
     }
     this.change(command, context);
-    this.known.forgetBefore(this.index.firstOfRuns);
-    return boundsAnswer.encode(this);
+    this.transactionState.forgetBefore(this.index.firstUncompactedOffset);
+    return boundsResponse.encode(this);
   }
 
   private change(
-    command: Exclude<PartitionCommand, PositionCommand | CommandOf<"summary">>,
+    command: Exclude<PartitionCommand, OffsetCommand | CommandOf<"summary">>,
     context: ApplyContext,
   ): void {
     switch (command.kind) {
@@ -374,7 +418,7 @@ export class PartitionMachine implements StateMachine {
       case "delete_before":
         return this.deleteBefore(command.offset, context.index);
       case "place":
-        return this.place(command, context);
+        return this.applyCompactedBatch(command, context);
       case "restore":
         return this.restoreBatch(command.batch, context);
       case "restore_at":
@@ -382,11 +426,11 @@ export class PartitionMachine implements StateMachine {
       case "pin":
         return this.backups.pin(command, context.timeMs);
       case "lose":
-        return this.index.lose(command.index);
+        return this.index.markLost(command.index);
       case "advance":
         return this.advance(command.offset);
       case "drop_positions":
-        this.positions = new Positions();
+        this.storedOffsets = new StoredOffsets();
         return;
       case "stamp":
         return this.backups.expirePins(context.timeMs);
@@ -396,48 +440,61 @@ export class PartitionMachine implements StateMachine {
   }
 
   private close({ ended, beganAt }: CommandOf<"close">, context: ApplyContext): void {
-    for (const one of ended) {
-      const firstOffset = this.known.of(one.producerId)?.firstOffset;
+    for (const outcome of ended) {
+      const firstOffset = this.transactionState.of(outcome.producerId)?.firstOffset;
       if (beganAt !== null && firstOffset !== beganAt) continue;
-      this.known.close(one, this.endOffset, context.timeMs, levelOf(context));
-      if (this.known.of(one.producerId) === undefined) this.producers.release(one.producerId);
+      this.transactionState.close(outcome, this.endOffset, context.timeMs, levelOf(context));
+      if (this.transactionState.of(outcome.producerId) === undefined) {
+        this.senders.producers.endTransaction(outcome.producerId);
+      }
     }
   }
 
-  private trim(index: number, present: number): void {
-    const refusal = (state: string) =>
-      new TrilogError("invalid_argument", `Cannot trim partition to entry ${index}: ${state}`);
-    if (index > present) throw refusal(`the log has only come to ${present}`);
-    if (!this.index.places.isEmpty) throw refusal("its first messages lie behind others by now");
+  private trim(index: number, currentIndex: number): void {
+    const refusal = (reason: string) =>
+      new TrilogError("invalid_argument", `Cannot trim partition to entry ${index}: ${reason}`);
+    // The `trim` command names an entry that comes after the command's own entry, and so does not
+    // exist yet.
+    if (index > currentIndex) throw refusal(`the log has only come to ${currentIndex}`);
+    if (!this.index.compactedBatches.isEmpty) {
+      // Compaction has moved the first messages to later log entries, so a trim would not delete a
+      // prefix of the offsets. Refusal texts are part of the feature level and cannot change.
+      throw refusal("its first messages lie behind others by now");
+    }
     this.trimmedTo = Math.max(this.trimmedTo, index);
     this.index.trim(index);
-    this.times.trim(index, this.index.firstOfRuns === this.endOffset);
+    this.timeIndex.trim(index, this.index.firstUncompactedOffset === this.endOffset);
   }
 
-  private deleteBefore(offset: number, present: number): void {
+  private deleteBefore(offset: number, currentIndex: number): void {
     if (offset > this.endOffset) {
-      const state = `it ends at ${this.endOffset}`;
-      const message = `Cannot delete messages of partition before ${offset}: ${state}`;
+      const reason = `it ends at ${this.endOffset}`;
+      const message = `Cannot delete messages of partition before ${offset}: ${reason}`;
       throw new TrilogError("offset_out_of_range", message);
     }
-    this.index.beginAt(offset);
-    // Entries of places are newer than others with later messages.
-    if (this.index.places.isEmpty) {
-      return this.trim(this.index.locate(offset)?.index ?? present, present);
+    this.index.deleteBefore(offset);
+    // A compacted batch has a higher log index than batches with later offsets, so trimming by log
+    // index works only if there are no compacted batches.
+    if (this.index.compactedBatches.isEmpty) {
+      return this.trim(this.index.locate(offset)?.index ?? currentIndex, currentIndex);
     }
     this.trimmedTo = Math.max(this.trimmedTo, this.lowestIndex);
   }
 
   private restoreBatch(batch: Uint8Array, context: ApplyContext): void {
-    const place = placeOf(batch, context.index, context.timeMs);
-    if (place.to > HIGHEST_ADVANCE || !this.index.restore(place)) {
-      const state = `it ends at ${this.endOffset}, and others have written to it`;
-      const message = `Cannot restore offset ${place.from} of partition: ${state}`;
+    const compactedBatch = compactedBatchOf(batch, context.index, context.timeMs);
+    if (compactedBatch.to > MAX_ADVANCE_OFFSET || !this.index.restore(compactedBatch)) {
+      // The batch overlaps existing offsets, or producers have written to the partition.
+      const reason = `it ends at ${this.endOffset}, and others have written to it`;
+      const message = `Cannot restore offset ${compactedBatch.from} of partition: ${reason}`;
       throw new TrilogError("invalid_argument", message);
     }
   }
 
-  /** The offset at which a restore resumes. Throws if anything else has written here. */
+  /**
+   * Returns the offset at which a restore resumes. Throws if anything other than the restore has
+   * written to the partition.
+   */
   restoredEnd(): number {
     if (this.endOffset === this.backups.restoredTo) return this.endOffset;
     const reason =
@@ -452,40 +509,45 @@ export class PartitionMachine implements StateMachine {
     const header = batch === null ? null : readBatchHeader(batch);
     const end = offset + (header?.offsets ?? 0);
     if (end <= this.restoredEnd()) return;
-    if (after !== this.endOffset || offset < after || end > HIGHEST_ADVANCE) {
+    if (after !== this.endOffset || offset < after || end > MAX_ADVANCE_OFFSET) {
       const message = `Cannot restore offset ${offset} of partition: it ends at ${this.endOffset}`;
-      // An earlier batch of the same request may have been rejected, and is then sent again.
+      // An earlier batch of the same request may have been rejected. The client then retries the
+      // request.
       throw new TrilogError(after > this.endOffset ? "unavailable" : "invalid_argument", message);
     }
     this.index.advance(offset);
     this.backups.restoredTo = end;
     if (header === null) return;
     this.index.append(context.index, header.offsets);
-    this.times.append(context.index, header.sizeBytes, header.maxTimestampMs);
+    this.timeIndex.append(context.index, header.sizeBytes, header.maxTimestampMs);
     if (header.count < header.offsets) this.backups.sparseTo = end;
   }
 
-  private place({ batch, newestMs, ended }: CommandOf<"place">, context: ApplyContext): void {
+  private applyCompactedBatch(
+    { batch, newestMs, ended }: CommandOf<"place">,
+    context: ApplyContext,
+  ): void {
     const { index, timeMs } = context;
-    const place = placeOf(batch, index, newestMs);
-    const { from, to } = place;
-    if (!this.index.place(place)) {
-      const state = "batches there begin or end elsewhere by now";
-      const message = `Cannot compact offsets ${from} to ${to} of partition: ${state}`;
+    const compactedBatch = compactedBatchOf(batch, index, newestMs);
+    const { from, to } = compactedBatch;
+    if (!this.index.replaceWithCompacted(compactedBatch)) {
+      // The offset range no longer starts and ends at batch boundaries.
+      const reason = "batches there begin or end elsewhere by now";
+      const message = `Cannot compact offsets ${from} to ${to} of partition: ${reason}`;
       throw new TrilogError("invalid_argument", message);
     }
-    const { firstOfRuns } = this.index;
-    const next = this.index.runLocation(firstOfRuns)?.index ?? index;
-    this.times.trim(next, firstOfRuns === this.endOffset);
+    const { firstUncompactedOffset } = this.index;
+    const next = this.index.runLocation(firstUncompactedOffset)?.index ?? index;
+    this.timeIndex.trim(next, firstUncompactedOffset === this.endOffset);
     if (ended !== null) {
       const { deletedTo, dropped } = ended;
-      this.index.places.endRound({ to, timeMs, dropped }, deletedTo);
+      this.index.compactedBatches.endRound({ to, timeMs, dropped }, deletedTo);
       this.trimmedTo = Math.max(this.trimmedTo, this.lowestIndex);
     }
   }
 
   private advance(offset: number): void {
-    if (offset < this.endOffset || offset > HIGHEST_ADVANCE) {
+    if (offset < this.endOffset || offset > MAX_ADVANCE_OFFSET) {
       throw new TrilogError(
         "invalid_argument",
         `Cannot advance partition to offset ${offset}: it ends at ${this.endOffset}`,
@@ -495,10 +557,12 @@ export class PartitionMachine implements StateMachine {
   }
 }
 
-function checkForm(fields: number, version: number): void {
-  const isKnown = (version === SNAPSHOT_VERSION || version === FIRST_VERSION) &&
-    fields >= FIELDS_BEFORE_SUMMARIES && fields <= MOST_FIELDS;
-  if (isKnown) return;
-  const state = `its snapshot has version ${version} and ${fields} fields, known is version 2`;
-  throw new TrilogError("unsupported_version", `Cannot restore partition: ${state}`);
+function requireSupportedFormat(fields: number, version: number): void {
+  const isSupported = (version === SNAPSHOT_VERSION || version === FIRST_VERSION) &&
+    fields >= FIELDS_BEFORE_SUMMARIES && fields <= MAX_FIELDS;
+  if (isSupported) return;
+  const reason =
+    `its snapshot has version ${version} and ${fields} fields, but this build supports only ` +
+    "versions up to 2";
+  throw new TrilogError("unsupported_version", `Cannot restore partition: ${reason}`);
 }

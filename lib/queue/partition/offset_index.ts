@@ -1,16 +1,18 @@
 /**
- * Which log entry holds which offsets. A batch that is accepted takes the next offsets, all other
- * entries take none. A reader of the log needs the offset of each entry, so this index is a part of
- * the replicated state.
+ * This module maps message offsets to log entries. An accepted batch receives the next offsets, and
+ * all other entries receive none. Readers of the log need the offsets of each entry, so the index
+ * is part of the replicated state.
  *
- * Offsets of a compacted partition lie in places first (`places.ts`), and behind them in runs of entries.
+ * The first offsets of a compacted partition are in compacted batches (see `compacted_batches.ts`).
+ * All later offsets are in "runs". A run is a sequence of consecutive entries that all contain the
+ * same number of messages. Completed runs are packed into "blocks" (see `runs.ts`).
  */
 
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { type Place, Places } from "./places.ts";
+import { type CompactedBatch, CompactedBatches } from "./compacted_batches.ts";
 import {
   endIndexOf,
   endOffsetOf,
@@ -22,144 +24,174 @@ import {
   storedRun,
 } from "./runs.ts";
 
-/** Where an offset is to be found. */
+/** The location of a batch in the log. */
 export interface Location {
-  /** Index of the log entry that holds it. */
+  /** The index of the log entry that contains the batch. */
   readonly index: number;
-  /** Offset of the first message of that entry. */
+  /** The offset of the first message in the batch. */
   readonly baseOffset: number;
-  /** Offsets that it takes. */
+  /** The number of offsets that the batch occupies. */
   readonly count: number;
 }
 
-/** `machine.ts` documents the look-ups that it passes on. */
+/** The lookup methods without a comment are documented in `machine.ts`, which delegates to them. */
 export class OffsetIndex {
   private blocks: RunBlock[] = [];
-  /** The run that may still grow. */
-  private open: Run | null = null;
-  /** Offsets that no message has, up to the start and behind it. */
+  /** The last run, which can still grow. */
+  private openRun: Run | null = null;
+  /**
+   * The ranges of offsets that have no message, including a range that ends at the start offset.
+   */
   gaps: OffsetGap[] = [];
-  /** Offset that the next message will get. */
+  /** The offset that the next message will get. */
   endOffset = 0;
-  /** Messages before this offset are deleted, though their batch may be kept. */
-  private least = 0;
-  /** The block that was looked at last, whose runs stay decoded. */
-  private warm: RunBlock | null = null;
-  /** What a compaction has appended again, all of it before the runs. */
-  places = new Places();
+  /** The offset before which messages are deleted, even if their batch is still stored. */
+  private deletedBefore = 0;
+  /** The most recently used block, whose runs are kept decoded. */
+  private decodedBlock: RunBlock | null = null;
+  /** The batches that compaction has appended again. Their offsets precede those of all runs. */
+  compactedBatches = new CompactedBatches();
 
   get startOffset(): number {
-    return Math.max(this.least, this.places.first?.from ?? this.firstOfRuns);
+    return Math.max(
+      this.deletedBefore,
+      this.compactedBatches.first?.from ?? this.firstUncompactedOffset,
+    );
   }
 
-  /** The first offset behind the places, or the end offset. */
-  get firstOfRuns(): number {
-    return this.blocks[0]?.firstOffset ?? this.open?.baseOffset ?? this.endOffset;
+  /** The first offset after the compacted batches, or the end offset if there are no runs. */
+  get firstUncompactedOffset(): number {
+    return this.blocks[0]?.firstOffset ?? this.openRun?.baseOffset ?? this.endOffset;
   }
 
-  /** Gives the next `count` offsets to the batch in entry `index`; returns the first of them. */
+  /**
+   * Assigns the next `count` offsets to the batch in entry `index`, and returns the first of them.
+   */
   append(index: number, count: number): number {
     const baseOffset = this.endOffset;
-    assert(Number.isSafeInteger(baseOffset + count), "offsets are exact numbers");
+    assert(Number.isSafeInteger(baseOffset + count), "offsets must be safe integers");
     this.endOffset += count;
-    const open = this.open;
-    if (open !== null && endIndexOf(open) === index && open.messagesPerEntry === count) {
-      this.open = { ...open, entries: open.entries + 1 };
+    const openRun = this.openRun;
+    if (openRun !== null && endIndexOf(openRun) === index && openRun.messagesPerEntry === count) {
+      this.openRun = { ...openRun, entries: openRun.entries + 1 };
       return baseOffset;
     }
     this.seal();
-    this.open = { firstIndex: index, entries: 1, baseOffset, messagesPerEntry: count };
+    this.openRun = { firstIndex: index, entries: 1, baseOffset, messagesPerEntry: count };
     return baseOffset;
   }
 
-  /** The next message gets `offset`, which must not lie below the end offset. */
+  /**
+   * Skips offsets so that the next message gets `offset`, which must not be below the end offset.
+   */
   advance(offset: number): void {
-    assert(offset >= this.endOffset, "offsets never go back");
+    assert(offset >= this.endOffset, "offsets must not decrease");
     if (offset === this.endOffset) return;
     this.seal();
     this.gaps.push({ from: this.endOffset, to: offset });
     this.endOffset = offset;
   }
 
-  /** The messages before `offset`, which is at most the end, are deleted. */
-  beginAt(offset: number): void {
-    this.least = Math.max(this.least, offset);
-    this.places.dropBefore(offset);
+  /** Deletes the messages before `offset`, which must not be beyond the end offset. */
+  deleteBefore(offset: number): void {
+    this.deletedBefore = Math.max(this.deletedBefore, offset);
+    this.compactedBatches.dropBefore(offset);
   }
 
   /**
-   * An entry holds what is left of some batches that follow each other, and stands for them. Returns
-   * false, and changes nothing, where its offsets do not begin and end with a batch.
+   * Replaces consecutive batches with a compacted batch. Returns false and changes nothing unless
+   * its offset range starts and ends at batch boundaries.
    */
-  place(place: Place): boolean {
-    const last = this.locate(place.to - 1);
-    const isWhole = this.locate(place.from)?.baseOffset === place.from &&
-      last !== null && last.baseOffset + last.count === place.to;
-    if (!isWhole) return false;
-    this.places.put(place);
-    if (this.firstOfRuns < place.to) this.trimRuns(this.runLocation(place.to)?.index ?? Infinity);
+  replaceWithCompacted(compacted: CompactedBatch): boolean {
+    const last = this.locate(compacted.to - 1);
+    const isAligned = this.locate(compacted.from)?.baseOffset === compacted.from &&
+      last !== null && last.baseOffset + last.count === compacted.to;
+    if (!isAligned) return false;
+    this.compactedBatches.put(compacted);
+    if (this.firstUncompactedOffset < compacted.to) {
+      this.trimRuns(this.runLocation(compacted.to)?.index ?? Infinity);
+    }
     return true;
   }
 
-  /** A batch with offsets of its own follows; false where others than such are there. It may come twice. */
-  restore(place: Place): boolean {
-    const { from, to, sizeBytes } = place;
-    const known = this.places.at(from);
-    if (known?.from === from && known.to === to && known.sizeBytes === sizeBytes) return true;
-    if (place.from < this.endOffset || this.firstOfRuns < this.endOffset) return false;
-    this.advance(place.from);
-    this.places.put(place);
-    this.endOffset = place.to;
+  /**
+   * Appends a restored batch with its original offsets. Restoring the same batch twice has no
+   * effect. Returns false if the batch overlaps existing offsets or the partition contains produced
+   * batches.
+   */
+  restore(compacted: CompactedBatch): boolean {
+    const { from, to, sizeBytes } = compacted;
+    const existing = this.compactedBatches.at(from);
+    if (existing?.from === from && existing.to === to && existing.sizeBytes === sizeBytes) {
+      return true;
+    }
+    if (compacted.from < this.endOffset || this.firstUncompactedOffset < this.endOffset) {
+      return false;
+    }
+    this.advance(compacted.from);
+    this.compactedBatches.put(compacted);
+    this.endOffset = compacted.to;
     return true;
   }
 
   get lowestIndex(): number {
-    const ofRuns = this.blocks[0]?.firstIndex ?? this.open?.firstIndex ?? Infinity;
-    return Math.min(ofRuns, this.places.lowestIndex());
+    const lowestInRuns = this.blocks[0]?.firstIndex ?? this.openRun?.firstIndex ?? Infinity;
+    return Math.min(lowestInRuns, this.compactedBatches.lowestIndex());
   }
 
-  /** Forgets all entries below `index`; going back changes nothing. */
+  /** Removes all entries before `index`. An index below an earlier trim has no effect. */
   trim(index: number): void {
     this.trimRuns(index);
     this.gaps = this.gaps.filter((gap) => gap.to > this.startOffset);
   }
 
-  /** What lay in entries below `index` is lost: offsets before others that are there have no message. */
-  lose(index: number): void {
-    const lost: OffsetGap[] = [...this.places].filter((place) => place.index < index);
-    const { firstOfRuns } = this;
-    this.places.lose(index);
+  /**
+   * Records that the entries before `index` are lost. Any of their offsets that lie after the new
+   * start offset become gaps.
+   */
+  markLost(index: number): void {
+    const lost: OffsetGap[] = [...this.compactedBatches].filter((compacted) =>
+      compacted.index < index
+    );
+    const { firstUncompactedOffset } = this;
+    this.compactedBatches.removeLost(index);
     this.trimRuns(index);
-    lost.push({ from: firstOfRuns, to: this.firstOfRuns });
+    lost.push({ from: firstUncompactedOffset, to: this.firstUncompactedOffset });
     this.gaps = [...this.gaps, ...lost.map(({ from, to }) => ({ from, to }))]
       .filter((gap) => gap.to > Math.max(gap.from, this.startOffset))
       .sort((left, right) => left.from - right.from);
   }
 
   private trimRuns(index: number): void {
-    const kept = this.blocks.filter((block) => block.endIndex > index);
-    if (kept.length > 0 && kept[0].firstIndex < index) {
-      const runs = kept[0].list().map((run) => runFrom(run, index)).filter((run) => run !== null);
-      kept[0] = RunBlock.of(runs);
+    const remainingBlocks = this.blocks.filter((block) => block.endIndex > index);
+    if (remainingBlocks.length > 0 && remainingBlocks[0].firstIndex < index) {
+      const runs = remainingBlocks[0].list().map((run) => runFrom(run, index)).filter((run) =>
+        run !== null
+      );
+      remainingBlocks[0] = RunBlock.of(runs);
     }
-    this.blocks = kept;
-    if (this.open !== null) this.open = runFrom(this.open, index);
+    this.blocks = remainingBlocks;
+    if (this.openRun !== null) this.openRun = runFrom(this.openRun, index);
   }
 
   locate(offset: number): Location | null {
-    const place = this.places.at(offset);
-    if (place === undefined) return this.runLocation(offset);
-    return { index: place.index, baseOffset: place.from, count: place.to - place.from };
+    const compacted = this.compactedBatches.at(offset);
+    if (compacted === undefined) return this.runLocation(offset);
+    return {
+      index: compacted.index,
+      baseOffset: compacted.from,
+      count: compacted.to - compacted.from,
+    };
   }
 
-  /** As `locate`, among the batches that no compaction has touched. */
+  /** Does the same as `locate`, but considers only batches that have not been compacted. */
   runLocation(offset: number): Location | null {
     const run = this.runAtOffset(offset);
     if (run === null) return null;
-    const passed = Math.floor(Math.max(0, offset - run.baseOffset) / run.messagesPerEntry);
+    const skipped = Math.floor(Math.max(0, offset - run.baseOffset) / run.messagesPerEntry);
     return {
-      index: run.firstIndex + passed,
-      baseOffset: run.baseOffset + passed * run.messagesPerEntry,
+      index: run.firstIndex + skipped,
+      baseOffset: run.baseOffset + skipped * run.messagesPerEntry,
       count: run.messagesPerEntry,
     };
   }
@@ -185,67 +217,77 @@ export class OffsetIndex {
     return Math.max(0, this.endOffset - start - missing);
   }
 
-  /** A checksum of the offsets that are kept, and of the entries with the last of them. */
+  /** Returns a checksum of the retained offset range and of the last runs. */
   checksum(): number {
-    const { endOffset, startOffset, open, blocks, places } = this;
+    const { endOffset, startOffset, openRun, blocks, compactedBatches } = this;
     const sealed = blocks.at(-1)?.checksum() ?? 0;
-    const sum = mixOf(endOffset, startOffset, open?.firstIndex ?? 0, open?.entries ?? 0, sealed);
-    return places.isBlank ? sum : mixOf(sum, places.checksum());
+    const sum = mixOf(
+      endOffset,
+      startOffset,
+      openRun?.firstIndex ?? 0,
+      openRun?.entries ?? 0,
+      sealed,
+    );
+    return compactedBatches.isUnused ? sum : mixOf(sum, compactedBatches.checksum());
   }
 
   store(): Packable {
     return storedIndex.encode({
       next: this.endOffset,
       blocks: this.blocks.map((block) => block.store()),
-      open: this.open,
+      openRun: this.openRun,
       gaps: this.gaps,
-      least: this.least,
-      places: this.places.isBlank ? null : this.places.store(),
+      deletedBefore: this.deletedBefore,
+      compactedBatches: this.compactedBatches.isUnused ? null : this.compactedBatches.store(),
     });
   }
 
-  /** The index that `store` described; throws `malformed`. */
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): OffsetIndex {
     const stored = storedIndex.decode(packed, "offset index");
     const index = new OffsetIndex();
     index.endOffset = stored.next;
     index.blocks = stored.blocks.map((block) => RunBlock.restore(block));
-    index.open = stored.open;
+    index.openRun = stored.openRun;
     index.gaps = [...stored.gaps];
-    index.least = stored.least;
-    if (stored.places !== null) index.places = Places.restore(stored.places);
+    index.deletedBefore = stored.deletedBefore;
+    if (stored.compactedBatches !== null) {
+      index.compactedBatches = CompactedBatches.restore(stored.compactedBatches);
+    }
     return index;
   }
 
-  /** Moves the open run, if any, into the blocks. */
+  /** Moves the open run, if there is one, into the blocks. */
   private seal(): void {
-    if (this.open === null) return;
-    if (this.blocks.at(-1)?.add(this.open) !== true) this.blocks.push(RunBlock.of([this.open]));
-    this.open = null;
+    if (this.openRun === null) return;
+    if (this.blocks.at(-1)?.add(this.openRun) !== true) {
+      this.blocks.push(RunBlock.of([this.openRun]));
+    }
+    this.openRun = null;
   }
 
-  /** The first run that ends beyond `offset`. */
+  /** Returns the first run that ends after `offset`. */
   private runAtOffset(offset: number): Run | null {
     const block = firstWhere(this.blocks, (one) => one.endOffset > offset);
     if (block === undefined) {
-      return this.open !== null && endOffsetOf(this.open) > offset ? this.open : null;
+      return this.openRun !== null && endOffsetOf(this.openRun) > offset ? this.openRun : null;
     }
     return firstWhere(this.runsOf(block), (run) => endOffsetOf(run) > offset) ?? null;
   }
 
-  /** The first run that ends beyond entry `index`. */
+  /** Returns the first run that ends after entry `index`. */
   private runAtIndex(index: number): Run | null {
     const block = firstWhere(this.blocks, (one) => one.endIndex > index);
     if (block === undefined) {
-      return this.open !== null && endIndexOf(this.open) > index ? this.open : null;
+      return this.openRun !== null && endIndexOf(this.openRun) > index ? this.openRun : null;
     }
     return firstWhere(this.runsOf(block), (run) => endIndexOf(run) > index) ?? null;
   }
 
   private runsOf(block: RunBlock): readonly Run[] {
-    if (this.warm !== block) {
-      this.warm?.forgetDecoded();
-      this.warm = block;
+    if (this.decodedBlock !== block) {
+      this.decodedBlock?.forgetDecoded();
+      this.decodedBlock = block;
     }
     return block.list();
   }
@@ -253,17 +295,17 @@ export class OffsetIndex {
 
 const offsetGap = t.record({
   from: t.whole,
-  /** Offset after the last one missing. */
+  /** The offset after the last missing one. */
   to: t.whole,
 });
-/** Offsets that no message has: what a recovery with loss passed over. */
+/** A range of offsets without messages, such as those that an unclean recovery has skipped. */
 type OffsetGap = t.Decoded<typeof offsetGap>;
 
 const storedIndex = t.record({
   next: t.whole,
   blocks: t.list(storedBlock),
-  open: t.nullable(storedRun),
+  openRun: t.nullable(storedRun),
   gaps: t.list(offsetGap),
-  least: t.since(2, t.whole, 0),
-  places: t.since(2, t.packed, null),
+  deletedBefore: t.since(2, t.whole, 0),
+  compactedBatches: t.since(2, t.packed, null),
 });

@@ -1,21 +1,23 @@
 /**
- * Recognises the retries of producers. Each batch carries (producer id, epoch, base sequence); the
- * sequences of a producer's batches follow each other without gaps, modulo 2^31. The last few
- * batches of each producer are remembered: sent again, they get their first answer.
+ * This module detects duplicate batches from idempotent producers. Each batch carries a producer
+ * id, an epoch and a base sequence number. The sequence numbers of a producer's batches are
+ * consecutive, modulo 2^31. The partition remembers the last few batches of each producer, and a
+ * retry of one of them gets the original response.
  *
- * A producer that is not remembered begins with sequence 0, unless it is a Kafka client's.
- * Producers are forgotten by age, by the stamps of the log, and earlier where they need too many
- * bytes: first those that have sent a single batch, then the others, each time the one that is
- * silent for longest. A producer younger than `producerLeastMemoryMs` is never forgotten, because a
- * retry of its first batch would then be stored twice; where only such producers are left, a new
- * producer is refused until one is old enough. One with an open transaction is not forgotten either.
+ * An unknown producer must start with sequence number 0, unless it is a Kafka client. Producers
+ * expire by age, measured in log append time. If the table reaches its size limit, producers are
+ * evicted earlier: first those that have sent only one batch, then the others, and in each class
+ * the one that has been inactive longest. A producer that was active within `minProducerMemoryMs`
+ * is never evicted, because a retry of its first batch would then be stored twice. If only such
+ * producers remain, a new producer is refused until one of them is old enough. A producer with an
+ * open transaction is never evicted.
  */
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { type BatchHeader, KAFKA_PRODUCERS_FROM } from "../batch/batch_header.ts";
+import { type BatchHeader, FIRST_KAFKA_PRODUCER_ID } from "../batch/batch_header.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,
@@ -23,53 +25,55 @@ const rememberedBatch = t.record({
   baseOffset: t.whole,
   timeMs: t.whole,
 });
-/** A batch that took offsets. */
+/** A batch that has received offsets. */
 export type RememberedBatch = t.Decoded<typeof rememberedBatch>;
 
 const storedProducer = t.record({
   id: t.whole,
   epoch: t.whole,
-  /** Ascending by sequence (modulo 2^31), never empty, at most `limits.producerInflight`. */
+  /**
+   * The last batches in ascending order of sequence number (modulo 2^31). The list is never empty,
+   * and has at most `limits.producerInflight` elements.
+   */
   batches: t.list(rememberedBatch),
 });
 
 export const storedProducers = t.list(storedProducer);
 const storedTables = t.list(storedProducers);
-type Producer = Omit<t.Decoded<typeof storedProducer>, "id">;
+export type Producer = Omit<t.Decoded<typeof storedProducer>, "id">;
 
-/** What is remembered of a producer, for people. */
+/** The state of a producer, for display. */
 export interface ActiveProducer {
   readonly id: number;
   readonly epoch: number;
   readonly lastSequence: number;
-  /** Stamp of its last batch. */
+  /** The log append time of its last batch. */
   readonly timeMs: number;
 }
 
-const SEQUENCES = 2 ** 31;
+const SEQUENCE_MODULUS = 2 ** 31;
 
-/** Upper bounds of what is stored for one batch and for one producer with all its batches. */
+/** Upper bounds on the stored size of one batch, and of one producer with all its batches. */
 const BATCH_BYTES = 40;
 const PRODUCER_BYTES = 24 + limits.producerInflight * BATCH_BYTES;
-/** What the first release remembered. */
-const MOST_FIRST_PRODUCERS = 4_096;
-export const MOST_PRODUCERS = Math.floor(limits.partitionProducersBytes / PRODUCER_BYTES);
+export const MAX_PRODUCERS = Math.floor(limits.partitionProducersBytes / PRODUCER_BYTES);
 
 export class ProducerTable {
-  /** Both in the order of the last accepted batch, or of the end of a transaction. */
-  private single = new Map<number, Producer>();
-  private continuing = new Map<number, Producer>();
-  /** Those with an open transaction. */
-  private held = new Map<number, Producer>();
+  /** The producers that have an open transaction. */
+  private transactional = new Map<number, Producer>();
 
   /**
-   * `isOfFirstRelease`: decides as that did. It forgot producers by their number alone, in the order
-   * of their last batches, and knew no Kafka clients; all are in `single`.
+   * `single` holds the producers that have sent one batch, and `continuing` holds those that have
+   * sent more. Both maps are ordered by the time of the last accepted batch or the end of the last
+   * transaction.
    */
-  constructor(private readonly isOfFirstRelease: boolean = false) {}
+  constructor(
+    protected readonly single = new Map<number, Producer>(),
+    private readonly continuing = new Map<number, Producer>(),
+  ) {}
 
   get size(): number {
-    return this.single.size + this.continuing.size + this.held.size;
+    return this.single.size + this.continuing.size + this.transactional.size;
   }
 
   has(producerId: number): boolean {
@@ -77,9 +81,10 @@ export class ProducerTable {
   }
 
   /**
-   * Judges a batch, stamped `timeMs`, that names a producer: null to accept it, or the batch
-   * remembered of which it is a repeat. Throws `producer_fenced`, `out_of_order_sequence`, or
-   * `overloaded` for a new producer without room. Changes nothing.
+   * Checks a batch that has a producer id and the log append time `timeMs`, without changing the
+   * table. Returns null if the batch is new, or the original batch if it is a duplicate. Throws
+   * `producer_fenced`, `out_of_order_sequence`, or `overloaded` if there is no capacity for a new
+   * producer.
    */
   check(header: BatchHeader, timeMs: number): RememberedBatch | null {
     const { producerId, producerEpoch, baseSequence, count } = header;
@@ -92,14 +97,13 @@ export class ProducerTable {
       );
     }
     if (producer === undefined || producerEpoch > producer.epoch) {
-      const mayGoOn = producer === undefined && producerId >= KAFKA_PRODUCERS_FROM &&
-        !this.isOfFirstRelease;
-      if (baseSequence !== 0 && !mayGoOn) throw outOfOrder(producerId, baseSequence, 0);
-      this.requireRoom(header, timeMs);
+      const mayResume = producer === undefined && this.mayStartAtAnySequence(producerId);
+      if (baseSequence !== 0 && !mayResume) throw outOfOrder(producerId, baseSequence, 0);
+      this.requireCapacity(header, timeMs);
       return null;
     }
-    const last = lastOf(producer);
-    const expected = (last.baseSequence + last.count) % SEQUENCES;
+    const last = lastBatchOf(producer);
+    const expected = (last.baseSequence + last.count) % SEQUENCE_MODULUS;
     if (baseSequence === expected) return null;
     for (const batch of producer.batches) {
       if (batch.baseSequence === baseSequence && batch.count === count) return batch;
@@ -107,7 +111,10 @@ export class ProducerTable {
     throw outOfOrder(producerId, baseSequence, expected);
   }
 
-  /** Whether a remembered batch of the same epoch starts at the sequence number of this one. */
+  /**
+   * Returns whether a remembered batch of the same epoch has the same base sequence number as this
+   * batch.
+   */
   remembersSequence({ producerId, producerEpoch, baseSequence }: BatchHeader): boolean {
     const producer = this.producerOf(producerId);
     return producer?.epoch === producerEpoch &&
@@ -115,133 +122,126 @@ export class ProducerTable {
   }
 
   forgetProducer(producerId: number): void {
-    for (const table of [this.single, this.continuing, this.held]) table.delete(producerId);
+    for (const table of [this.single, this.continuing, this.transactional]) {
+      table.delete(producerId);
+    }
   }
 
-  /** Remembers a batch that `check` accepted, and forgets the producers whose time is over. */
+  /** Records a batch that `check` has accepted, and removes expired producers. */
   accept(header: BatchHeader, baseOffset: number, timeMs: number): void {
     const { producerId, producerEpoch: epoch, baseSequence, count, isTransactional } = header;
     const batch: RememberedBatch = { baseSequence, count, baseOffset, timeMs };
-    const known = this.producerOf(producerId);
-    const isHeld = isTransactional || this.held.has(producerId);
+    const existing = this.producerOf(producerId);
+    const inTransaction = isTransactional || this.transactional.has(producerId);
     this.forgetProducer(producerId);
-    const earlier = known?.epoch === epoch ? known.batches : [];
+    const earlier = existing?.epoch === epoch ? existing.batches : [];
     const batches = [...earlier, batch].slice(-limits.producerInflight);
-    const isSingle = known === undefined || this.isOfFirstRelease;
-    const table = isHeld ? this.held : isSingle ? this.single : this.continuing;
+    const table = inTransaction ? this.transactional : this.tableFor(existing === undefined);
     table.set(producerId, { epoch, batches });
-    if (this.isOfFirstRelease) {
-      this.forget(this.single, () => this.size > MOST_FIRST_PRODUCERS, timeMs);
-      return;
-    }
-    this.forget(this.single, (age) => age > limits.producerMemoryMs, timeMs);
-    this.forget(this.continuing, (age) => age > limits.producerMemoryMs, timeMs);
-    const mustGo = (age: number) => this.size > MOST_PRODUCERS && isOldEnough(age);
-    this.forget(this.single, mustGo, timeMs);
-    this.forget(this.continuing, mustGo, timeMs);
+    this.removeExpired(timeMs);
   }
 
-  /** Its transaction has ended. */
-  release(id: number): void {
-    const producer = this.held.get(id);
+  /** Returns whether an unknown producer may start with a sequence number other than 0. */
+  protected mayStartAtAnySequence(producerId: number): boolean {
+    return producerId >= FIRST_KAFKA_PRODUCER_ID;
+  }
+
+  /** Returns the map for a producer that has no open transaction. */
+  protected tableFor(isNew: boolean): Map<number, Producer> {
+    return isNew ? this.single : this.continuing;
+  }
+
+  protected removeExpired(timeMs: number): void {
+    this.evict(this.single, (age) => age > limits.producerMemoryMs, timeMs);
+    this.evict(this.continuing, (age) => age > limits.producerMemoryMs, timeMs);
+    const shouldEvict = (age: number) => this.size > MAX_PRODUCERS && isOldEnough(age);
+    this.evict(this.single, shouldEvict, timeMs);
+    this.evict(this.continuing, shouldEvict, timeMs);
+  }
+
+  /** Records that a producer's transaction has ended, so that the producer can expire again. */
+  endTransaction(id: number): void {
+    const producer = this.transactional.get(id);
     if (producer === undefined) return;
-    this.held.delete(id);
+    this.transactional.delete(id);
     this.continuing.set(id, producer);
   }
 
   store(): Packable {
-    if (this.isOfFirstRelease) return stored(this.single);
-    const held = this.held.size === 0 ? [] : [this.held];
-    return [this.single, this.continuing, ...held].map((table) => stored(table));
+    const transactional = this.transactional.size === 0 ? [] : [this.transactional];
+    return [this.single, this.continuing, ...transactional].map((table) => encodeTable(table));
   }
 
-  /** Each with its last batch. */
+  /** Yields each producer with the sequence number and time of its last batch. */
   *list(): Iterable<ActiveProducer> {
-    for (const table of [this.single, this.continuing, this.held]) {
+    for (const table of [this.single, this.continuing, this.transactional]) {
       for (const [id, producer] of table) {
-        const { baseSequence, count, timeMs } = lastOf(producer);
-        const lastSequence = (baseSequence + count - 1) % SEQUENCES;
+        const { baseSequence, count, timeMs } = lastBatchOf(producer);
+        const lastSequence = (baseSequence + count - 1) % SEQUENCE_MODULUS;
         yield { id, epoch: producer.epoch, lastSequence, timeMs };
       }
     }
   }
 
-  /** The table that `store` described; throws `malformed`. */
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): ProducerTable {
     const table = new ProducerTable();
-    const [single, continuing, held] = storedTables.decode(packed, "producers");
+    const [single, continuing, transactional] = storedTables.decode(packed, "producers");
     for (const { id, ...producer } of single ?? []) table.single.set(id, producer);
     for (const { id, ...producer } of continuing ?? []) table.continuing.set(id, producer);
-    for (const { id, ...producer } of held ?? []) table.held.set(id, producer);
-    return table;
-  }
-
-  /** The table of a snapshot of version 1: one list. */
-  static restoreFirstVersion(packed: Packable): ProducerTable {
-    const table = new ProducerTable(true);
-    for (const { id, ...producer } of storedProducers.decode(packed, "producers")) {
-      table.single.set(id, producer);
-    }
-    return table;
-  }
-
-  /** This table of the first release as one that decides as today. */
-  succeeded(): ProducerTable {
-    const table = new ProducerTable();
-    for (const [id, producer] of this.single) {
-      const isSingle = producer.batches.length === 1;
-      (isSingle ? table.single : table.continuing).set(id, producer);
-    }
+    for (const { id, ...producer } of transactional ?? []) table.transactional.set(id, producer);
     return table;
   }
 
   private producerOf(id: number): Producer | undefined {
-    return this.single.get(id) ?? this.continuing.get(id) ?? this.held.get(id);
+    return this.single.get(id) ?? this.continuing.get(id) ?? this.transactional.get(id);
   }
 
-  /** Throws `overloaded` where the producer is new and has no room. */
-  requireRoom({ producerId }: BatchHeader, timeMs: number): void {
-    if (this.isOfFirstRelease) return;
-    if (this.producerOf(producerId) === undefined && !this.hasRoom(timeMs)) throw full(producerId);
+  /** Throws `overloaded` if the producer is new and the table has no capacity for it. */
+  requireCapacity({ producerId }: BatchHeader, timeMs: number): void {
+    if (this.producerOf(producerId) === undefined && !this.hasCapacity(timeMs)) {
+      throw tableFullError(producerId);
+    }
   }
 
-  private hasRoom(timeMs: number): boolean {
-    return this.size < MOST_PRODUCERS || [this.single, this.continuing].some((table) => {
+  private hasCapacity(timeMs: number): boolean {
+    return this.size < MAX_PRODUCERS || [this.single, this.continuing].some((table) => {
       const oldest = table.values().next().value;
-      return oldest !== undefined && isOldEnough(timeMs - lastOf(oldest).timeMs);
+      return oldest !== undefined && isOldEnough(timeMs - lastBatchOf(oldest).timeMs);
     });
   }
 
-  /** Forgets from the oldest on while `mustGo` of its age holds. */
-  private forget(
+  /** Removes producers, oldest first, for as long as `shouldEvict` returns true for their age. */
+  protected evict(
     table: Map<number, Producer>,
-    mustGo: (ageMs: number) => boolean,
+    shouldEvict: (ageMs: number) => boolean,
     timeMs: number,
   ): void {
     for (const [id, producer] of table) {
-      if (!mustGo(timeMs - lastOf(producer).timeMs)) return;
+      if (!shouldEvict(timeMs - lastBatchOf(producer).timeMs)) return;
       table.delete(id);
     }
   }
 }
 
-function stored(table: ReadonlyMap<number, Producer>): Packable {
+export function encodeTable(table: ReadonlyMap<number, Producer>): Packable {
   return storedProducers.encode([...table].map(([id, producer]) => ({ id, ...producer })));
 }
 
-function lastOf({ batches }: Producer): RememberedBatch {
+function lastBatchOf({ batches }: Producer): RememberedBatch {
   return batches[batches.length - 1];
 }
 
 function isOldEnough(ageMs: number): boolean {
-  return ageMs >= limits.producerLeastMemoryMs;
+  return ageMs >= limits.minProducerMemoryMs;
 }
 
-function full(producerId: number): TrilogError {
+function tableFullError(producerId: number): TrilogError {
+  // The table is full, and none of its producers has been inactive long enough to be evicted.
   return new TrilogError(
     "overloaded",
-    `Cannot append batch of producer ${producerId}: the partition remembers ${MOST_PRODUCERS} ` +
-      `producers that sent something within ${limits.producerLeastMemoryMs / 60_000} minutes`,
+    `Cannot append batch of producer ${producerId}: the partition remembers ${MAX_PRODUCERS} ` +
+      `producers that sent something within ${limits.minProducerMemoryMs / 60_000} minutes`,
   );
 }
 

@@ -1,7 +1,7 @@
 /**
- * Recognises the repeats of requests with a single batch, such as those of the HTTP API: each has a
- * producer id of its own, made from its request id (`ONE_BATCH_PRODUCERS_FROM`). A repeat gets the
- * first request's answer.
+ * This module detects retries of requests that consist of a single batch, such as those of the HTTP
+ * API. Each request has its own producer id, which is derived from its request id (see
+ * `FIRST_SINGLE_BATCH_PRODUCER_ID`). A retry gets the response of the original request.
  */
 
 import * as t from "../../base/codec.ts";
@@ -9,75 +9,84 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { RecentRequests } from "../../base/recent_requests.ts";
-import { type BatchHeader, ONE_BATCH_PRODUCERS_FROM } from "../batch/batch_header.ts";
+import { type BatchHeader, FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
-import { outOfOrder, storedProducers } from "./producers.ts";
+import { outOfOrder } from "./producers.ts";
 
-/** Where a request's batch went. */
+/** The offset and the log append time that a request's batch received. */
 export interface RememberedRequest {
   readonly baseOffset: number;
   readonly timeMs: number;
 }
 
-/** What one request takes at most as it is stored: three varlongs. */
+/** The maximum stored size of one request, which consists of three varlongs. */
 const REQUEST_BYTES = 30;
-export const MOST_REQUESTS = Math.floor(limits.partitionRequestsBytes / REQUEST_BYTES);
+export const MAX_REQUESTS = Math.floor(limits.partitionRequestsBytes / REQUEST_BYTES);
 
 export class RequestTable {
-  /** By producer id without its base. */
-  private readonly requests = new RecentRequests<number, RememberedRequest>(MOST_REQUESTS);
+  /** The requests, keyed by producer id minus `FIRST_SINGLE_BATCH_PRODUCER_ID`. */
+  private readonly requests = new RecentRequests<number, RememberedRequest>(MAX_REQUESTS);
 
   get size(): number {
     return this.requests.size;
   }
 
   /**
-   * Judges a batch that is stamped `timeMs`: null to accept it, or the answer of the request that
-   * it repeats. Throws `out_of_order_sequence` for one that is not its producer's first, and
-   * `overloaded` where there is no room. Changes nothing.
+   * Checks a batch with the log append time `timeMs`, without changing the table. Returns null if
+   * the batch is new, or the original result if it is a retry. Throws `out_of_order_sequence` if it
+   * is not the first batch of its producer, and `overloaded` if the table is full.
    */
   check(header: BatchHeader, timeMs: number): RememberedRequest | null {
     const { producerId, producerEpoch, baseSequence } = header;
     if (producerEpoch !== 0 || baseSequence !== 0) throw outOfOrder(producerId, baseSequence, 0);
-    const known = this.requests.get(producerId - ONE_BATCH_PRODUCERS_FROM);
-    if (known !== undefined) return known;
-    this.requireRoom(header, timeMs);
+    const original = this.requests.get(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID);
+    if (original !== undefined) return original;
+    this.requireCapacity(header, timeMs);
     return null;
   }
 
-  /** Throws `overloaded` where the request is new and has no room. */
-  requireRoom({ producerId }: BatchHeader, timeMs: number): void {
-    if (this.requests.hasRoom(timeMs)) return;
-    if (this.requests.has(producerId - ONE_BATCH_PRODUCERS_FROM)) return;
+  /** Throws `overloaded` if the request is new and the table has no capacity for it. */
+  requireCapacity({ producerId }: BatchHeader, timeMs: number): void {
+    if (this.requests.hasCapacity(timeMs)) return;
+    if (this.requests.has(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID)) return;
+    // The table is full, and none of its requests is old enough to be evicted.
     throw new TrilogError(
       "overloaded",
-      `Cannot append message: the partition took ${MOST_REQUESTS} requests within ` +
-        `${limits.requestLeastMemoryMs / 1_000} seconds and must remember them`,
+      `Cannot append message: the partition took ${MAX_REQUESTS} requests within ` +
+        `${limits.minRequestMemoryMs / 1_000} seconds and must remember them`,
     );
   }
 
-  /** Remembers a batch that `check` accepted. */
+  /** Records a batch that `check` has accepted. */
   accept({ producerId }: BatchHeader, baseOffset: number, timeMs: number): void {
-    this.requests.remember(producerId - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
+    this.requests.remember(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID, { baseOffset, timeMs });
   }
 
-  /** Packed without objects: there may be hundreds of thousands. */
+  /**
+   * Encodes the table as a byte array of varlongs, because it may contain hundreds of thousands of
+   * requests.
+   */
   store(): Packable {
     const bytes = new Uint8Array(this.requests.size * REQUEST_BYTES);
     let at = 0;
     let offset = 0;
-    let stampMs = 0;
+    let timestampMs = 0;
     for (const [id, { baseOffset, timeMs }] of this.requests.entries()) {
       at = writeVarlong(bytes, at, id);
       at = writeVarlong(bytes, at, baseOffset - offset);
-      at = writeVarlong(bytes, at, timeMs - stampMs);
+      at = writeVarlong(bytes, at, timeMs - timestampMs);
       offset = baseOffset;
-      stampMs = timeMs;
+      timestampMs = timeMs;
     }
     return t.binary.encode(bytes.subarray(0, at));
   }
 
-  /** The table that `store` described; throws `malformed`. */
+  /** Adds a request from a snapshot, without removing expired ones. */
+  restoreRequest(producerId: number, request: RememberedRequest): void {
+    this.requests.restore(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID, request);
+  }
+
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): RequestTable {
     const table = new RequestTable();
     const bytes = t.binary.decode(packed, "requests");
@@ -89,16 +98,6 @@ export class RequestTable {
       baseOffset += reader.varlong();
       timeMs += reader.varlong();
       table.requests.restore(id, { baseOffset, timeMs });
-    }
-    return table;
-  }
-
-  /** The table of a snapshot of version 1, which held requests as producers with one batch. */
-  static restoreFirstVersion(packed: Packable): RequestTable {
-    const table = new RequestTable();
-    for (const { id, batches } of storedProducers.decode(packed, "requests")) {
-      const [{ baseOffset, timeMs }] = batches;
-      table.requests.restore(id - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
     }
     return table;
   }

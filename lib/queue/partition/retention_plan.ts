@@ -1,48 +1,56 @@
 /**
- * What of a partition's log may go: whole segments from the front, by size and by age. Pure
- * functions that return a plan; the leader proposes the `trim` that follows from it.
+ * This module computes which segments retention may delete from the start of a partition's log, by
+ * size and by age. Its functions are pure and return a plan, from which the leader proposes a
+ * `trim` command.
  *
- * A segment is as old as its last entry, by the stamp of the leader that appended it; producers'
- * timestamps play no part. Segments end by age as well as by size (`rollAfterMs`). The segment that
- * is being written is never dropped: when all its messages are too old, the leader appends an entry
- * (`isStampDue`), which begins the next segment. Since a wrong clock here would delete everything
- * at once, a clock that jumps forward stops retention by age for a while. Where the clock of an earlier
- * leader was ahead, the log's stamps stay ahead: what was written before that is as old as the present
- * leader's own clock says.
+ * The age of a segment is determined by the log append time of its last entry. Producer timestamps
+ * are ignored. Segments roll by age as well as by size (`rollAfterMs`). The active segment is never
+ * deleted. When all its messages have expired, the leader appends an empty entry
+ * (`isRollEntryDue`), which starts the next segment.
+ *
+ * A wrong clock could delete all messages at once, so retention by age is suspended for a while
+ * after the clock jumps forward. Log append times never decrease, so they stay ahead if the clock
+ * of an earlier leader was ahead. Entries that were written before that jump would then expire too
+ * early, so their age is measured with the current leader's wall clock.
  */
 
-import type { Place } from "./places.ts";
+import type { CompactedBatch } from "./compacted_batches.ts";
 
-/** How much of a partition is kept; 0 means no limit. A topic's settings have this form. */
+/**
+ * The retention limits of a partition, in which 0 means no limit. A topic's settings have these
+ * fields.
+ */
 export interface RetentionSettings {
   readonly retentionBytes: number;
   readonly retentionMs: number;
 }
 
-/** A segment of the log, oldest first; the last one is being written. */
+/**
+ * A segment of the log. Lists of segments start with the oldest and end with the active segment.
+ */
 export interface RetainedSegment {
-  /** Index of its first entry. */
+  /** The index of its first entry. */
   readonly first: number;
   readonly bytes: number;
   /**
-   * Stamp of the entry before `first`, from the checkpoint of the state as of there; null where no
-   * such checkpoint is stored, so that the log cannot begin at this segment.
+   * The log append time of the entry before `first`, taken from the checkpoint at that entry. It is
+   * null if there is no such checkpoint, in which case the log cannot start at this segment.
    */
-  readonly stampBeforeMs: number | null;
+  readonly previousAppendMs: number | null;
 }
 
-/** Segments to drop, or why nothing is dropped. */
+/** The segments to delete, and the limit that requires it. */
 export interface RetentionPlan {
-  /** Entry that the log shall begin at; null: nothing goes. */
+  /** The entry at which the log should start, or null if nothing is to be deleted. */
   readonly trimTo: number | null;
   readonly reason: "size" | "age" | null;
 }
 
 /**
- * The furthest segment start that size or age allows as the new beginning of the log. By size, at
- * least `retentionBytes` stay; by age, everything younger than `retentionMs` stays. 0 is no limit.
- * `nowMs` is the stamp that an entry would get now, or null while it is not trusted; `wallMs` is the
- * leader's own clock.
+ * Returns the latest segment boundary at which the limits allow the log to start. The size limit
+ * keeps at least `retentionBytes`, and the age limit keeps everything newer than `retentionMs`. A
+ * limit of 0 is ignored. `nowMs` is the log append time that a new entry would get, or null while
+ * the clock is not trusted. `wallMs` is the leader's own clock.
  */
 export function retentionPlan(
   segments: readonly RetainedSegment[],
@@ -54,10 +62,10 @@ export function retentionPlan(
   let bytesLeft = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   for (let at = 0; at + 1 < segments.length; at += 1) {
     bytesLeft -= segments[at].bytes;
-    const { first, stampBeforeMs } = segments[at + 1];
-    // The log cannot begin here, but a later segment may serve.
-    if (stampBeforeMs === null) continue;
-    const reason = reasonToDrop(bytesLeft, stampBeforeMs, settings, nowMs, wallMs);
+    const { first, previousAppendMs } = segments[at + 1];
+    // The log cannot start at this segment, but it may be able to start at a later one.
+    if (previousAppendMs === null) continue;
+    const reason = reasonToDrop(bytesLeft, previousAppendMs, settings, nowMs, wallMs);
     if (reason === null) break;
     plan = { trimTo: first, reason };
   }
@@ -65,17 +73,18 @@ export function retentionPlan(
 }
 
 /**
- * The same for batches that a compaction has appended again, `laterBytes` before the others: the offset
- * that the partition may begin at, or 0. A batch is as old as its newest message.
+ * Does the same as {@link retentionPlan} for compacted batches. `laterBytes` is the size of the
+ * uncompacted batches that follow them. Returns the offset at which the partition may start, or 0.
+ * The age of a batch is that of its newest message.
  */
-export function placesPlan(
-  places: Iterable<Pick<Place, "to" | "sizeBytes" | "newestMs">>,
+export function compactedRetentionOffset(
+  compactedBatches: Iterable<Pick<CompactedBatch, "to" | "sizeBytes" | "newestMs">>,
   laterBytes: number,
   settings: RetentionSettings,
   nowMs: number | null,
   wallMs: number = nowMs ?? 0,
 ): number {
-  const all = [...places];
+  const all = [...compactedBatches];
   let bytesLeft = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, laterBytes);
   let offset = 0;
   for (const { to, sizeBytes, newestMs } of all) {
@@ -86,10 +95,14 @@ export function placesPlan(
   return offset;
 }
 
-/** Why messages go that are as old as `stampMs`, with `bytesLeft` behind them; null: they stay. */
+/**
+ * Returns the limit that requires some messages to be deleted, or null if they are kept.
+ * `timestampMs` is the timestamp of those messages, and `bytesLeft` is the size of the log after
+ * them.
+ */
 function reasonToDrop(
   bytesLeft: number,
-  stampMs: number,
+  timestampMs: number,
   { retentionBytes, retentionMs }: RetentionSettings,
   nowMs: number | null,
   wallMs: number,
@@ -97,82 +110,92 @@ function reasonToDrop(
   const bySize = retentionBytes > 0 && bytesLeft >= retentionBytes;
   if (bySize) return "size";
   if (retentionMs === 0 || nowMs === null) return null;
-  const presentMs = stampMs > wallMs ? nowMs : Math.min(nowMs, wallMs);
-  const byAge = stampMs < presentMs - retentionMs;
+  const currentMs = timestampMs > wallMs ? nowMs : Math.min(nowMs, wallMs);
+  const byAge = timestampMs < currentMs - retentionMs;
   return byAge ? "age" : null;
 }
 
-/** Segments without a message are dropped by age from this many bytes on. */
-const SMALLEST_DROP_BYTES = 64 * 1024;
+/** The minimum total size at which segments without any message are deleted. */
+const MIN_TRIM_BYTES = 64 * 1024;
 
 /**
- * Whether it is worth a `trim` to drop segments. The trim is an entry itself and may begin a
- * segment; without this rule, an idle partition would trim its last trim again and again.
+ * Returns whether the segments to delete justify a `trim` command. The command is itself a log
+ * entry and may start a new segment. Without this rule, an idle partition would endlessly append
+ * `trim` commands that delete only the previous one.
  */
 export function isWorthATrim(messages: number, bytes: number): boolean {
-  return messages > 0 || bytes >= SMALLEST_DROP_BYTES;
+  return messages > 0 || bytes >= MIN_TRIM_BYTES;
 }
 
-/** Segments of a partition in a retention time: messages stay at most one of these longer. */
+/**
+ * The number of segments per retention period. Messages outlive the period by at most the time span
+ * of one segment.
+ */
 const SEGMENTS_IN_RETENTION = 8;
-/** Segments end no sooner than this because of their age. */
-export const SHORTEST_ROLL_MS = 1_000;
+/** The minimum age at which a segment is rolled. */
+export const MIN_ROLL_MS = 1_000;
 
 /**
- * Milliseconds of stamps after which a segment ends, so that it can be dropped; 0: by size only.
+ * Returns the span of log append time after which a segment is rolled, so that it can be deleted.
+ * Returns 0 if segments roll only by size.
  */
 export function rollAfterMs({ retentionMs }: RetentionSettings): number {
   if (retentionMs === 0) return 0;
-  return Math.max(SHORTEST_ROLL_MS, Math.floor(retentionMs / SEGMENTS_IN_RETENTION));
+  return Math.max(MIN_ROLL_MS, Math.floor(retentionMs / SEGMENTS_IN_RETENTION));
 }
 
 /**
- * Whether an entry is to be appended only because of its stamp: the segment being written holds
- * messages, and its last entry, stamped `lastStampMs`, is too old to be kept.
+ * Returns whether the leader should append an empty entry to roll the active segment. That is the
+ * case if the segment contains messages and its last entry, appended at `lastAppendMs`, has expired.
  */
-export function isStampDue(
+export function isRollEntryDue(
   holdsMessages: boolean,
-  lastStampMs: number,
+  lastAppendMs: number,
   { retentionMs }: RetentionSettings,
   nowMs: number | null,
 ): boolean {
-  return retentionMs > 0 && holdsMessages && nowMs !== null && lastStampMs < nowMs - retentionMs;
+  return retentionMs > 0 && holdsMessages && nowMs !== null && lastAppendMs < nowMs - retentionMs;
 }
 
-/** What is remembered between two looks at the clock; kept in the leader's memory. */
-export interface ClockWatch {
+/** The state that the leader keeps in memory between two checks of its clock. */
+export interface ClockCheck {
   readonly wallMs: number;
   readonly monotonicMs: number;
-  /** Retention by age rests until this monotonic time; null: it does not rest. */
+  /**
+   * The monotonic time until which retention by age is suspended, or null if it is not suspended.
+   */
   readonly distrustUntilMs: number | null;
 }
 
-export interface ClockWatchSettings {
-  /** A jump of the wall clock beyond this many milliseconds is distrusted. */
+export interface ClockCheckSettings {
+  /** The largest forward jump of the wall clock that is still trusted, in milliseconds. */
   readonly largestJumpMs: number;
-  /** How long it is distrusted: time for an operator to set it right. */
+  /**
+   * The time for which the clock is distrusted after a jump, so that an operator can correct it.
+   */
   readonly distrustMs: number;
 }
 
-const clockWatchDefaults: ClockWatchSettings = {
+const clockCheckDefaults: ClockCheckSettings = {
   largestJumpMs: 3_600_000,
   distrustMs: 3_600_000,
 };
 
 /**
- * Takes a look at both clocks. The wall clock should have gone as far as the monotonic one since
- * the last look; at the first look (`previous` null: a new leader) it is held against the stamp
- * of the log's last entry. A jump back ends the distrust, as the clock was then set right.
+ * Checks the wall clock against the monotonic clock. Both should have advanced equally since the
+ * previous check. In a new leader's first check `previous` is null, and the wall clock is compared
+ * with the log append time of the last entry instead. A backward jump ends the distrust, because it
+ * means that the clock has been corrected.
  */
-export function watchClock(
-  previous: ClockWatch | null,
+export function checkClock(
+  previous: ClockCheck | null,
   now: { readonly wallMs: number; readonly monotonicMs: number },
-  lastStampMs: number,
-  settings: ClockWatchSettings = clockWatchDefaults,
-): ClockWatch {
+  lastAppendMs: number,
+  settings: ClockCheckSettings = clockCheckDefaults,
+): ClockCheck {
   const { wallMs, monotonicMs } = now;
   const expectedMs = previous === null
-    ? lastStampMs
+    ? lastAppendMs
     : previous.wallMs + (monotonicMs - previous.monotonicMs);
   const jumpMs = wallMs - expectedMs;
   let distrustUntilMs = previous?.distrustUntilMs ?? null;
@@ -183,26 +206,31 @@ export function watchClock(
 }
 
 /**
- * The stamp before a jump from one leader to another that is less than `distrustMs` old; null where
- * there was none, or where the leader's own clock `wallMs` is not as far ahead. `marks`: stamps along
- * the log, the present one last.
+ * Looks for a forward jump of the log append time between two leaders within the last `distrustMs`,
+ * and returns the timestamp before the jump. Returns null if there was no such jump, or if the
+ * leader's own clock `wallMs` is far behind the latest timestamp. `timestamps` holds timestamps
+ * along the log, ending with the current one.
  */
-export function jumpedFrom(
-  marks: readonly { readonly term: number; readonly timeMs: number }[],
+export function timeBeforeJump(
+  timestamps: readonly { readonly term: number; readonly timeMs: number }[],
   wallMs: number,
-  { largestJumpMs, distrustMs }: ClockWatchSettings = clockWatchDefaults,
+  { largestJumpMs, distrustMs }: ClockCheckSettings = clockCheckDefaults,
 ): number | null {
-  const nowMs = marks[marks.length - 1].timeMs;
+  const nowMs = timestamps[timestamps.length - 1].timeMs;
   if (nowMs - wallMs > largestJumpMs) return null;
-  for (let at = marks.length - 1; at > 0 && nowMs - marks[at].timeMs < distrustMs; at -= 1) {
-    const [before, after] = [marks[at - 1], marks[at]];
+  for (
+    let at = timestamps.length - 1;
+    at > 0 && nowMs - timestamps[at].timeMs < distrustMs;
+    at -= 1
+  ) {
+    const [before, after] = [timestamps[at - 1], timestamps[at]];
     const isJump = after.timeMs - before.timeMs > largestJumpMs && after.term !== before.term;
     if (isJump) return before.timeMs;
   }
   return null;
 }
 
-/** The wall clock for `retentionPlan`: null while it is distrusted. */
-export function trustedNowMs(watch: ClockWatch): number | null {
-  return watch.distrustUntilMs === null ? watch.wallMs : null;
+/** Returns the wall clock time for `retentionPlan`, or null while the clock is distrusted. */
+export function trustedNowMs(clockCheck: ClockCheck): number | null {
+  return clockCheck.distrustUntilMs === null ? clockCheck.wallMs : null;
 }

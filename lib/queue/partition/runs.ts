@@ -1,14 +1,15 @@
 /**
- * A compact list of runs: consecutive log entries with the same number of messages each. Runs are
- * packed into blocks of a few bytes a run, since an entry of a partition that takes turns between
- * messages and commits is a run of its own, and there may be millions of them in memory.
+ * This module stores runs compactly. A run is a sequence of consecutive log entries that all
+ * contain the same number of messages. If a partition's log alternates between batches and commits,
+ * every batch is a separate run, and millions of runs may be in memory. They are therefore packed
+ * into blocks that need only a few bytes per run.
  *
- * A block begins with explicit numbers; a run in it is `[entries passed over since the last run,
- * entries, messages per entry]` as varlongs, and its offset follows from the run before. A gap in
- * the offsets begins a new block.
+ * A block stores its first index and offset explicitly. Each run in it is encoded as the varlongs
+ * `[entries skipped since the previous run, entries, messages per entry]`, and its offset follows
+ * from the previous run. A gap in the offsets starts a new block.
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
 import { mixOf } from "../../base/mix.ts";
@@ -17,23 +18,23 @@ import { VarintReader, writeVarlong } from "../batch/varint.ts";
 export const storedRun = t.record({
   firstIndex: t.whole,
   entries: t.whole,
-  /** Offset of the first entry's first message. */
+  /** The offset of the first message in the first entry. */
   baseOffset: t.whole,
   messagesPerEntry: t.whole,
 });
 export type Run = t.Decoded<typeof storedRun>;
 
-/** Index after the run's last entry. */
+/** Returns the index after the run's last entry. */
 export function endIndexOf(run: Run): number {
   return run.firstIndex + run.entries;
 }
 
-/** Offset after the run's last message. */
+/** Returns the offset after the run's last message. */
 export function endOffsetOf(run: Run): number {
   return run.baseOffset + run.entries * run.messagesPerEntry;
 }
 
-/** The part of a run from entry `index` on; null where nothing is left. */
+/** Returns the part of a run that starts at entry `index`, or null if the run ends before it. */
 export function runFrom(run: Run, index: number): Run | null {
   if (index <= run.firstIndex) return run;
   if (index >= endIndexOf(run)) return null;
@@ -54,18 +55,21 @@ export const storedBlock = t.record({
 });
 type StoredBlock = t.Decoded<typeof storedBlock>;
 
-/** Runs decoded at a look-up: enough to save memory, few enough to be quick. */
+/**
+ * The number of runs in a block. A lookup decodes a whole block, so this trades memory for lookup
+ * time.
+ */
 const RUNS_PER_BLOCK = 64;
-/** Three varlongs of a run at their largest. */
+/** The maximum size of the three varlongs of a run. */
 const RUN_BYTES = 30;
 
 export class RunBlock {
   private bytes: Uint8Array = new Uint8Array(RUN_BYTES);
-  private used = 0;
+  private usedBytes = 0;
   private runs = 0;
-  /** Index after the last entry. */
+  /** The index after the last entry. */
   endIndex: number;
-  /** Offset after the last message. */
+  /** The offset after the last message. */
   endOffset: number;
   private decoded: readonly Run[] | null = null;
 
@@ -76,17 +80,19 @@ export class RunBlock {
 
   static of(runs: readonly Run[]): RunBlock {
     const block = new RunBlock(runs[0].firstIndex, runs[0].baseOffset);
-    for (const run of runs) assert(block.add(run), "a part of a block fits in a block");
+    for (const run of runs) {
+      assert(block.add(run), "the runs of one block must fit into a new block");
+    }
     return block;
   }
 
   static restore({ firstIndex, firstOffset, runs, bytes }: StoredBlock): RunBlock {
     const block = new RunBlock(firstIndex, firstOffset);
     block.bytes = bytes.slice();
-    block.used = bytes.length;
+    block.usedBytes = bytes.length;
     block.runs = runs;
     const last = block.list().at(-1);
-    assert(last !== undefined, "a stored block holds runs");
+    assert(last !== undefined, "a stored block must contain at least one run");
     block.endIndex = endIndexOf(last);
     block.endOffset = endOffsetOf(last);
     return block;
@@ -94,20 +100,22 @@ export class RunBlock {
 
   store(): StoredBlock {
     const { firstIndex, firstOffset, runs } = this;
-    return { firstIndex, firstOffset, runs, bytes: this.bytes.subarray(0, this.used) };
+    return { firstIndex, firstOffset, runs, bytes: this.bytes.subarray(0, this.usedBytes) };
   }
 
   checksum(): number {
-    return mixOf(this.firstIndex, this.endIndex, this.runs, this.used);
+    return mixOf(this.firstIndex, this.endIndex, this.runs, this.usedBytes);
   }
 
-  /** Appends a run that follows; false where the block is full or the offsets have a gap. */
+  /**
+   * Appends the next run. Returns false if the block is full or if there is a gap in the offsets.
+   */
   add(run: Run): boolean {
     if (this.runs === RUNS_PER_BLOCK || run.baseOffset !== this.endOffset) return false;
-    if (this.used + RUN_BYTES > this.bytes.length) this.grow();
-    let at = writeVarlong(this.bytes, this.used, run.firstIndex - this.endIndex);
+    if (this.usedBytes + RUN_BYTES > this.bytes.length) this.grow();
+    let at = writeVarlong(this.bytes, this.usedBytes, run.firstIndex - this.endIndex);
     at = writeVarlong(this.bytes, at, run.entries);
-    this.used = writeVarlong(this.bytes, at, run.messagesPerEntry);
+    this.usedBytes = writeVarlong(this.bytes, at, run.messagesPerEntry);
     this.runs += 1;
     this.endIndex = endIndexOf(run);
     this.endOffset = endOffsetOf(run);
@@ -115,19 +123,19 @@ export class RunBlock {
     return true;
   }
 
-  /** All runs in order. */
+  /** Returns all runs in order. */
   list(): readonly Run[] {
     this.decoded ??= this.decode();
     return this.decoded;
   }
 
-  /** Gives back the memory of decoded runs, after another block is looked at. */
+  /** Frees the decoded runs. It is called when another block is accessed. */
   forgetDecoded(): void {
     this.decoded = null;
   }
 
   private decode(): readonly Run[] {
-    const reader = new VarintReader(this.bytes, 0, this.used);
+    const reader = new VarintReader(this.bytes, 0, this.usedBytes);
     const runs: Run[] = [];
     let index = this.firstIndex;
     let baseOffset = this.firstOffset;
@@ -144,12 +152,15 @@ export class RunBlock {
 
   private grow(): void {
     const grown = new Uint8Array(this.bytes.length * 2 + RUN_BYTES);
-    grown.set(this.bytes.subarray(0, this.used));
+    grown.set(this.bytes.subarray(0, this.usedBytes));
     this.bytes = grown;
   }
 }
 
-/** The first of `items` for which `test` holds, given that it then holds for all that follow. */
+/**
+ * Returns the first item that satisfies `test`, using binary search. All later items must satisfy
+ * `test` too.
+ */
 export function firstWhere<T>(items: readonly T[], test: (item: T) => boolean): T | undefined {
-  return items[firstPlace(0, items.length, (at) => test(items[at]))];
+  return items[binarySearch(0, items.length, (at) => test(items[at]))];
 }

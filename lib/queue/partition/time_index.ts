@@ -1,33 +1,36 @@
 /**
- * Sparse points along a partition's batches, one for each mebibyte: enough to begin a search by
- * time near its goal, and to say how large the partition is.
+ * This module implements a sparse time index with one point per mebibyte of batches. It lets a
+ * search by timestamp start near its target, and gives the approximate size of the partition.
  */
 
 import * as t from "../../base/codec.ts";
 import type { Packable } from "../../base/msgpack.ts";
 
-/** Bytes of batches after which a new point is set. */
+/** The number of batch bytes after which a new point is added. */
 const POINT_BYTES = 1024 * 1024;
 
 export class TimeIndex {
   private points: TimePoint[] = [];
 
-  /** Bytes of all batches that are kept; after a trim it may be too large by one point's. */
+  /**
+   * The total size of the retained batches. After a trim it may be too large by the size of one
+   * point.
+   */
   get sizeBytes(): number {
     return this.sizeBefore(Infinity);
   }
 
-  /** The same of those before entry `index`. */
+  /** Returns the approximate total size of the batches before entry `index`. */
   sizeBefore(index: number): number {
-    return this.points.reduce((sum, one) => one.index < index ? sum + one.sizeBytes : sum, 0);
+    return this.points.reduce((sum, point) => point.index < index ? sum + point.sizeBytes : sum, 0);
   }
 
-  /** Latest of the producers' timestamps that are kept; 0 without any. */
+  /** The latest producer timestamp among the retained batches, or 0 if there are none. */
   get latestTimestampMs(): number {
     return this.points.reduce((latest, point) => Math.max(latest, point.maxTimestampMs), 0);
   }
 
-  /** Notes the batch in entry `index`. */
+  /** Records the batch in entry `index`. */
   append(index: number, sizeBytes: number, maxTimestampMs: number): void {
     const last = this.points.at(-1);
     if (last === undefined || last.sizeBytes >= POINT_BYTES) {
@@ -38,7 +41,10 @@ export class TimeIndex {
     last.maxTimestampMs = Math.max(last.maxTimestampMs, maxTimestampMs);
   }
 
-  /** Forgets points whose batches all lie below entry `index`. */
+  /**
+   * Removes the points whose batches are all before entry `index`. If `isEmpty` is true, no batch
+   * remains, and all points are removed.
+   */
   trim(index: number, isEmpty: boolean): void {
     const points = this.points;
     let first = 0;
@@ -47,9 +53,10 @@ export class TimeIndex {
   }
 
   /**
-   * Log index, at or after `from`, from which to search, batch by batch, for the first message at or
-   * after `timestampMs`: it lies within the mebibyte that follows, unless retention took it away or a
-   * batch's header was wrong. Null: no message is that late.
+   * Returns the log index, at or after `from`, at which to start scanning for the first message
+   * with a timestamp of at least `timestampMs`. The message is within the next mebibyte, unless
+   * retention has deleted it or a batch header was wrong. Returns null if no message has such a
+   * timestamp.
    */
   searchFrom(timestampMs: number, from: number = 0): number | null {
     const { points } = this;
@@ -63,7 +70,7 @@ export class TimeIndex {
     return storedPoints.encode(this.points);
   }
 
-  /** The index that `store` described; throws `malformed`. */
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): TimeIndex {
     const index = new TimeIndex();
     index.points = storedPoints.decode(packed, "time index").map((point) => ({ ...point }));
@@ -72,14 +79,16 @@ export class TimeIndex {
 }
 
 const timePoint = t.record({
-  /** Log index of the first batch. */
+  /** The log index of the first batch. */
   index: t.whole,
-  /** Bytes of the batches. */
+  /** The total size of the batches. */
   sizeBytes: t.whole,
-  /** Latest of the producers' timestamps in them, milliseconds since 1970; at least 0. */
+  /**
+   * The latest producer timestamp in the batches, in milliseconds since 1970. It is never negative.
+   */
   maxTimestampMs: t.whole,
 });
-/** Describes the batches from one entry up to the next point's. */
+/** A summary of the batches from one log entry up to the first entry of the next point. */
 type TimePoint = { -readonly [Field in keyof t.Decoded<typeof timePoint>]: number };
 
 const storedPoints = t.list(timePoint);

@@ -1,16 +1,18 @@
 /**
- * Transactions, as far as they touch one partition. Their coordinators decide whether they are committed
- * and tell the partitions (`close`), again and again until that is answered.
+ * This module tracks transactions within one partition. A coordinator decides whether a transaction
+ * commits or aborts. It sends that decision to each partition as a `close` command, and repeats it
+ * until the partition acknowledges it.
  *
- * A transaction opens with its first batch. Committed messages can be read up to the first offset of the
- * oldest open one. Of an aborted one the range is kept in which its producer's batches count for nothing.
+ * A transaction opens with its first batch. Consumers of committed messages can read up to the
+ * first offset of the oldest open transaction. For an aborted transaction, the partition stores the
+ * offset range in which the producer's batches are ignored.
  *
- * A deposed coordinator may repeat an old decision while the producer's next transaction is open. So the
- * last decision about each producer is remembered, also where none of its messages lies, and one that is
- * not newer does nothing.
+ * A former coordinator may resend an old decision while the producer's next transaction is open.
+ * The partition therefore remembers the last decision for each producer, even if the partition has
+ * no messages from that producer, and ignores any decision that is not newer.
  */
 
-import { firstPlace } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/binary_search.ts";
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
@@ -19,16 +21,16 @@ import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
-import { MOST_PRODUCERS } from "./producers.ts";
+import { MAX_PRODUCERS } from "./producers.ts";
 
-/** Level from which on batches may belong to transactions. */
+/** The first feature level that supports transactions. */
 export const TRANSACTIONS_SINCE = 2;
 
 const open = t.record({
   producerId: t.whole,
   producerEpoch: t.whole,
   firstOffset: t.whole,
-  /** Stamp of its first batch. */
+  /** The log append time of its first batch. */
   timeMs: t.whole,
 });
 export type OpenTransaction = t.Decoded<typeof open>;
@@ -38,18 +40,21 @@ const decided = t.record({
   producerEpoch: t.whole,
   term: t.whole,
   index: t.whole,
-  /** The producer has committed nothing here from this offset on. */
+  /** The offset from which the producer has no committed messages in this partition. */
   committedTo: t.whole,
-  /** Stamp of the last `close`. */
+  /** The log append time of the last `close` command. */
   timeMs: t.whole,
-  /** The `index` of the last decision to abort in this epoch; 0 without one, and below level 3. */
+  /**
+   * The `index` of the last decision to abort in this epoch, or 0 if there was none. Below feature
+   * level 3 it is always 0.
+   */
   abortIndex: t.since(THIRD_LEVEL, t.whole, 0),
 });
-type Decided = t.Decoded<typeof decided>;
+type Decision = t.Decoded<typeof decided>;
 
-/** The producer's batches of transactions in the offsets [from, to) were aborted. */
+/** A range [from, to) of offsets in which the producer's transactional batches were aborted. */
 const aborted = t.record({ producerId: t.whole, from: t.whole, to: t.whole });
-type Aborted = t.Decoded<typeof aborted>;
+type AbortedRange = t.Decoded<typeof aborted>;
 
 const storedTransactions = t.record({
   open: t.list(open),
@@ -59,116 +64,142 @@ const storedTransactions = t.record({
 });
 
 export class Transactions {
-  /** By producer, in the order of their first offsets. */
-  private readonly opened = new Map<number, OpenTransaction>();
-  /** By producer, in the order of their last ends. */
-  private readonly decisions = new Map<number, Decided>();
-  /** By producer, in the order of the log. */
-  private readonly ranges = new Map<number, Aborted[]>();
-  /** Of all that happened; 0 where nothing did. */
+  /** The open transactions by producer id, in the order of their first offsets. */
+  private readonly openTransactions = new Map<number, OpenTransaction>();
+  /** The last decision for each producer id, in the order in which the decisions were applied. */
+  private readonly decisions = new Map<number, Decision>();
+  /** The aborted ranges of each producer id, in offset order. */
+  private readonly ranges = new Map<number, AbortedRange[]>();
+  /** A checksum of all transaction events so far, or 0 if there were none. */
   private sum = 0;
 
-  /** Whether there never was a transaction. */
-  get isBlank(): boolean {
+  /** Whether the partition has never had a transaction. */
+  get isUnused(): boolean {
     return this.sum === 0;
   }
 
-  /** The oldest first. */
+  /** The open transactions, oldest first. */
   get open(): Iterable<OpenTransaction> {
-    return this.opened.values();
+    return this.openTransactions.values();
   }
 
-  /** Offset at which the oldest open transaction begins; `Infinity` without one. */
+  /** The first offset of the oldest open transaction, or `Infinity` if there is none. */
   get firstOffset(): number {
-    for (const { firstOffset } of this.opened.values()) return firstOffset;
+    for (const { firstOffset } of this.openTransactions.values()) return firstOffset;
     return Infinity;
   }
 
-  /** Whether some messages behind the start were aborted. */
+  /** Whether any retained messages belong to aborted transactions. */
   get hasAborted(): boolean {
     return this.ranges.size > 0;
   }
 
   of(producerId: number): OpenTransaction | undefined {
-    return this.opened.get(producerId);
+    return this.openTransactions.get(producerId);
   }
 
-  /** Throws `producer_fenced` for a batch of an epoch that has ended. */
+  /** Throws `producer_fenced` if the batch's producer epoch has ended. */
   requireEpoch({ producerId, producerEpoch }: BatchHeader): void {
-    const known = this.decisions.get(producerId);
-    if (known !== undefined) requirePresent(producerId, producerEpoch, known.producerEpoch);
+    const lastDecision = this.decisions.get(producerId);
+    if (lastDecision !== undefined) {
+      requireCurrentEpoch(producerId, producerEpoch, lastDecision.producerEpoch);
+    }
   }
 
-  /** Identifies the last abort in the epoch of a batch; 0 where there was none. */
+  /**
+   * Returns the index that identifies the last abort in the batch's producer epoch, or 0 if there
+   * was none.
+   */
   lastAbortOf({ producerId, producerEpoch }: BatchHeader): number {
-    const known = this.decisions.get(producerId);
-    return known?.producerEpoch === producerEpoch ? known.abortIndex : 0;
+    const lastDecision = this.decisions.get(producerId);
+    return lastDecision?.producerEpoch === producerEpoch ? lastDecision.abortIndex : 0;
   }
 
-  /** Whether the last transaction that ended here in the epoch of a batch was aborted. */
+  /**
+   * Returns whether the last transaction that ended here in the batch's producer epoch was aborted.
+   */
   followsAbort(header: BatchHeader): boolean {
     const abortIndex = this.lastAbortOf(header);
     return abortIndex !== 0 && abortIndex === this.decisions.get(header.producerId)!.index;
   }
 
-  /** Notes a batch of a transaction, stamped `timeMs`. */
-  take({ producerId, producerEpoch }: BatchHeader, firstOffset: number, timeMs: number): void {
-    if (this.opened.has(producerId)) return;
-    this.opened.set(producerId, { producerId, producerEpoch, firstOffset, timeMs });
-    this.note(producerId, firstOffset);
+  /**
+   * Records a transactional batch with the log append time `timeMs`, and opens its transaction if
+   * necessary.
+   */
+  recordBatch(
+    { producerId, producerEpoch }: BatchHeader,
+    firstOffset: number,
+    timeMs: number,
+  ): void {
+    if (this.openTransactions.has(producerId)) return;
+    this.openTransactions.set(producerId, { producerId, producerEpoch, firstOffset, timeMs });
+    this.updateChecksum(producerId, firstOffset);
   }
 
-  /** Whether a decision, or a later one about the producer, is here already. */
-  knows({ producerId, decision: { term, index } }: EndedTransaction): boolean {
-    const known = this.decisions.get(producerId);
-    if (known === undefined) return false;
-    return known.term > term || (known.term === term && known.index >= index);
+  /**
+   * Returns whether this decision, or a later one for the same producer, has already been applied.
+   */
+  hasDecision({ producerId, decision: { term, index } }: EndedTransaction): boolean {
+    const lastDecision = this.decisions.get(producerId);
+    if (lastDecision === undefined) return false;
+    return lastDecision.term > term || (lastDecision.term === term && lastDecision.index >= index);
   }
 
-  /** Ends a producer's transaction, stamped `timeMs`, when the partition ends at `endOffset`. */
+  /**
+   * Ends a producer's transaction. `endOffset` is the partition's end offset, and `timeMs` is the
+   * log append time of the command.
+   */
   close(ended: EndedTransaction, endOffset: number, timeMs: number, level: number): void {
-    if (this.knows(ended)) return;
+    if (this.hasDecision(ended)) return;
     const { producerId, producerEpoch, decision: { term, index }, commit } = ended;
-    const before = this.decisions.get(producerId);
-    const present = this.opened.get(producerId);
-    // One of a later epoch is another.
-    const ends = present !== undefined && present.producerEpoch <= producerEpoch;
-    if (ends) this.opened.delete(producerId);
-    const committedTo = ends && commit ? endOffset : before?.committedTo ?? endOffset;
-    if (ends && !commit) this.abort(producerId, present.firstOffset, endOffset, committedTo);
-    const earlierAbort = before !== undefined && before.producerEpoch >= producerEpoch
-      ? before.abortIndex
-      : 0;
+    const previousDecision = this.decisions.get(producerId);
+    const current = this.openTransactions.get(producerId);
+    // An open transaction of a later epoch is a different transaction, and stays open.
+    const endsOpenTransaction = current !== undefined && current.producerEpoch <= producerEpoch;
+    if (endsOpenTransaction) this.openTransactions.delete(producerId);
+    const committedTo = endsOpenTransaction && commit
+      ? endOffset
+      : previousDecision?.committedTo ?? endOffset;
+    if (endsOpenTransaction && !commit) {
+      this.abort(producerId, current.firstOffset, endOffset, committedTo);
+    }
+    const earlierAbort =
+      previousDecision !== undefined && previousDecision.producerEpoch >= producerEpoch
+        ? previousDecision.abortIndex
+        : 0;
     const abortIndex = !commit && level >= THIRD_LEVEL ? index : earlierAbort;
     this.decisions.delete(producerId);
     this.decisions.set(producerId, {
       producerId,
-      producerEpoch: Math.max(producerEpoch, before?.producerEpoch ?? 0),
+      producerEpoch: Math.max(producerEpoch, previousDecision?.producerEpoch ?? 0),
       term,
       index,
       committedTo,
       timeMs,
       abortIndex,
     });
-    this.note(producerId, term, index, Number(commit), Number(ends));
+    this.updateChecksum(producerId, term, index, Number(commit), Number(endsOpenTransaction));
     this.forgetDecisions(timeMs);
   }
 
-  /** Whether a batch, with its offset here, counts for nothing. */
+  /**
+   * Returns whether a batch belongs to an aborted transaction. Its base offset must be filled in.
+   */
   isAborted({ producerId, isTransactional, baseOffset }: BatchHeader): boolean {
     if (!isTransactional) return false;
     const ranges = this.ranges.get(producerId) ?? [];
-    const at = firstPlace(0, ranges.length, (one) => ranges[one].to > baseOffset);
+    const at = binarySearch(0, ranges.length, (index) => ranges[index].to > baseOffset);
     return at < ranges.length && ranges[at].from <= baseOffset;
   }
 
-  /** Batches before `offset` are gone, or stand for themselves. */
+  /** Removes the aborted ranges before `offset`, whose batches have been deleted or compacted. */
   forgetBefore(offset: number): void {
     for (const [producerId, ranges] of this.ranges) {
       if (ranges[0].to > offset) continue;
-      const left = ranges.filter(({ to }) => to > offset);
-      if (left.length === 0) this.ranges.delete(producerId);
-      else this.ranges.set(producerId, left);
+      const remaining = ranges.filter(({ to }) => to > offset);
+      if (remaining.length === 0) this.ranges.delete(producerId);
+      else this.ranges.set(producerId, remaining);
     }
   }
 
@@ -178,25 +209,28 @@ export class Transactions {
 
   store(): Packable {
     return storedTransactions.encode({
-      open: [...this.opened.values()],
+      open: [...this.openTransactions.values()],
       decided: [...this.decisions.values()],
       aborted: [...this.ranges.values()].flat(),
       sum: this.sum,
     });
   }
 
-  /** The transactions that `store` described; throws `malformed`. */
+  /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable): Transactions {
     const stored = storedTransactions.decode(packed, "transactions");
     const transactions = new Transactions();
-    for (const one of stored.open) transactions.opened.set(one.producerId, one);
-    for (const one of stored.decided) transactions.decisions.set(one.producerId, one);
-    for (const one of stored.aborted) transactions.add(one);
+    for (const item of stored.open) transactions.openTransactions.set(item.producerId, item);
+    for (const item of stored.decided) transactions.decisions.set(item.producerId, item);
+    for (const item of stored.aborted) transactions.add(item);
     transactions.sum = stored.sum;
     return transactions;
   }
 
-  /** A producer that aborts again and again, and commits nothing between, needs one range. */
+  /**
+   * Records an aborted range. Consecutive aborts of a producer with no commit between them share
+   * one range.
+   */
   private abort(producerId: number, from: number, to: number, committedTo: number): void {
     const ranges = this.ranges.get(producerId) ?? [];
     const last = ranges.at(-1);
@@ -204,30 +238,37 @@ export class Transactions {
     ranges[ranges.length - 1] = { ...last, to };
   }
 
-  private add(range: Aborted): void {
+  private add(range: AbortedRange): void {
     const ranges = this.ranges.get(range.producerId);
     if (ranges === undefined) this.ranges.set(range.producerId, [range]);
     else ranges.push(range);
   }
 
-  /** By the stamps of the log, and earlier where there are too many. */
+  /**
+   * Removes decisions that have expired in log append time, and older decisions if there are too
+   * many.
+   */
   private forgetDecisions(timeMs: number): void {
     for (const [producerId, decision] of this.decisions) {
       const isOld = timeMs - decision.timeMs > limits.producerMemoryMs;
-      if (!isOld && this.decisions.size <= MOST_PRODUCERS) return;
-      if (!this.opened.has(producerId)) this.decisions.delete(producerId);
+      if (!isOld && this.decisions.size <= MAX_PRODUCERS) return;
+      if (!this.openTransactions.has(producerId)) this.decisions.delete(producerId);
     }
   }
 
-  private note(...values: readonly number[]): void {
+  private updateChecksum(...values: readonly number[]): void {
     this.sum = mixOf(this.sum, ...values) || 1;
   }
 }
 
-/** Throws `producer_fenced` for an epoch before the present one. */
-export function requirePresent(producerId: number, epoch: number, present: number): void {
-  if (epoch >= present) return;
-  const state = `epoch ${epoch} has ended, epoch ${present} goes on`;
-  const message = `Cannot append batch of producer ${producerId}: ${state}`;
+/**
+ * Throws `producer_fenced` if `epoch` is lower than the producer's current epoch. In the error
+ * text, which is part of the state machine's behaviour, "goes on" means that an epoch is the
+ * current one.
+ */
+export function requireCurrentEpoch(producerId: number, epoch: number, current: number): void {
+  if (epoch >= current) return;
+  const reason = `epoch ${epoch} has ended, epoch ${current} goes on`;
+  const message = `Cannot append batch of producer ${producerId}: ${reason}`;
   throw new TrilogError("producer_fenced", message);
 }

@@ -1,19 +1,23 @@
 /**
- * PURE. The methods with which `trilog cluster backup` takes a consistent cut and
- * `trilog cluster restore` fills closed topics. `lib/tools/operations/DESIGN.md` has the protocol.
+ * PURE. This module declares the methods of `trilog cluster backup` and `trilog cluster restore`.
+ * `lib/cli/backup/DESIGN.md` describes the protocol.
+ *
+ * A backup takes a cut, which is a set of end offsets that is consistent across partitions. It may
+ * pin a partition, which suspends the deletion of messages by compaction and `--until-done`. A
+ * restore writes into closed topics, which clients cannot use until the restore opens them.
  */
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { type AnswerOf, changed, method, partitionFields, readMethod } from "./method.ts";
+import { changed, method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
-import { savedLane, workSettings } from "./work.ts";
+import { savedSharePartition, workSettings } from "./work.ts";
 
 const BACKUP = { since: THIRD_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: THIRD_LEVEL, act: "run a resumable restore" } as const;
 
-/** The most job spans in one page of a work group's state. */
+/** The maximum number of job spans in one page of a work group's state. */
 export const PAGE_SPANS = 10_000;
 /** The longest time for which one request can delay the commits of transactions. */
 export const MAX_COMMIT_DELAY_MS = 20_000;
@@ -21,8 +25,8 @@ export const MAX_COMMIT_DELAY_MS = 20_000;
 export const MAX_PIN_MS = 10 * 60_000;
 
 /**
- * A transaction coordinator delays commits for `leaseMs`. It responds once all participants have
- * applied the commits that it decided earlier.
+ * Makes a transaction coordinator delay commits for `leaseMs`. It responds once all participants
+ * have applied the commits that it decided earlier.
  */
 export const delayCommitsMethod = method(
   "transactions.delay_commits",
@@ -31,41 +35,44 @@ export const delayCommitsMethod = method(
   BACKUP,
 );
 
-/** Releases the lease of a backup. */
+/** Ends the delay of commits that a backup requested. This delay is called the backup's lease. */
 export const resumeCommitsMethod = method(
   "transactions.resume_commits",
   { ...partitionFields, backupId: t.token },
   {
-    /** The lease that was in force until now; null if it expired or the leader changed. */
+    /** The lease that was in force until now, or null if it expired or the leader changed. */
     lease: t.nullable(t.token),
   },
   BACKUP,
 );
 
-/** One page of the committed offsets that a coordinator partition stores; linearizable. */
-export const savePositionsMethod = readMethod(
+/**
+ * Returns one page of the committed offsets that a coordinator partition stores. The read is
+ * linearizable.
+ */
+export const saveOffsetsMethod = readMethod(
   "groups.save_positions",
   {
     ...partitionFields,
-    /** The `last` of the previous page; empty for the first page. */
+    /** The `last` field of the previous page, or an empty string for the first page. */
     after: t.text,
     limit: t.whole,
   },
   {
     positions: t.list(t.record({
       /** The Raft group id of the partition. */
-      groupId: t.token,
+      raftGroupId: t.token,
       group: t.name,
       offset: t.whole,
       metadata: t.nullable(t.text),
     })),
-    /** Null on the last page. */
+    /** The cursor for the next page, or null on the last page. */
     last: t.nullable(t.text),
   },
   BACKUP,
 );
 
-/** One page of a work group's state in a partition. */
+/** Returns one page of a work group's state in a partition. */
 export const saveJobsMethod = readMethod(
   "groups.save_jobs",
   {
@@ -73,50 +80,59 @@ export const saveJobsMethod = readMethod(
     group: t.name,
     topic: t.name,
     partition: t.whole,
-    /** The page begins here, or later if the group has finished all jobs up to a later offset. */
+    /**
+     * The offset at which the page of jobs begins. If the group has finished all jobs up to a later
+     * offset, the page begins at that later offset.
+     */
     from: t.whole,
     limit: t.whole,
   },
   {
     /** The Raft group id of the partition. */
     partitionId: t.token,
-    /** It changes when the group is reset in the partition. */
+    /** The number of the share partition. It changes when the group is reset in this partition. */
     number: t.whole,
     /** The first offset that the group has not seen yet. */
     next: t.whole,
-    page: savedLane,
+    page: savedSharePartition,
   },
   { since: THIRD_LEVEL, act: "read the jobs of a work group in pages" },
 );
 
 /**
  * Restores one page of a work group's state, and creates the group if necessary. The pages of a
- * partition must arrive in order; a page that is stored already has no effect.
+ * partition must arrive in order. A page that is already stored has no effect.
  */
 export const restoreJobsMethod = method(
   "groups.restore_jobs",
-  { ...partitionFields, group: t.name, settings: workSettings, page: t.nullable(savedLane) },
+  {
+    ...partitionFields,
+    group: t.name,
+    settings: workSettings,
+    page: t.nullable(savedSharePartition),
+  },
   {},
   RESTORE,
 );
 
 /**
- * Returns the offsets and open transactions of a partition; linearizable. If compaction or
- * `--until-done` could delete messages that the backup needs, it first pins the partition.
+ * Returns the offsets and open transactions of a partition, linearizably. If compaction or
+ * `--until-done` could delete messages that the backup needs, it first pins the partition, which
+ * suspends those deletions.
  */
 export const cutPartitionMethod = method(
   "broker.cut",
   { ...partitionFields, backupId: t.token, pinMs: t.whole },
   {
     startOffset: t.whole,
-    /** It includes the messages of open transactions. */
+    /** The end offset, including the messages of open transactions. */
     endOffset: t.whole,
     open: t.list(t.record({ producerId: t.whole, firstOffset: t.whole })),
     isPinned: t.flag,
   },
   BACKUP,
 );
-export type PartitionCut = AnswerOf<typeof cutPartitionMethod>;
+export type PartitionCut = ResponseOf<typeof cutPartitionMethod>;
 
 /** Renews a pin for `pinMs`, or releases it if that is 0. An expired pin stays expired. */
 export const renewPinMethod = method(
@@ -127,14 +143,15 @@ export const renewPinMethod = method(
 );
 
 /**
- * Reads batches, including those of open transactions, which keep their transactional attribute.
- * An empty batch replaces each aborted one. It fails if the partition needs a pin and has none.
+ * Reads batches, including the batches of open transactions, which keep their transactional
+ * attribute. An empty batch replaces each aborted batch. The request fails if the partition needs a
+ * pin and has none.
  */
 export const backupFetchMethod = readMethod(
   "broker.backup_fetch",
   { ...partitionFields, backupId: t.token, offset: t.whole, maxBytes: t.whole },
   {
-    /** They begin at `startOffset` if retention has deleted the requested offset. */
+    /** The batches, which begin at `startOffset` if retention has deleted the requested offset. */
     batches: t.list(t.binary),
     startOffset: t.whole,
   },
@@ -159,15 +176,15 @@ export const restoreBatchesMethod = method(
   RESTORE,
 );
 
-/** Creates a topic that is closed to clients, retention and compaction; idempotent. */
+/** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */
 export const createClosedTopicMethod = method(
   "manager.create_closed_topic",
-  t.preceded({ restoreId: t.token }, createConfiguredTopicMethod.fields),
+  t.prefixed({ restoreId: t.token }, createConfiguredTopicMethod.fields),
   changed,
   RESTORE,
 );
 
-/** Stores users who will be added when the restore opens its topics; idempotent. */
+/** Stores users who will be added when the restore opens its topics. It is idempotent. */
 export const stageUsersMethod = method(
   "manager.stage_users",
   { restoreId: t.token, users: t.list(userRecord) },
@@ -175,7 +192,10 @@ export const stageUsersMethod = method(
   RESTORE,
 );
 
-/** Opens all topics of a restore and adds its users, in one entry. The counts must match. */
+/**
+ * Opens all topics of a restore and adds its users, in one log entry. `topics` and `users` must
+ * equal the numbers of topics and users that the restore has created and staged.
+ */
 export const openRestoreMethod = {
   ...method(
     "manager.open_restore",
@@ -186,7 +206,7 @@ export const openRestoreMethod = {
   changesUsers: true as const,
 };
 
-/** Forgets a restore. It deletes the topics that are still closed, and keeps open ones. */
+/** Ends a restore. It deletes the topics that are still closed, and keeps open ones. */
 export const endRestoreMethod = method(
   "manager.end_restore",
   { restoreId: t.token },
@@ -198,7 +218,7 @@ export const restoredTopic = t.record({ topic: t.name, restoreId: t.token, isOpe
 /** A topic that belongs to a restore that has not ended. */
 export type RestoredTopic = t.Decoded<typeof restoredTopic>;
 
-/** The topics of all restores that have not ended; linearizable. */
+/** Returns the topics of all restores that have not ended. The read is linearizable. */
 export const restoredTopicsMethod = readMethod(
   "manager.restored_topics",
   {},

@@ -1,9 +1,14 @@
-/** PURE. Both ends of a typed method: the caller's, and the server's. */
+/** PURE. This module implements the client side and the server side of a typed RPC method. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, type Levelled, levelOf, notYet } from "../../base/levels.ts";
+import {
+  type HasFeatureLevel,
+  HIGHEST_LEVEL,
+  levelOf,
+  levelTooLowError,
+} from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { firstForm } from "./first_forms.ts";
+import { firstReleaseFormat } from "../compat/protocol/first_release_messages.ts";
 import type { Method } from "./method.ts";
 
 /** The part of an RPC client that makes calls. */
@@ -12,66 +17,80 @@ export interface Calls {
     address: string,
     method: string,
     params: Packable,
-    options: { readonly deadlineMs: number; readonly judge?: ServerJudge },
+    options: { readonly deadlineMs: number; readonly checkLevel?: LevelCheck },
   ): Promise<Packable>;
 }
 
-/** Throws where a server of this level does not know what is asked: it is not asked then. */
-export type ServerJudge = (level: number) => void;
+/**
+ * Checks a server's feature level before a request is sent, and throws if the server would not
+ * understand it.
+ */
+export type LevelCheck = (level: number) => void;
 
-/** Refuses, by name, what an older server would call malformed. */
-export function judgeFor<Request>(
+/**
+ * Returns a check that names the unsupported method or field. An older server would only report a
+ * malformed request.
+ */
+export function levelCheckFor<Request>(
   { name, later, request: codec }: Method<Request, unknown>,
   request: Request,
-): ServerJudge {
+): LevelCheck {
   return (level) => {
     if (level >= HIGHEST_LEVEL) return;
-    if (later !== undefined && later.since > level) throw notYet(later.act, "the server", level);
+    if (later !== undefined && later.since > level) {
+      throw levelTooLowError(later.act, "the server", level);
+    }
     codec.encode(request, level, (field) => {
-      throw notYet(`ask for ${name} with ${field}`, "the server", level);
+      throw levelTooLowError(`ask for ${name} with ${field}`, "the server", level);
     });
   };
 }
 
-/** One call of a method; rejects after `deadlineMs`. */
-export async function askMethod<Request, Answer>(
+/** Calls a method once. Rejects after `deadlineMs`. */
+export async function callMethod<Request, Reply>(
   caller: Calls,
   address: string,
-  method: Method<Request, Answer>,
+  method: Method<Request, Reply>,
   request: Request,
   deadlineMs: number,
-): Promise<Answer> {
+): Promise<Reply> {
   const { name } = method;
-  const options = { deadlineMs, judge: judgeFor(method, request) };
-  const answer = await caller.call(address, name, method.request.encode(request), options);
-  return method.answer.decode(answer, name);
+  const options = { deadlineMs, checkLevel: levelCheckFor(method, request) };
+  const response = await caller.call(address, name, method.request.encode(request), options);
+  return method.answer.decode(response, name);
 }
 
-/** Which connections reach a method: those of peers only, or those of clients too. */
-export type Reach = "peers" | "clients";
+/**
+ * Which connections may call a method. `peers` allows only servers of the cluster, and `clients`
+ * allows clients too.
+ */
+export type AllowedCallers = "peers" | "clients";
 
-/** The part of an RPC server that takes handlers; `Call` describes one call. */
+/** The part of an RPC server that registers handlers. `Call` describes one call. */
 export interface Handlers<Call> {
   handle(
     name: string,
     handler: (params: Packable, call: Call) => Packable | Promise<Packable>,
-    reach?: Reach,
+    allowedCallers?: AllowedCallers,
   ): void;
 }
 
-/** What the caller of a method understands; undefined where nothing is known of it. */
+/** Returns the caller's feature level, or undefined if it is unknown. */
 function levelOfCaller(call: unknown): number | undefined {
-  const caller = (call as { readonly caller?: Levelled } | undefined)?.caller;
+  const caller = (call as { readonly caller?: HasFeatureLevel } | undefined)?.caller;
   return caller && levelOf(caller);
 }
 
-/** Whether the caller's user was removed, or got another password, since the call began. */
+/** Returns whether the caller's user was removed or has changed password since the call began. */
 export function hasLoginEnded(call: unknown): boolean {
   return (call as { readonly login?: { readonly isValid: boolean } } | undefined)?.login
     ?.isValid === false;
 }
 
-/** Throws if {@link hasLoginEnded}. The client's retry has to log in, which decides the outcome. */
+/**
+ * Throws a retryable error if {@link hasLoginEnded}. The client then logs in again, and the retry
+ * succeeds only if its credentials are still valid.
+ */
 export function requireLogin(call: unknown): void {
   if (!hasLoginEnded(call)) return;
   const message = "Cannot answer request: the user has changed, so the client has to log in again";
@@ -79,29 +98,30 @@ export function requireLogin(call: unknown): void {
 }
 
 /**
- * Serves one method, and answers in the caller's own form. A method that answers at once costs no
- * promise.
+ * Registers the handler of a method. Responses are encoded for the caller's feature level. A
+ * synchronous handler does not allocate a promise.
  */
-export function serve<Request, Answer, Call>(
+export function serve<Request, Reply, Call>(
   rpc: Handlers<Call>,
-  method: Method<Request, Answer>,
-  run: (request: Request, call: Call) => Answer | Promise<Answer>,
-  reach: Reach = "clients",
+  method: Method<Request, Reply>,
+  run: (request: Request, call: Call) => Reply | Promise<Reply>,
+  allowedCallers: AllowedCallers = "clients",
 ): void {
   const handler = (params: Packable, call: Call) => {
-    const first = firstForm(method.name, call);
-    const request = first.request === undefined ? params : first.request(params);
-    const answer = run(method.request.decode(request, method.name), call);
-    const encode = (value: Answer) => {
+    const format = firstReleaseFormat(method.name, call);
+    const request = format.request === undefined ? params : format.request(params);
+    const response = run(method.request.decode(request, method.name), call);
+    const encode = (value: Reply) => {
       const packed = method.answer.encode(value, levelOfCaller(call));
-      return first.answer === undefined ? packed : first.answer(packed);
+      return format.answer === undefined ? packed : format.answer(packed);
     };
-    if (!(answer instanceof Promise)) return encode(answer);
-    return answer.then((value) => {
-      // A read may have waited for long. A change is answered, because it was made.
+    if (!(response instanceof Promise)) return encode(response);
+    return response.then((value) => {
+      // A read may have waited a long time, so check the login again. A change is always answered,
+      // because it has taken effect.
       if (method.isRead) requireLogin(call);
       return encode(value);
     });
   };
-  rpc.handle(method.name, handler, reach);
+  rpc.handle(method.name, handler, allowedCallers);
 }

@@ -1,24 +1,34 @@
-/** PURE. How brokers compact the partitions of a topic, from its options under Kafka's names. */
+/**
+ * PURE. This module derives the compaction settings of a topic from its options, which use Kafka's
+ * names.
+ */
 
 import * as t from "../../base/codec.ts";
 import type { TopicOption } from "./topic_options.ts";
 
 export const compactionSettings = t.record({
-  /** A round is due when so many thousandths of the bytes are new since the last one. */
+  /**
+   * Compaction is due when this many thousandths of the bytes were written since the last
+   * compaction.
+   */
   dirtyPermille: t.whole,
-  /** Messages younger than this stay, and so do those that they supersede. */
+  /** Messages younger than this are kept, and so are the messages that they supersede. */
   lagMs: t.whole,
-  /** A round is due, too, when a message has waited so long for one. */
+  /** Compaction is also due when a message has remained uncompacted for this long. */
   longestLagMs: t.whole,
-  /** How long a message without a value stays at least after it has superseded the others of its key. */
+  /**
+   * The minimum time for which a tombstone (a message without a value) is kept after it has
+   * superseded the other messages of its key.
+   */
   tombstoneMs: t.whole,
-  /** The segment that is being written stays as it is. It ends with this size or age. */
+  /** The size at which the active segment, which is never compacted, is closed. */
   segmentBytes: t.whole,
+  /** The age at which the active segment is closed. */
   segmentMs: t.whole,
 });
 export type CompactionSettings = t.Decoded<typeof compactionSettings>;
 
-/** What holds where a topic does not say otherwise. */
+/** The defaults for options that a topic does not set. */
 export const compactionDefaults = {
   "min.cleanable.dirty.ratio": "0.5",
   "min.compaction.lag.ms": "0",
@@ -28,13 +38,14 @@ export const compactionDefaults = {
   "segment.ms": "604800000",
 } as const;
 
-/** Null for a topic that is not compacted. */
+/** Returns the compaction settings, or null if the topic is not compacted. */
 export function compactionOf(options: readonly TopicOption[]): CompactionSettings | null {
-  const given = new Map(options.map(({ name, value }) => [name, value]));
-  const policies = given.get("cleanup.policy")?.split(",").map((policy) => policy.trim()) ?? [];
+  const valuesByName = new Map(options.map(({ name, value }) => [name, value]));
+  const policies = valuesByName.get("cleanup.policy")?.split(",").map((policy) => policy.trim()) ??
+    [];
   if (!policies.includes("compact")) return null;
   const numberOf = (name: keyof typeof compactionDefaults) =>
-    Math.min(Number(given.get(name) ?? compactionDefaults[name]), Number.MAX_SAFE_INTEGER);
+    Math.min(Number(valuesByName.get(name) ?? compactionDefaults[name]), Number.MAX_SAFE_INTEGER);
   return {
     dirtyPermille: Math.round(numberOf("min.cleanable.dirty.ratio") * 1_000),
     lagMs: numberOf("min.compaction.lag.ms"),

@@ -1,48 +1,55 @@
 /**
- * PURE. Offsets over recoveries with loss. Nobody knows which offsets the lost replicas had given
- * out, to producers and to consumers. So each epoch goes on in a range of its own, at the place that
- * the survivor's log has come to: the difference of two offsets still counts messages.
+ * PURE. This module computes offsets across unclean recoveries.
+ *
+ * The lost replicas may have returned offsets to producers and consumers that the surviving replica
+ * never saw, and those offsets must not be reused. Each partition epoch therefore uses a separate
+ * range of offsets. For example, a log that survives with end offset 500 continues at
+ * 1,000,000,000,500. Because the position within the range is preserved, the number of messages can
+ * still be estimated from two offsets.
  */
 
-/** More messages than a partition takes between two recoveries. */
+/**
+ * The size of an epoch's range, which is more messages than a partition receives between two
+ * recoveries.
+ */
 const EPOCH_OFFSETS = 1_000_000_000_000;
 
 /**
- * Where the next epoch begins: `ownEnd` is the end of the log that goes on in it, `knownEnd` the
- * highest end that anyone is known to have seen.
+ * Returns the first offset of the next epoch. `survivorEnd` is the end of the surviving log, and
+ * `knownEnd` is the highest end offset that was ever reported.
  */
-export function nextEpochOffset(ownEnd: number, knownEnd: number): number {
-  const ranges = Math.ceil((knownEnd + EPOCH_OFFSETS / 2 - ownEnd) / EPOCH_OFFSETS);
-  return ownEnd + ranges * EPOCH_OFFSETS;
+export function nextEpochOffset(survivorEnd: number, knownEnd: number): number {
+  const ranges = Math.ceil((knownEnd + EPOCH_OFFSETS / 2 - survivorEnd) / EPOCH_OFFSETS);
+  return survivorEnd + ranges * EPOCH_OFFSETS;
 }
 
-/** Whether an epoch that begins at `offset` is in a range of its own. */
+/** Returns whether an epoch that begins at `offset` is in a new range. */
 export function isNextRange(offset: number, knownEnd: number): boolean {
   return offset - knownEnd >= EPOCH_OFFSETS / 2;
 }
 
-/** About how many messages a partition has. */
+/** Returns the approximate number of messages in a partition. */
 export function messagesBetween(startOffset: number, endOffset: number, epoch: number): number {
   if (epoch === 1) return endOffset - startOffset;
   return Math.max(0, endOffset % EPOCH_OFFSETS - startOffset % EPOCH_OFFSETS);
 }
 
-/** Offsets that a recovery with loss has left out; no message has them any more. */
+/** A range of offsets that an unclean recovery skipped. It holds no messages. */
 export interface LostRange {
   readonly from: number;
-  /** The offset after the last. */
+  /** The offset after the last lost one. */
   readonly to: number;
 }
 
 /**
- * How far a position lies beyond the end: as many new messages are skipped. It was set by hand, or
- * by a client that takes any.
+ * Returns how far a committed offset is beyond the end, which is the number of new messages that
+ * would be skipped. Such an offset was set manually, or by a client that does not validate offsets.
  */
 export function beyondEnd(offset: number, endOffset: number): number {
   return Math.max(0, offset - endOffset);
 }
 
-/** Of these ranges those that a group at this position has yet to pass. */
+/** Returns the lost ranges that a group at this offset has not passed yet. */
 export function lossesAhead(ranges: readonly LostRange[], offset: number): readonly LostRange[] {
   return ranges.filter(({ to }) => to > offset);
 }

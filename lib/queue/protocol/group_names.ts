@@ -1,7 +1,7 @@
 /**
- * PURE. Kafka's groups may have any name, the managers keep names of letters, digits, dots, dashes and
- * underscores. A name with anything else is kept behind a prefix, with `_` and two hexadecimal digits for
- * each byte that is no letter, digit, dot or dash.
+ * PURE. This module escapes group names. Kafka allows any name, but trilog stores only names of
+ * letters, digits, dots, dashes and underscores. Any other name is stored with a prefix, and each
+ * byte that is not a letter, digit, dot or dash is written as `_` and two hexadecimal digits.
  */
 
 import { utf8 } from "../../base/bytes.ts";
@@ -9,7 +9,7 @@ import { isValidName } from "../../base/limits.ts";
 
 const PREFIX = ".._";
 
-/** The name under which the managers keep a group; null where it is empty or too long. */
+/** Returns the name under which a group is stored, or null if the name is empty or too long. */
 export function storedGroupName(name: string): string | null {
   if (isValidName(name) && !name.startsWith(PREFIX)) return name;
   const escaped = [...utf8(name)].map((byte) => {
@@ -20,15 +20,15 @@ export function storedGroupName(name: string): string | null {
   return name !== "" && isValidName(stored) ? stored : null;
 }
 
-/** The name that a group has for its clients. */
-export function shownGroupName(stored: string): string {
+/** Returns the name that clients see for a stored group name. */
+export function displayGroupName(stored: string): string {
   if (!stored.startsWith(PREFIX)) return stored;
   const encoded = stored.slice(PREFIX.length).replaceAll("_", "%");
   try {
     const name = decodeURIComponent(encoded);
     return storedGroupName(name) === stored ? name : stored;
   } catch {
-    // It was made by another client under just this name.
+    // The name is not an escaped one. A client created the group under exactly this name.
     return stored;
   }
 }

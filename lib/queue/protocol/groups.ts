@@ -1,14 +1,13 @@
 /**
- * PURE. Methods of managers about consumer groups, and those of brokers about committed offsets
- * that only `group describe` and `group reset` need; consumers claim and commit by
- * `partitions.ts`.
+ * PURE. This module declares the methods for consumer groups, and the broker method that reads a
+ * committed offset. The methods with which consumers claim partitions (register as their owners)
+ * and commit offsets are in `partitions.ts`.
  */
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { questionMethod } from "./metadata.ts";
+import { queryMethod } from "./metadata.ts";
 import {
-  type AnswerOf,
   commandMethod,
   memberFields,
   type Method,
@@ -16,103 +15,131 @@ import {
   partitionFields,
   readMethod,
   type RequestOf,
+  type ResponseOf,
 } from "./method.ts";
 
 /**
- * How partitions are divided: `range` topic by topic, `round_robin` all together. Both move as few
- * partitions as can be.
+ * How partitions are assigned to members. `range` divides each topic separately, and `round_robin`
+ * divides all topics together. Both move as few partitions as possible.
  */
 export type AssignmentStrategy = "range" | "round_robin";
 export const strategy: t.Codec<AssignmentStrategy> = t.word("range", "round_robin");
 
-/** Lets callers omit the last field of a request, which came with a later level and has a default. */
-function withOptional<Request, Answer, Field extends keyof Request>(
+/**
+ * Lets callers omit the last field of a request, which was added at a later feature level and has a
+ * default.
+ */
+function withOptional<Request, Reply, Field extends keyof Request>(
   _field: Field,
-  described: Method<Request, Answer>,
-): Method<Omit<Request, Field> & Partial<Pick<Request, Field>>, Answer> {
-  return described as never;
+  baseMethod: Method<Request, Reply>,
+): Method<Omit<Request, Field> & Partial<Pick<Request, Field>>, Reply> {
+  return baseMethod as never;
 }
 
 export const groupGeneration = t.record({ generation: t.whole });
-/** The group's number of changes so far, in a count that all groups share. */
+/**
+ * The generation of a group. It increases with every change, and comes from a counter that groups
+ * share.
+ */
 export type GroupGeneration = t.Decoded<typeof groupGeneration>;
 
 /**
- * Joins, or subscribes to other topics. The member's name is its own choice at random and never
- * used again after it left or was expelled; so this may be repeated without harm.
+ * Joins a group or changes a member's subscription. The member chooses a random id and never reuses
+ * it after leaving or being expelled, so the request is idempotent.
  */
 export const joinGroupMethod = withOptional(
   "exclusive",
   method("manager.join_group", {
     ...memberFields,
-    /** For people: which program it is. */
+    /** The name of the application, for display. */
     client: t.label,
-    /** Up to `limits.homeTopics`; all must exist, unless it is `returning`. */
+    /**
+     * The topics to consume, at most `limits.topicsPerCoordinator`. All must exist, unless the member is
+     * `returning`.
+     */
     topics: t.list(t.name),
-    /** It was a member before, under another name: topics may have been deleted meanwhile. */
+    /**
+     * Whether the consumer was a member before under another id. Some of its topics may have been
+     * deleted since.
+     */
     returning: t.flag,
-    /** Must be that of the other members. */
+    /** The assignment strategy, which must match that of the other members. */
     strategy,
-    /** A member not heard for this long is expelled; `limits.shortestSessionMs` and longer. */
+    /**
+     * A member that sends no heartbeat for this long is expelled. The minimum is
+     * `limits.shortestSessionMs`.
+     */
     sessionTimeoutMs: t.whole,
     /**
-     * Name of a place in the group: the member takes over what the last member of that name has,
-     * and fences it. Null for none.
+     * The instance id of a static member, or null. The joining member fences the previous member
+     * with this id and takes over that member's partitions.
      */
     instance: t.nullable(t.name),
     /**
-     * The join is refused with `fenced` unless the last member of that instance is suspended (KIP-848).
-     * Otherwise the join replaces even a running member.
+     * If true, the join is refused with `fenced` unless the previous member with the instance id is
+     * suspended (KIP-848). Otherwise the join replaces even a running member.
      */
     exclusive: t.since(THIRD_LEVEL, t.flag, false),
   }, groupGeneration),
 );
 export type JoinGroupRequest = RequestOf<typeof joinGroupMethod>;
 
-export const grantedPartition = t.record({ groupId: t.token, generation: t.whole });
-/** A partition under the generation that it was granted with. */
+export const grantedPartition = t.record({ raftGroupId: t.token, generation: t.whole });
+/** A partition, with the generation in which it was assigned. */
 export type GrantedPartition = t.Decoded<typeof grantedPartition>;
 
 /**
- * Refused with `no_such_member` where the member was expelled, and with `fenced` where another one
- * took its instance over: it has nothing any more.
+ * Sends a heartbeat and returns the member's assignment. It fails with `no_such_member` if the
+ * member was expelled, and with `fenced` if another member took over its instance id. In both cases
+ * the member has lost all partitions.
  */
 export const groupHeartbeatMethod = withOptional(
   "suspends",
   method("manager.group_heartbeat", {
     ...memberFields,
-    /** Generation of the newest assignment that the member has; 0 for none. */
+    /** The generation of the member's latest assignment, or 0 if it has none. */
     generation: t.whole,
-    /** Partitions that it will not consume again under these generations. */
+    /** The partitions that the member has stopped consuming in these generations. */
     released: t.list(grantedPartition),
-    /** The answer may be held back this long while there is no newer assignment. */
+    /** How long the coordinator may wait for a newer assignment before it responds. */
     maxWaitMs: t.whole,
-    /** What it joined under. */
+    /** The instance id with which the member joined. */
     instance: t.nullable(t.name),
-    /** This is the last heartbeat of a static member that stops: it releases its instance. */
+    /**
+     * Whether this is the last heartbeat of a static member that is stopping. It releases the
+     * instance id.
+     */
     suspends: t.since(THIRD_LEVEL, t.flag, false),
   }, {
-    /** A member never replaces an assignment by an older one. */
+    /**
+     * The generation of the assignment. A member ignores assignments older than its current one.
+     */
     generation: t.whole,
     partitions: t.list(t.record({
-      groupId: t.token,
+      raftGroupId: t.token,
       generation: t.whole,
-      /** Generation in which the group was made. */
+      /** The generation in which the group was created. */
       born: t.whole,
       topic: t.name,
       partition: t.whole,
-      /** It goes to another member, once this one has released it. */
+      /** Whether the partition will move to another member once this one has released it. */
       revoked: t.flag,
-      /** The partition was created after the group subscribed to its topic: all its messages are new. */
+      /**
+       * Whether the partition was created after the group subscribed to its topic, so that all its
+       * messages are new.
+       */
       isAdded: t.since(THIRD_LEVEL, t.flag, false),
     })),
-    /** Partitions that will be its own when their present owners have released them. */
+    /**
+     * The number of partitions that this member will get when their current owners have released
+     * them.
+     */
     pending: t.whole,
   }),
 );
 export type GroupHeartbeatRequest = RequestOf<typeof groupHeartbeatMethod>;
-/** What a member may consume. */
-export type GroupAssignment = AnswerOf<typeof groupHeartbeatMethod>;
+/** The partitions that a member may consume. */
+export type GroupAssignment = ResponseOf<typeof groupHeartbeatMethod>;
 export type AssignedPartition = GroupAssignment["partitions"][number];
 
 export const leaveGroupMethod = method("manager.leave_group", memberFields, groupGeneration);
@@ -121,21 +148,24 @@ export type LeaveGroupRequest = RequestOf<typeof leaveGroupMethod>;
 const groupSummary = t.record({
   name: t.name,
   state: t.word("empty", "rebalancing", "stable"),
-  /** `kafka`: its members are Kafka clients, which divide the partitions among themselves. */
+  /**
+   * The assignment strategy. `kafka` means that the members are Kafka clients, which assign
+   * partitions themselves.
+   */
   strategy: t.word("range", "round_robin", "kafka"),
-  /** Generation in which it was made. */
+  /** The generation in which the group was created. */
   born: t.whole,
   generation: t.whole,
   members: t.whole,
-  /** Partitions that members have. */
+  /** The number of partitions that members own. */
   partitions: t.whole,
-  /** Topics it has consumed and that still exist. */
+  /** The existing topics that the group has consumed. */
   topics: t.list(t.name),
 });
 export type GroupSummary = t.Decoded<typeof groupSummary>;
 
-export const listGroupsMethod = questionMethod("manager.list_groups", {
-  /** Sorted by name. */
+export const listGroupsMethod = queryMethod("manager.list_groups", {
+  /** The groups, sorted by name. */
   groups: t.list(groupSummary),
 });
 
@@ -144,46 +174,57 @@ const memberDescription = t.record({
   client: t.label,
   topics: t.list(t.name),
   sessionTimeoutMs: t.whole,
-  /** Name of its place in the group; null where it has none. */
+  /** The instance id of a static member, or null. */
   instance: t.nullable(t.name),
-  /** Milliseconds since its last heartbeat; null where none came to this leader yet. */
+  /**
+   * The time since the member's last heartbeat in milliseconds, or null if this leader has not
+   * received one.
+   */
   lastHeardMs: t.nullable(t.whole),
-  /** Address that it came from; null where that is not known. */
+  /** The address from which that heartbeat came, or null if it is unknown. */
   host: t.nullable(t.text),
 });
 
-const ownedDescription = t.record({
+const ownedPartitionDescription = t.record({
   topic: t.name,
   partition: t.whole,
   owner: t.token,
   generation: t.whole,
-  /** The member it goes to when the owner has released it; else the owner. */
+  /**
+   * The member that gets the partition when the owner has released it. It equals the owner if the
+   * partition is not moving.
+   */
   target: t.nullable(t.token),
 });
-export type OwnedDescription = t.Decoded<typeof ownedDescription>;
+export type OwnedPartitionDescription = t.Decoded<typeof ownedPartitionDescription>;
 
-/** Answered by the leading manager. */
+/** Describes a group. Only a leader answers it. */
 export const describeGroupMethod = readMethod("manager.describe_group", { group: t.name }, {
   group: groupSummary,
-  /** Sorted by id. */
+  /** The members, sorted by id. */
   members: t.list(memberDescription),
-  /** Sorted by topic and number. */
-  partitions: t.list(ownedDescription),
+  /** The owned partitions, sorted by topic and partition number. */
+  partitions: t.list(ownedPartitionDescription),
 });
-export type GroupDescription = AnswerOf<typeof describeGroupMethod>;
+export type GroupDescription = ResponseOf<typeof describeGroupMethod>;
 
-/** A generation to reset a group's offsets in a topic with; `group_not_empty` with members. */
+/**
+ * Reserves a generation for resetting a group's offsets in a topic. It fails with `group_not_empty`
+ * if the group has members.
+ */
 export const reserveGenerationMethod = commandMethod(
   "manager.reserve_generation",
   { group: t.name, topic: t.name },
   {
     generation: t.whole,
-    /** Generation in which the group was made. */
+    /** The generation in which the group was created. */
     born: t.whole,
   },
 );
 
-/** Deletes a group with all its offsets; refused with `group_not_empty` while it has members. */
+/**
+ * Deletes a group and all its offsets. It fails with `group_not_empty` if the group has members.
+ */
 export const deleteGroupMethod = commandMethod(
   "manager.delete_group",
   { group: t.name },
@@ -192,25 +233,35 @@ export const deleteGroupMethod = commandMethod(
 
 const claim = t.record({ group: t.name, generation: t.whole });
 
-/** Asks which of a broker's stored offsets are those of groups that do not exist any more. */
+/**
+ * Checks the claims under which a broker has stored offsets. A claim names a group and the
+ * generation in which a member took ownership of a partition. The response identifies the claims
+ * whose groups no longer exist.
+ */
 export const deletedGroupsMethod = readMethod("manager.deleted_groups", { groups: t.list(claim) }, {
-  /** Claims that no member can have made: their generations were never given out. */
-  invented: t.list(claim),
-  /** Groups whose offsets of generations lower than `below` are to be deleted. */
+  /** The claims that no member can have made, because their generations were never issued. */
+  neverIssued: t.list(claim),
+  /** The groups whose offsets from generations lower than `below` must be deleted. */
   groups: t.list(t.record({ group: t.name, below: t.whole })),
 });
 
-/** Position of a group in one partition; linearizable. */
+/** Returns the committed offset of a group in one partition. The read is linearizable. */
 export const committedOffsetMethod = readMethod("broker.committed_offset", {
   ...partitionFields,
   group: t.name,
-  /** Generation in which the group was made. */
+  /** The generation in which the group was created. */
   born: t.whole,
 }, {
-  /** Offset of the next message to consume; null where the group never committed here. */
+  /**
+   * The offset of the next message to consume, or null if the group has never committed in this
+   * partition.
+   */
   offset: t.nullable(t.whole),
   startOffset: t.whole,
   endOffset: t.whole,
-  /** Messages from the committed offset to the end; all there are where nothing is committed. */
+  /**
+   * The number of messages from the committed offset to the end, or all messages if nothing is
+   * committed.
+   */
   lag: t.whole,
 });

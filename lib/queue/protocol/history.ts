@@ -1,20 +1,26 @@
-/** PURE. The method by which pages read what was seen of a cluster in the last day. */
+/**
+ * PURE. This module declares the method with which the dashboard reads the cluster's history, which
+ * is the samples of the cluster's state that the managers recorded in the last day.
+ */
 
 import * as t from "../../base/codec.ts";
 import { readMethod } from "./method.ts";
 
-export const keptMoment = t.record({
-  /** The leader's stamp, milliseconds since 1970. */
+export const historySample = t.record({
+  /** The log append time, in milliseconds since the Unix epoch. */
   timeMs: t.whole,
-  /** JSON, so that a later release can say more; `lib/tools/dashboard/moments.ts` has its fields. */
+  /**
+   * The sample as JSON, so that later releases can add fields.
+   * `lib/monitor/explain/recent_history.ts` defines the fields.
+   */
   seen: t.text,
 });
-export type KeptMoment = t.Decoded<typeof keptMoment>;
+export type HistorySample = t.Decoded<typeof historySample>;
 
 export const historyMethod = readMethod("manager.history", {
-  /** Only what came after this stamp; 0: all that is kept. */
+  /** Only samples after this time are returned. 0 returns all of them. */
   afterMs: t.whole,
 }, {
-  /** Oldest first, as far as the manager that is asked has heard. */
-  moments: t.list(keptMoment),
+  /** The samples that the answering manager has, oldest first. */
+  moments: t.list(historySample),
 }, { since: 2, act: "read the history of the cluster" });

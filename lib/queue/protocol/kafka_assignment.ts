@@ -1,6 +1,7 @@
 /**
- * PURE. The assignments that consumers of Kafka topics send each other, for display: a version
- * (int16), then topics, each with its partitions in an assignment. Other members may send anything.
+ * PURE. This module decodes the subscriptions and assignments of Kafka's consumer protocol. Both
+ * consist of a version (int16) and a list of topics. In an assignment, each topic is followed by
+ * its partitions. Members that use other protocols may send arbitrary bytes.
  */
 
 import { displayText, viewOf } from "../../base/bytes.ts";
@@ -11,7 +12,7 @@ export interface AssignedKafkaPartition {
   readonly partition: number;
 }
 
-/** What a member was assigned; empty where that cannot be read. */
+/** Returns the partitions in a member's assignment, or an empty list if it cannot be decoded. */
 export function assignedPartitions(
   protocolType: string,
   assignment: Uint8Array,
@@ -23,7 +24,7 @@ export function assignedPartitions(
   });
 }
 
-/** Topics that a member subscribes to; empty where that cannot be read. */
+/** Returns the topics in a member's subscription, or an empty list if it cannot be decoded. */
 export function subscribedTopics(protocolType: string, metadata: Uint8Array): string[] {
   return readTopics(protocolType, metadata, (topic) => [topic]);
 }
@@ -38,12 +39,13 @@ function readTopics<T>(
   try {
     reader.int16();
     const items: T[] = [];
-    for (let left = reader.count(2); left > 0; left -= 1) {
+    for (let remaining = reader.count(2); remaining > 0; remaining -= 1) {
       const topic = reader.text();
-      const found = read(topic, reader);
+      const topicItems = read(topic, reader);
       if (!isValidName(topic)) continue;
-      // Spread into arguments, 100,000 would fit on some managers' stacks and not on others'.
-      for (const item of found) items.push(item);
+      // Do not spread the items into arguments, because 100,000 of them would overflow the stack on
+      // some replicas but not on others.
+      for (const item of topicItems) items.push(item);
     }
     return items;
   } catch (thrown) {
@@ -52,9 +54,9 @@ function readTopics<T>(
   }
 }
 
-/** Throws a `RangeError` at the end of the bytes. */
+/** Reads Kafka's primitive types. It throws a `RangeError` at the end of the input. */
 class Reader {
-  private at = 0;
+  private position = 0;
   private readonly view: DataView;
 
   constructor(private readonly bytes: Uint8Array) {
@@ -62,26 +64,33 @@ class Reader {
   }
 
   int16(): number {
-    this.at += 2;
-    return this.view.getInt16(this.at - 2);
+    this.position += 2;
+    return this.view.getInt16(this.position - 2);
   }
 
   int32(): number {
-    this.at += 4;
-    return this.view.getInt32(this.at - 4);
+    this.position += 4;
+    return this.view.getInt32(this.position - 4);
   }
 
-  /** Number of items of `itemBytes` or more, as many as there can be. */
+  /**
+   * Reads an array length, and checks that this many items of at least `itemBytes` fit into the
+   * remaining input.
+   */
   count(itemBytes: number): number {
     const count = this.int32();
-    if (count * itemBytes > this.bytes.length - this.at) throw new RangeError("too many items");
+    if (count * itemBytes > this.bytes.length - this.position) {
+      throw new RangeError("too many items");
+    }
     return Math.max(0, count);
   }
 
   text(): string {
     const length = this.int16();
-    if (length < 0 || length > this.bytes.length - this.at) throw new RangeError("text is cut off");
-    this.at += length;
-    return displayText(this.bytes.subarray(this.at - length, this.at));
+    if (length < 0 || length > this.bytes.length - this.position) {
+      throw new RangeError("text is cut off");
+    }
+    this.position += length;
+    return displayText(this.bytes.subarray(this.position - length, this.position));
   }
 }

@@ -1,13 +1,14 @@
 /**
- * PURE. What brokers ask for Kafka clients. The leading manager coordinates their groups; the
- * leaders of partitions keep their offsets. All may be repeated without harm.
+ * PURE. This module declares the methods that brokers call on behalf of Kafka clients in classic
+ * consumer groups. The `manager.` methods go to the group's coordinator, and the `broker.` methods
+ * to a partition's leader. All are idempotent.
  */
 
 import * as t from "../../base/codec.ts";
-import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
-import { HOMES_SINCE } from "./work.ts";
+import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import { COORDINATOR_LEVEL } from "./work.ts";
 
-/** Why a member is refused; `none`: it is not. */
+/** The reason why a member's request is refused, or `none` if it is accepted. */
 const refusal = t.word(
   "none",
   "unknown_member",
@@ -19,17 +20,20 @@ const refusal = t.word(
 );
 export type KafkaGroupRefusal = t.Decoded<typeof refusal>;
 
-/** Name of a member's place in the group; null where it has none. */
+/** The instance id of a static member, or null. */
 const instance = t.nullable(t.text);
 
 /**
- * Joins, or joins again. While others are waited for the answer is `pending` after `maxWaitMs`, and
- * the request is to be repeated; a member that does not repeat it is given up.
+ * Joins or rejoins a group. If other members are still awaited after `maxWaitMs`, the response is
+ * `pending` and the request must be repeated. A member that does not repeat it is removed.
  */
 export const joinKafkaGroupMethod = method("manager.join_kafka_group", {
   group: t.name,
   member: t.text,
-  /** The id was made for this join; any other must be a member's. */
+  /**
+   * Whether the member id was generated for this join. Otherwise it must belong to an existing
+   * member.
+   */
   isNew: t.flag,
   instance,
   client: t.text,
@@ -45,59 +49,71 @@ export const joinKafkaGroupMethod = method("manager.join_kafka_group", {
   generation: t.whole,
   protocol: t.text,
   leader: t.text,
-  /** For the leader, which divides the partitions among them; others get none. */
+  /** The members, which only the group leader receives because it computes the assignment. */
   members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
 });
 export type JoinKafkaGroupRequest = RequestOf<typeof joinKafkaGroupMethod>;
-export type JoinKafkaGroupAnswer = AnswerOf<typeof joinKafkaGroupMethod>;
+export type JoinKafkaGroupResponse = ResponseOf<typeof joinKafkaGroupMethod>;
 
 const member = { group: t.name, generation: t.whole, member: t.text, instance };
 
-/** Gives the leader's assignments, and takes the member's own; `pending` as for joins. */
+/**
+ * Submits the group leader's assignments and returns the member's own assignment. `pending` works
+ * as for a join.
+ */
 export const syncKafkaGroupMethod = method("manager.sync_kafka_group", {
   ...member,
   assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
   maxWaitMs: t.whole,
 }, { refusal, pending: t.flag, assignment: t.binary });
 export type SyncKafkaGroupRequest = RequestOf<typeof syncKafkaGroupMethod>;
-export type SyncKafkaGroupAnswer = AnswerOf<typeof syncKafkaGroupMethod>;
+export type SyncKafkaGroupResponse = ResponseOf<typeof syncKafkaGroupMethod>;
 
-/** A member lives. `commits`: it asks whether it may commit offsets, which has other rules. */
+/**
+ * Sends a member's heartbeat. If `commits` is true, the request instead checks whether the member
+ * may commit offsets, which follows different rules than a heartbeat.
+ */
 export const kafkaHeartbeatMethod = method(
   "manager.kafka_heartbeat",
   { ...member, commits: t.flag },
   {
     refusal,
-    /** Generation in which the group was made. */
+    /** The generation in which the group was created. */
     born: t.whole,
   },
 );
 export type KafkaHeartbeatRequest = RequestOf<typeof kafkaHeartbeatMethod>;
-export type KafkaHeartbeatAnswer = AnswerOf<typeof kafkaHeartbeatMethod>;
+export type KafkaHeartbeatResponse = ResponseOf<typeof kafkaHeartbeatMethod>;
 
-/** Members leave. One that is named by its instance has an empty id. */
+/**
+ * Removes members from a group. A member that is identified by its instance id has an empty member
+ * id.
+ */
 export const leaveKafkaGroupMethod = method(
   "manager.leave_kafka_group",
   { group: t.name, members: t.list(t.record({ id: t.text, instance })) },
   { refusals: t.list(refusal) },
 );
 export type LeaveKafkaGroupRequest = RequestOf<typeof leaveKafkaGroupMethod>;
-export type LeaveKafkaGroupAnswer = AnswerOf<typeof leaveKafkaGroupMethod>;
+export type LeaveKafkaGroupResponse = ResponseOf<typeof leaveKafkaGroupMethod>;
 
-/** Groups as Kafka clients see them; those of trilog's own clients have the type `trilog`. */
+/**
+ * Describes groups for Kafka clients. Groups of trilog's own clients have the protocol type
+ * `trilog`.
+ */
 export const kafkaGroupsMethod = readMethod("manager.kafka_groups", {
-  /** Null for all, without their members. */
+  /** The groups to describe, or null to list all groups without their members. */
   groups: t.nullable(t.list(t.text)),
 }, {
   groups: t.list(t.record({
     name: t.text,
-    /** `dead`: there is no such group. */
+    /** The state of the group. `dead` means that it does not exist. */
     state: t.word("dead", "empty", "rebalancing", "assigning", "stable"),
     born: t.whole,
     generation: t.whole,
     protocolType: t.text,
     protocol: t.text,
-    /** Topics it has consumed and that still exist. */
+    /** The existing topics that the group has consumed. */
     topics: t.list(t.name),
     members: t.list(t.record({
       id: t.text,
@@ -109,33 +125,43 @@ export const kafkaGroupsMethod = readMethod("manager.kafka_groups", {
     })),
   })),
 });
-export type KafkaGroupsAnswer = AnswerOf<typeof kafkaGroupsMethod>;
-export type KafkaGroupView = KafkaGroupsAnswer["groups"][number];
+export type KafkaGroupsResponse = ResponseOf<typeof kafkaGroupsMethod>;
+export type KafkaGroupView = KafkaGroupsResponse["groups"][number];
 
-const position = { ...partitionFields, group: t.name, born: t.whole };
+/**
+ * The fields that identify a group's offset. `born` is the generation in which the group was
+ * created.
+ */
+const offsetFields = { ...partitionFields, group: t.name, born: t.whole };
 
-/** Keeps an offset under a generation, which fences older ones; a null offset forgets it. */
-export const keepOffsetMethod = method("broker.keep_offset", {
-  ...position,
+/**
+ * Stores a committed offset under a generation, which fences older generations. A null offset
+ * deletes it.
+ */
+export const storeOffsetMethod = method("broker.keep_offset", {
+  ...offsetFields,
   generation: t.whole,
   offset: t.nullable(t.whole),
-  /** The client's own remark. */
+  /** The metadata string that the client commits with the offset. */
   metadata: t.nullable(t.text),
-  /** The member that has the partition; "" where members divide partitions among themselves. */
+  /** The member that owns the partition, or "" if the members assign partitions themselves. */
   member: t.since(2, t.label, ""),
-  /** Of the last message that the client has read. */
-  leaderEpoch: t.since(HOMES_SINCE, t.nullable(t.whole), null),
+  /** The leader epoch of the last message that the client has read. */
+  leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
 }, { offset: t.nullable(t.whole) });
 
-/** Reads an offset. With a generation, commits of older ones are refused from then on. */
-export const keptOffsetMethod = readMethod(
+/**
+ * Reads a committed offset. If a generation is given, commits of older generations are refused from
+ * then on.
+ */
+export const storedOffsetMethod = readMethod(
   "broker.kept_offset",
-  { ...position, generation: t.nullable(t.whole) },
+  { ...offsetFields, generation: t.nullable(t.whole) },
   {
     offset: t.nullable(t.whole),
     metadata: t.nullable(t.text),
-    /** An open transaction may have moved it on. */
-    undecided: t.since(HOMES_SINCE, t.flag, false),
-    leaderEpoch: t.since(HOMES_SINCE, t.nullable(t.whole), null),
+    /** Whether an open transaction may still change the offset. */
+    undecided: t.since(COORDINATOR_LEVEL, t.flag, false),
+    leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
   },
 );

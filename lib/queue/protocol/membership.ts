@@ -1,52 +1,71 @@
-/** PURE. Methods of managers for brokers: registration, heartbeats and numbers. */
+/**
+ * PURE. This module declares the methods that brokers call on the managers to register, send
+ * heartbeats and get node numbers.
+ */
 
 import * as t from "../../base/codec.ts";
 import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
-import { type AnswerOf, method, partitionFields, type RequestOf, serverFields } from "./method.ts";
+import {
+  method,
+  partitionFields,
+  type RequestOf,
+  type ResponseOf,
+  serverFields,
+} from "./method.ts";
 import { compactionSettings } from "./compaction.ts";
 import { topicSettings } from "./metadata.ts";
 
 export const registerBrokerMethod = method("manager.register_broker", {
   ...serverFields,
   rack: t.label,
-  /** Cluster that the broker's data directory belongs to; null while it is blank. */
+  /** The cluster that the broker's data directory belongs to, or null if the directory is empty. */
   clusterId: t.nullable(t.token),
-  /** Name of the server that it is a part of; empty where it is one by itself. */
+  /** The name of the combined server that the broker is part of, or "" for a standalone broker. */
   server: t.since(2, t.label, ""),
-  /** Its address outside a port mapping; empty where it has none. */
+  /** The broker's address for clients outside a port mapping, or "" if it has none. */
   publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 }, { clusterId: t.token, heartbeatIntervalMs: t.whole });
 export type RegisterBrokerRequest = RequestOf<typeof registerBrokerMethod>;
-export type RegisterBrokerAnswer = AnswerOf<typeof registerBrokerMethod>;
+export type RegisterBrokerResponse = ResponseOf<typeof registerBrokerMethod>;
 
-/** What the leader of a partition reports, and the managers keep. */
-export const ledFields = {
+/** The fields that a partition's leader reports and the managers store. */
+export const leaderReportFields = {
   term: t.whole,
   /**
-   * Index of the **committed** membership in force, and its voters. The group's first membership
-   * has index 1; 0 says that a change of members is under way, and voters mean nothing.
+   * The log index of the current committed Raft membership, whose voters are listed in `voters`. A
+   * group's first membership has index 1. Index 0 means that a membership change is in progress,
+   * and `voters` must then be ignored.
    */
   membershipIndex: t.whole,
   voters: t.list(t.token),
   startOffset: t.whole,
-  /** Offset after the last committed message. */
+  /** The offset after the last committed message. */
   endOffset: t.whole,
 };
 const ledPartition = t.record({
   ...partitionFields,
-  ...ledFields,
-  /** Bytes on the leader's disk. */
+  ...leaderReportFields,
+  /** The size of the partition on the leader's disk. */
   sizeBytes: t.whole,
 });
 /** The report of a partition's leader. */
 export type LedPartition = t.Decoded<typeof ledPartition>;
 
-/** Any replica that a broker has on its disk, wanted or not: its files are durable. */
+/**
+ * A replica whose files are durable on a broker's disk, whether or not it is assigned to that
+ * broker.
+ */
 const hostedReplica = t.record({
   ...partitionFields,
-  /** It has rotted or is gone, and takes no part in its group until it is rebuilt. */
+  /**
+   * Whether the replica is corrupt or missing, and is excluded from its Raft group until it is
+   * rebuilt.
+   */
   quarantined: t.flag,
-  /** Entries of its log have rotted and are being repaired from other replicas; it takes part. */
+  /**
+   * Whether corrupt log entries are being repaired from other replicas. The replica keeps running
+   * meanwhile.
+   */
   repairing: t.flag,
 });
 
@@ -54,119 +73,141 @@ const assignedReplica = t.record({
   ...partitionFields,
   topic: t.name,
   partition: t.whole,
-  /** Wanted voters; the first is the preferred leader. */
+  /** The desired replicas. The first is the preferred leader. */
   replicas: t.list(t.token),
   /**
-   * Voters of the group's first membership. A broker that has no replica yet opens one with this
-   * membership if `bootstrap` is set; else it opens a blank one and waits for the leader.
+   * The voters of the Raft group's first membership. A broker without a replica creates one with
+   * this membership if `bootstrap` is set. Otherwise it creates an empty replica and waits for the
+   * leader.
    */
-  founders: t.list(t.token),
+  initialMembers: t.list(t.token),
   bootstrap: t.flag,
   /**
-   * Whether this broker has reported that its replica's files were durable. Where it has none now,
-   * it lost them: votes and acknowledged entries may be forgotten, so it neither founds nor joins
-   * before its group has let the former replica go.
+   * Whether this broker has reported durable files for its replica before. If the broker has no
+   * such files now, it has lost them and may have forgotten votes and acknowledged entries. The
+   * broker must then neither bootstrap nor join the Raft group until the group has removed the
+   * former replica.
    */
-  begun: t.flag,
+  hadDurableFiles: t.flag,
   /**
-   * Last known term of a leader, and index of the newest membership known to be committed: a
-   * blank replica ignores senders that are behind (`lib/consensus/multiraft/rejoin_fence.ts`).
+   * The last known leader term. `membershipIndex` is the index of the latest membership that is
+   * known to be committed. An empty replica ignores senders that are behind this term or this index
+   * (see `lib/consensus/multiraft/rejoin_fence.ts`).
    */
   leaderTerm: t.whole,
   membershipIndex: t.whole,
   settings: topicSettings,
   /**
-   * Set for the one broker whose replica of an earlier epoch goes on in this one: its offsets then
-   * go on at `endOffset` at the lowest.
+   * Set only for the broker whose replica survives an unclean recovery. Its offsets continue at
+   * `endOffset` or higher.
    */
   recovery: t.nullable(t.record({ endOffset: t.whole })),
-  /** Messages go when all groups have finished them. */
+  /** Whether messages are deleted when all groups have finished them. */
   untilDone: t.since(2, t.flag, false),
-  /** Null for a topic that is not compacted by key. */
+  /** The compaction settings, or null if the topic is not compacted. */
   compaction: t.since(2, t.nullable(compactionSettings), null),
-  /** A restore is filling the topic, which is closed to clients, retention and compaction. */
+  /**
+   * Whether a restore is filling the topic, which is then closed to clients, retention and
+   * compaction.
+   */
   isRestoring: t.since(THIRD_LEVEL, t.flag, false),
 });
 /**
- * What is wanted of a group that concerns a broker: to host a replica, or where it is not among
- * `replicas` any more, to serve (and to lead the change) until the group has let it go.
+ * The desired state of a partition on one broker. The broker hosts a replica if it is listed in
+ * `replicas`. A broker that is no longer listed keeps serving until the Raft group has removed it.
+ * If that broker is the leader, it carries out the membership change itself.
  */
 export type AssignedReplica = t.Decoded<typeof assignedReplica>;
 
 const peer = t.record({ replicaId: t.token, id: t.name, address: t.token });
-/** Where a replica id is or was to be found. */
+/** The current or last known address of a replica id. */
 export type Peer = t.Decoded<typeof peer>;
 
 const assignments = t.record({
-  /** Rises with each change; a broker ignores assignments older than those it has. */
+  /**
+   * The version, which increases with each change. A broker ignores assignments older than its
+   * current ones.
+   */
   version: t.whole,
-  /** Sorted by group id. */
+  /** The assigned replicas, sorted by Raft group id. */
   replicas: t.list(assignedReplica),
-  /** The only replicas that this broker may delete. Absence from `replicas` never allows it. */
+  /**
+   * The only replicas that this broker may delete. Absence from `replicas` never permits a
+   * deletion.
+   */
   tombstones: t.list(t.record(partitionFields)),
-  /** All brokers, and superseded identities that memberships may still name. */
+  /** All brokers, and the superseded replica ids that Raft memberships may still contain. */
   peers: t.list(peer),
-  /** Identities that lost their disk: they take no part in Raft any more. */
+  /** The replica ids whose disks are lost and that are excluded from Raft. */
   superseded: t.list(t.token),
 });
 export type Assignments = t.Decoded<typeof assignments>;
 
-/** With it a heartbeat lists only what has changed since an earlier one. */
-const heartbeatNews = t.record({
-  /** Rises with each heartbeat, also from one process of a broker to the next. */
+/** Makes a heartbeat incremental, so that it lists only the changes since an earlier heartbeat. */
+const heartbeatDelta = t.record({
+  /** The sequence number of the heartbeat. It keeps increasing across restarts of the broker. */
   number: t.whole,
-  /** The heartbeat whose lists these change; 0: they are whole. */
+  /** The number of the heartbeat that the lists are relative to, or 0 if they are complete. */
   after: t.whole,
-  /** Groups of that heartbeat that are hosted no more. */
+  /** The Raft groups that the broker hosted at the earlier heartbeat and no longer hosts. */
   gone: t.list(t.token),
-  /** Groups of that heartbeat that are led no more. */
-  ledNoMore: t.list(t.token),
+  /** The Raft groups that the broker led at the earlier heartbeat and no longer leads. */
+  noLongerLed: t.list(t.token),
 });
 
 export const heartbeatBrokerMethod = method("manager.heartbeat_broker", {
   replicaId: t.token,
   /**
-   * Version of the newest assignments that this broker has, once all work for older ones has ended;
-   * 0 for none yet.
+   * The version of the latest assignments that the broker has received, or 0 if it has none. The
+   * broker reports a version only after it has finished all work for older versions.
    */
   assignmentVersion: t.whole,
   led: t.list(ledPartition),
-  /** Everything on its disk at a moment when `assignmentVersion` was already known to it. */
+  /**
+   * All replicas on the broker's disk. The broker made this list after it had received
+   * `assignmentVersion`.
+   */
   hosted: t.list(hostedReplica),
   /**
-   * The answer may be held back this long while there are no newer assignments, so that these
-   * arrive at once; 0 for an answer without delay.
+   * How long the manager may wait for newer assignments before it responds, so that they arrive
+   * without delay. 0 requests an immediate response.
    */
   maxWaitMs: t.whole,
   /**
-   * How long commits of batches take here, in milliseconds: the slowest that ended since the last
-   * heartbeat, or the age of the oldest that has not ended; null where there was none.
+   * The broker's commit latency in milliseconds. It is the slowest commit since the last heartbeat,
+   * or the age of the oldest pending one. It is null if there was no commit.
    */
   commitMs: t.nullable(t.whole),
-  /** Null: the lists are whole. */
-  news: t.since(2, t.nullable(heartbeatNews), null),
+  /** The description of an incremental heartbeat, or null if the lists are complete. */
+  updates: t.since(2, t.nullable(heartbeatDelta), null),
 }, {
   intervalMs: t.whole,
-  /** Null where the broker has the newest. */
+  /** The new assignments, or null if the broker already has the latest. */
   assignments: t.nullable(assignments),
-  /** The cluster's level: partitions get it when they are next written to. */
+  /** The cluster's feature level. A partition adopts it with its next write. */
   level: t.since(2, t.whole, FIRST_LEVEL),
-  /** The manager lacks the heartbeat that `news` goes on from: whole lists are wanted. */
+  /**
+   * Whether the broker must send complete lists, because the manager lacks the heartbeat that
+   * `updates` refers to.
+   */
   resend: t.since(2, t.flag, false),
 });
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
-export type HeartbeatBrokerAnswer = AnswerOf<typeof heartbeatBrokerMethod>;
+export type HeartbeatBrokerResponse = ResponseOf<typeof heartbeatBrokerMethod>;
 
 export const nodeNumber = t.record({
-  /** Name of the broker. */
+  /** The name of the broker. */
   id: t.name,
-  /** From 1; never given to another name. */
+  /** The node number, starting at 1. It is never given to another name. */
   number: t.whole,
 });
 export type NodeNumber = t.Decoded<typeof nodeNumber>;
 
-/** All brokers that are or were registered, by name. */
+/** The node numbers of all current and former brokers, by name. */
 export const nodeNumbers = t.record({ nodes: t.list(nodeNumber) });
 
-/** For protocols that identify servers by a number. Brokers without one get one. */
+/**
+ * Returns the node numbers, for protocols that identify servers by number. Brokers without a number
+ * are assigned one.
+ */
 export const nodeNumbersMethod = method("manager.node_numbers", {}, nodeNumbers);

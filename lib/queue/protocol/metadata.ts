@@ -1,31 +1,40 @@
-/** PURE. Methods of managers for clients: what there is, and changes of topics. */
+/**
+ * PURE. This module declares the methods with which clients read cluster metadata and change
+ * topics.
+ */
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import {
-  type AnswerOf,
   changed,
   commandMethod,
-  type Form,
   partitionFields,
   readMethod,
   type RequestOf,
+  type ResponseOf,
+  type Schema,
   serverFields,
 } from "./method.ts";
 
-/** `linearizable` sees every write answered before the read began; `stale` answers at once. */
+/**
+ * The consistency of a read. A `linearizable` read sees every write that was acknowledged before it
+ * began. A `stale` read is answered immediately from local state.
+ */
 export type Consistency = "linearizable" | "stale";
 export const consistency: t.Codec<Consistency> = t.word("linearizable", "stale");
 
-/** A method that asks the managers for what they have; `answer`: the fields of the answer. */
-export function questionMethod<Answer extends Form>(methodName: string, answer: Answer) {
-  return readMethod(methodName, { consistency }, answer);
+/**
+ * Declares a read of the managers' state whose only parameter is the consistency. `response` lists
+ * the fields of the response.
+ */
+export function queryMethod<Reply extends Schema>(methodName: string, response: Reply) {
+  return readMethod(methodName, { consistency }, response);
 }
 
-// The client library's declarations are made of these types, which therefore are written out; their
-// codecs must agree with them to compile.
+// The following types are declared explicitly because the client library's type declarations use
+// them. The compiler checks that their codecs match.
 
-/** How much of each partition of a topic is kept; 0 means no limit. */
+/** The retention limits for each partition of a topic. 0 means no limit. */
 export interface TopicSettings {
   readonly retentionBytes: number;
   readonly retentionMs: number;
@@ -37,13 +46,16 @@ export const topicSettings: t.Codec<TopicSettings> = t.record({
 
 export interface PartitionMetadata {
   readonly partition: number;
-  /** Raft group that is this partition; never reused. */
-  readonly groupId: string;
-  /** Rises when the group is recovered with loss; requests with another one are refused. */
+  /** The id of the partition's Raft group. It is never reused. */
+  readonly raftGroupId: string;
+  /**
+   * The partition epoch, which increases with each unclean recovery. Requests with another epoch
+   * are refused.
+   */
   readonly epoch: number;
-  /** Brokers that should hold a replica; the first is the preferred leader. */
+  /** The brokers that should hold a replica. The first is the preferred leader. */
   readonly replicas: readonly string[];
-  /** Last known leader: a hint, null where none was ever reported. */
+  /** The last known leader, which is only a hint. It is null if none was ever reported. */
   readonly leader: string | null;
   readonly leaderTerm: number;
 }
@@ -58,7 +70,7 @@ const partitionMetadata: t.Codec<PartitionMetadata> = t.record({
 export interface TopicMetadata {
   readonly name: string;
   readonly settings: TopicSettings;
-  /** Sorted by number, without gaps. */
+  /** The partitions, sorted by number, without gaps. */
   readonly partitions: readonly PartitionMetadata[];
 }
 const topicMetadata: t.Codec<TopicMetadata> = t.record({
@@ -68,7 +80,10 @@ const topicMetadata: t.Codec<TopicMetadata> = t.record({
 });
 
 /** Orders partitions by topic, then by number. */
-export function byPlace<T extends { topic: string; partition: number }>(left: T, right: T): number {
+export function byTopicPartition<T extends { topic: string; partition: number }>(
+  left: T,
+  right: T,
+): number {
   if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
   return left.partition - right.partition;
 }
@@ -77,11 +92,13 @@ export interface BrokerMetadata {
   readonly id: string;
   readonly replicaId: string;
   readonly address: string;
-  /** Failure domain; empty where none was given. */
+  /** The failure domain, or "" if none was configured. */
   readonly rack: string;
-  /** False once the managers have declared it dead. */
+  /** Whether the broker is alive. It is false once the managers have declared it dead. */
   readonly alive: boolean;
-  /** Where clients outside a port mapping reach it; empty or absent where it has no such address. */
+  /**
+   * The address for clients outside a port mapping. It is empty or absent if the broker has none.
+   */
   readonly publicAddress?: string;
 }
 const brokerMetadata: t.Codec<BrokerMetadata> = t.record({
@@ -95,7 +112,7 @@ export interface ManagerMetadata {
   readonly id: string;
   readonly replicaId: string;
   readonly address: string;
-  /** Whether the answering manager takes this one for the leader. */
+  /** Whether the answering manager considers this manager the leader. */
   readonly leader: boolean;
 }
 const managerMetadata: t.Codec<ManagerMetadata> = t.record({
@@ -105,9 +122,12 @@ const managerMetadata: t.Codec<ManagerMetadata> = t.record({
 
 export interface ClusterMetadata {
   readonly clusterId: string;
-  /** Rises with each change; a client never replaces its metadata by an older version. */
+  /**
+   * The version, which increases with each change. A client ignores metadata older than its current
+   * version.
+   */
   readonly version: number;
-  /** Sorted by name, as are brokers and managers. */
+  /** The topics, sorted by name. The brokers and managers are also sorted by name. */
   readonly topics: readonly TopicMetadata[];
   readonly brokers: readonly BrokerMetadata[];
   readonly managers: readonly ManagerMetadata[];
@@ -121,49 +141,54 @@ const clusterMetadata: t.Codec<ClusterMetadata> = t.record({
 });
 
 export const metadataMethod = readMethod("manager.metadata", {
-  /** Topics wanted; null for all. Those that do not exist are missing from the answer. */
+  /**
+   * The topics to return, or null for all. Topics that do not exist are omitted from the response.
+   */
   topics: t.nullable(t.list(t.name)),
   consistency,
 }, clusterMetadata);
 export type MetadataRequest = RequestOf<typeof metadataMethod>;
 
-/** The same for clients that go on asking: what has not changed is not sent again. */
+/** Like {@link metadataMethod}, for clients that poll. Unchanged metadata is not sent again. */
 export const metadataUpdateMethod = readMethod("manager.metadata_update", {
-  /** Topics wanted; those that do not exist are missing from the answer. */
+  /** The topics to return. Topics that do not exist are omitted from the response. */
   topics: t.list(t.name),
   consistency,
-  /** Version of what the client has of these topics; 0: it has nothing. */
+  /** The version at which the client has cached these topics, or 0 if it has not. */
   knownVersion: t.whole,
 }, {
-  /** Null where nothing is newer than the known version. */
+  /** The metadata, or null if it has not changed since the known version. */
   metadata: t.nullable(clusterMetadata),
 });
 export type MetadataUpdateRequest = RequestOf<typeof metadataUpdateMethod>;
-export type MetadataUpdate = AnswerOf<typeof metadataUpdateMethod>;
+export type MetadataUpdate = ResponseOf<typeof metadataUpdateMethod>;
 
 export const createTopicMethod = commandMethod("manager.create_topic", {
   name: t.text,
-  /** From 1 to `limits.topicPartitions`. */
+  /** The number of partitions, from 1 to `limits.topicPartitions`. */
   partitions: t.whole,
   settings: topicSettings,
 }, changed);
 
 export const alterTopicMethod = commandMethod("manager.alter_topic", {
   name: t.text,
-  /** New number of partitions, not below the present one; null leaves it. */
+  /**
+   * The new number of partitions, which must not be lower than the current one. Null leaves it
+   * unchanged.
+   */
   partitions: t.nullable(t.whole),
-  /** Null leaves the limit, 0 lifts it. */
+  /** The new limit. Null leaves it unchanged, and 0 removes it. */
   retentionBytes: t.nullable(t.whole),
   retentionMs: t.nullable(t.whole),
 }, changed);
 
-/** Puts a partition's replicas elsewhere; what has to happen then goes on by itself. */
+/** Reassigns a partition's replicas. The data is then moved in the background. */
 export const movePartitionMethod = commandMethod("manager.move_partition", {
   topic: t.text,
   partition: t.whole,
   /**
-   * Names of brokers, the preferred leader first: the identities that have these names when the
-   * command is applied.
+   * The names of the brokers, with the preferred leader first. They are resolved to replica ids
+   * when the command is applied.
    */
   brokers: t.list(t.text),
 }, changed);

@@ -1,96 +1,108 @@
-/** PURE. The form of an RPC method; see `mod.ts`. */
+/** PURE. This module defines how RPC methods are declared. See `mod.ts` for the wire format. */
 
-// By name: the declarations of the client's package cannot follow `import *`.
+// These are imported by name because the client package's type declarations cannot follow `import
+// *`.
 import {
   type Codec,
   type Decoded,
   name,
-  preceded,
+  prefixed,
   record,
   token,
   whole,
 } from "../../base/codec.ts";
 
-export interface Method<Request, Answer> {
+export interface Method<Request, Result> {
   readonly name: string;
   readonly request: Codec<Request>;
-  readonly answer: Codec<Answer>;
-  /** Left out: servers of all releases have it. */
-  readonly later?: Later | undefined;
-  /** It changes nothing: a request without an answer leaves nothing in doubt. */
+  readonly answer: Codec<Result>;
+  /**
+   * The feature level that the method requires. It is absent if servers of all releases support the
+   * method.
+   */
+  readonly later?: LevelRequirement | undefined;
+  /** Marks a method that changes nothing, so that a lost response leaves no unknown outcome. */
   readonly isRead?: true;
-  /** It may take the caller's own login or right away: a repeat is refused then, although it was done. */
+  /**
+   * Marks a method that may revoke the caller's own login or permission. A retry is then refused
+   * even though the change was made.
+   */
   readonly changesUsers?: true;
 }
 
-/** The level that a method came with: servers below it are not asked. */
-interface Later {
+/** The feature level that introduced a method. Requests are not sent to servers below it. */
+interface LevelRequirement {
   readonly since: number;
-  /** What it is for, such as `use work groups`. */
+  /** The action that error messages name, such as `use work groups`. */
   readonly act: string;
 }
 
-/** Types of a method's request and answer. */
+/** The types of a method's request and response. */
 export type RequestOf<M> = M extends Method<infer Request, infer _Answer> ? Request : never;
-export type AnswerOf<M> = M extends Method<infer _Request, infer Answer> ? Answer : never;
+export type ResponseOf<M> = M extends Method<infer _Request, infer Answer> ? Answer : never;
 
-/** The fields of a record, in the order in which they travel; or the codec of a value. */
-export type Form = Readonly<Record<string, Codec<unknown>>> | Codec<unknown>;
-type ValueOf<F extends Form> = F extends Codec<infer Value> ? Value
+/** Either the fields of a record in their wire order, or the codec of a value. */
+export type Schema = Readonly<Record<string, Codec<unknown>>> | Codec<unknown>;
+type ValueOf<F extends Schema> = F extends Codec<infer Value> ? Value
   : { readonly [Field in keyof F]: Decoded<F[Field]> };
 
-function codecOf<F extends Form>(form: F): Codec<ValueOf<F>> {
-  const codec = typeof form.decode === "function" ? form : record(form as object);
+function codecOf<F extends Schema>(schema: F): Codec<ValueOf<F>> {
+  const codec = typeof schema.decode === "function" ? schema : record(schema as object);
   return codec as Codec<ValueOf<F>>;
 }
 
-/** Describes a method. */
-export function method<Request extends Form, Answer extends Form>(
+/** Declares a method. */
+export function method<Request extends Schema, Result extends Schema>(
   methodName: string,
   request: Request,
-  answer: Answer,
-  later?: Later,
-): Method<ValueOf<Request>, ValueOf<Answer>> {
-  return { name: methodName, request: codecOf(request), answer: codecOf(answer), later };
+  response: Result,
+  later?: LevelRequirement,
+): Method<ValueOf<Request>, ValueOf<Result>> {
+  return { name: methodName, request: codecOf(request), answer: codecOf(response), later };
 }
 
-/** Describes a method that changes nothing. */
-export const readMethod: typeof method = (...form) => ({ ...method(...form), isRead: true });
+/** Declares a method that changes nothing. */
+export const readMethod: typeof method = (...schema) => ({ ...method(...schema), isRead: true });
 
-/** A request with an id of the client's own making: random, 1 to 249 characters. */
-export interface Identified {
+/** A request with a random id of 1 to 249 characters, which the client generates. */
+export interface WithRequestId {
   readonly requestId: string;
 }
 
 /**
- * A method whose request is stored as a command of the managers' state. The same request sent again,
- * to any manager, gets the first answer and changes nothing more.
+ * A method whose request is stored as a command in the managers' log. A retry at any manager gets
+ * the original response and has no further effect.
  */
-export interface CommandMethod<Fields, Answer> extends Method<Fields & Identified, Answer> {
-  /** The request without its id, as it is stored: a field can only be added by `grown`. */
+export interface CommandMethod<Fields, Result> extends Method<Fields & WithRequestId, Result> {
+  /**
+   * The codec of the request without its id, as it is stored. A new field must be added with
+   * `extended`, so that stored commands can still be decoded.
+   */
   readonly fields: Codec<Fields>;
 }
 
-export function commandMethod<Fields extends Form, Answer extends Form>(
+export function commandMethod<Fields extends Schema, Result extends Schema>(
   methodName: string,
-  form: Fields,
-  answer: Answer,
-  later?: Later,
-): CommandMethod<ValueOf<Fields>, ValueOf<Answer>> {
-  const fields = codecOf(form);
-  const request = preceded({ requestId: token }, fields as Codec<ValueOf<Fields> & object>);
-  return { name: methodName, request, answer: codecOf(answer), later, fields };
+  schema: Fields,
+  response: Result,
+  later?: LevelRequirement,
+): CommandMethod<ValueOf<Fields>, ValueOf<Result>> {
+  const fields = codecOf(schema);
+  const request = prefixed({ requestId: token }, fields as Codec<ValueOf<Fields> & object>);
+  return { name: methodName, request, answer: codecOf(response), later, fields };
 }
 
 export const changed = record({ version: whole });
-/** The metadata version in which a change is visible: what most commands answer. */
+/** The response to most commands, which is the metadata version in which the change is visible. */
 export type Changed = Decoded<typeof changed>;
 
-/** The first fields of every request to a partition: its Raft group, and the epoch of that. */
-export const partitionFields = { groupId: token, epoch: whole } as const;
+/** The first fields of every request to a partition, which are its Raft group id and epoch. */
+export const partitionFields = { raftGroupId: token, epoch: whole } as const;
 
-/** The first fields of a broker or manager: its name, its identity, and where others dial it. */
+/**
+ * The first fields of a broker or manager, which are its name, replica id and advertised address.
+ */
 export const serverFields = { id: name, replicaId: token, address: token } as const;
 
-/** The first fields of what a member of a consumer group asks for. */
+/** The first fields of every request from a member of a consumer group. */
 export const memberFields = { group: name, member: token } as const;

@@ -1,11 +1,14 @@
-/** The method by which a manager asks any server of the cluster for its metrics. */
+/**
+ * This module declares the method with which a manager fetches the metrics of any server in the
+ * cluster.
+ */
 
 import * as t from "../../base/codec.ts";
 import type { MetricFamily, MetricType, Sample } from "../../base/metrics.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { packFast, unpack } from "../../base/msgpack.ts";
 import { readMethod } from "./method.ts";
 
-/** Any number, which MessagePack carries as it is. */
+/** The codec for any number, which MessagePack encodes natively. */
 const number: t.Codec<number> = {
   encode: (value) => value,
   decode: (packed) => typeof packed === "number" ? packed : NaN,
@@ -17,17 +20,23 @@ const families = t.list(t.record<MetricFamily>({
   help: t.text,
   samples: t.list(t.record<Sample>({ suffix: t.label, labels: t.list(t.text), value: number })),
 }));
-/** Samples of the largest broker, each of some values: the frame itself bounds the bytes. */
-const MOST_VALUES = 4 * 1024 * 1024;
+/**
+ * The maximum number of values, which is enough for all samples of the largest broker. The frame
+ * limits the size in bytes.
+ */
+const MAX_VALUES = 4 * 1024 * 1024;
 
-/** Packed apart: a frame may hold fewer values than a broker with a thousand partitions has. */
+/**
+ * The metrics are packed into a nested binary value, because a broker with a thousand partitions
+ * has more values than a frame allows.
+ */
 const packedFamilies: t.Codec<readonly MetricFamily[]> = {
-  encode: (value) => pack(families.encode(value)),
-  decode: (packed, thing) =>
-    families.decode(unpack(t.binary.decode(packed, thing), MOST_VALUES), thing),
+  encode: (value) => packFast(families.encode(value)),
+  decode: (packed, description) =>
+    families.decode(unpack(t.binary.decode(packed, description), MAX_VALUES), description),
 };
 
 export const metricsMethod = readMethod("process.metrics", {
-  /** Name of the caller; only for the log. */
+  /** The name of the caller, which is used only for logging. */
   asker: t.label,
 }, { families: packedFamilies });

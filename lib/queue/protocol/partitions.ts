@@ -1,9 +1,15 @@
-/** PURE. Methods of brokers: messages and committed offsets of one partition. */
+/**
+ * PURE. This module declares the broker methods for the messages and committed offsets of one
+ * partition.
+ */
 
 import * as t from "../../base/codec.ts";
-import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
+import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 
-/** `quorum`: durable on a majority (the default); `leader`: written by the leader alone. */
+/**
+ * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of
+ * replicas. With `leader`, only the leader has written it.
+ */
 export type Acks = "quorum" | "leader";
 
 export const produceMethod = method("broker.produce", {
@@ -13,84 +19,94 @@ export const produceMethod = method("broker.produce", {
   acks: t.word("quorum", "leader"),
 }, {
   /**
-   * Offset of the batch's first message; the first answer's for a duplicate. Null with `acks`
-   * `leader`: it is decided later.
+   * The offset of the batch's first message. For a duplicate, it is the original offset. It is null
+   * if `acks` is `leader`, because the offset is decided later.
    */
   baseOffset: t.nullable(t.whole),
-  /** The leader's stamp, milliseconds since 1970; 0 where the offset is not known. */
+  /** The log append time in milliseconds since the Unix epoch, or 0 if the offset is not known. */
   timeMs: t.whole,
   duplicate: t.flag,
 });
-export type ProduceAnswer = AnswerOf<typeof produceMethod>;
+export type ProduceResponse = ResponseOf<typeof produceMethod>;
 
 /**
- * `committed`: up to the leader's commit index. `linearizable`: the leader first makes sure that it
- * still leads, so that an empty answer means that there is nothing more.
+ * The isolation of a fetch. `committed` reads up to the leader's commit index. With `linearizable`,
+ * the leader first confirms its leadership, so that an empty response proves that there are no more
+ * messages.
  */
 export type Isolation = "committed" | "linearizable";
 
 export const fetchMethod = readMethod("broker.fetch", {
   ...partitionFields,
   offset: t.whole,
-  /** At least one batch is returned where there is one, however large; then up to this. */
+  /** The size limit of the response. The first batch is returned even if it is larger. */
   maxBytes: t.whole,
-  /** The answer waits until there are this many bytes, or for `maxWaitMs`. */
+  /** The broker waits until this many bytes are available, or for `maxWaitMs`. */
   minBytes: t.whole,
   maxWaitMs: t.whole,
   isolation: t.word("committed", "linearizable"),
 }, {
   /**
-   * Whole stored batches; the first may begin before the offset asked for. None: up to `endOffset`
-   * there is no message, also where a recovery has left offsets out.
+   * Whole stored batches, of which the first may begin before the requested offset. An empty list
+   * means that there is no message before `endOffset`, which can also be due to an unclean
+   * recovery.
    */
   batches: t.list(t.binary),
   startOffset: t.whole,
-  /** Offset after the last committed message. */
+  /** The offset after the last committed message. */
   endOffset: t.whole,
 });
 export type FetchRequest = RequestOf<typeof fetchMethod>;
-export type FetchAnswer = AnswerOf<typeof fetchMethod>;
+export type FetchResponse = ResponseOf<typeof fetchMethod>;
 
 export const listOffsetsMethod = readMethod("broker.list_offsets", {
   ...partitionFields,
-  /** `latest` is linearizable; `time` finds the first message at or after `timeMs`. */
+  /**
+   * The offset to look up. `latest` is linearizable. `time` finds the first message at or after
+   * `timeMs`.
+   */
   at: t.word("earliest", "latest", "time"),
-  /** Milliseconds since 1970; 0 unless `at` is `time`. */
+  /** The time in milliseconds since the Unix epoch, or 0 unless `at` is `time`. */
   timeMs: t.whole,
 }, {
-  /** By time: the end of the partition where no message is that late. */
+  /** The offset. A lookup by time returns the end offset if no message is that recent. */
   offset: t.whole,
 });
 
 export const lostOffsetsMethod = readMethod("broker.lost_offsets", partitionFields, {
   /**
-   * What recoveries with loss have left out: messages that were acknowledged or consumed at these
-   * offsets are lost. Where the first message is kept, a fetch from there gives what follows.
+   * The offset ranges that unclean recoveries have skipped. Any messages that were acknowledged or
+   * consumed at these offsets are lost. A fetch from such an offset returns the following messages,
+   * unless it is before the start offset.
    */
   ranges: t.list(t.record({
     from: t.whole,
-    /** Offset after the last one missing. */
+    /** The offset after the last lost one. */
     to: t.whole,
   })),
 }, { since: 2, act: "list lost offsets" });
 
-/** A client that was sent a message, between two times in milliseconds since 1970. */
+/** A client that was sent a message between two times, in milliseconds since the Unix epoch. */
 export const receiver = t.record({ client: t.text, host: t.text, fromMs: t.whole, toMs: t.whole });
 export type Receiver = t.Decoded<typeof receiver>;
 
-/** Any replica answers: what its broker remembers of a message. */
+/**
+ * Returns the trace of a message: when it was committed, who produced it, and to whom this broker
+ * sent it. Any replica answers the request.
+ */
 export const traceMethod = readMethod(
   "broker.trace",
   { ...partitionFields, offset: t.whole, producerId: t.packed as t.Codec<number> },
   {
     /**
-     * When it was committed there: between these times, in milliseconds since 1970. `fromMs` 0: before
-     * the broker started. Null: it is not.
+     * The interval in which the message was committed on this replica, in milliseconds since the
+     * Unix epoch, or null if it is not committed. `fromMs` is 0 if that was before the broker
+     * started.
      */
     committed: t.nullable(t.record({ fromMs: t.whole, toMs: t.whole })),
-    /** Who sent it, as far as its leader remembers: the client's name, and where it ran. */
+    /** The name and host of the producer, if the leader remembers them. */
     sender: t.nullable(t.record({ client: t.text, host: t.text })),
-    /** One for each time that this broker remembers to have sent it. */
+    /** One entry for each time that this broker remembers sending the message. */
     receivers: t.list(receiver),
   },
   { since: 2, act: "follow a message" },
@@ -100,7 +116,10 @@ export const restoreMethod = method(
   "broker.restore",
   {
     ...partitionFields,
-    /** A stored batch, with the offset of its first message: nothing of the partition lies behind that. */
+    /**
+     * A stored batch that carries its own base offset, which must not be before the end of the
+     * partition.
+     */
     batch: t.binary,
   },
   { endOffset: t.whole },
@@ -108,27 +127,36 @@ export const restoreMethod = method(
 );
 
 export const compactedMethod = readMethod("broker.compacted", partitionFields, {
-  /** The last compaction by key; null: there was none. */
+  /** The last compaction, or null if there was none. */
   last: t.nullable(t.record({
-    /** It has judged all messages before this offset. */
+    /** The offset before which the compaction examined all messages. */
     to: t.whole,
-    /** When it ended, milliseconds since 1970. */
+    /** The time at which the compaction ended, in milliseconds since the Unix epoch. */
     timeMs: t.whole,
-    /** How many messages it has removed. */
+    /** The number of messages that the compaction removed. */
     dropped: t.whole,
   })),
-}, { since: 2, act: "say when a partition was compacted" });
+}, { since: 2, act: "report when a partition was compacted" });
 
-/** Raises the fence of a consumer group in this partition: lower generations are refused. */
+/**
+ * Claims a partition, which registers a member of a consumer group as the partition's owner.
+ * Requests with lower generations are refused from then on.
+ */
 export const claimMethod = method("broker.claim", {
   ...partitionFields,
   group: t.name,
-  /** Generation in which the group was made: what a deleted group of its name left is ignored. */
+  /**
+   * The generation in which the group was created. State that a deleted group with the same name
+   * left behind is ignored.
+   */
   born: t.whole,
   generation: t.whole,
   member: t.token,
 }, {
-  /** Offset of the next message to consume; null where the group never committed here. */
+  /**
+   * The offset of the next message to consume, or null if the group has never committed in this
+   * partition.
+   */
   offset: t.nullable(t.whole),
 });
 
@@ -137,18 +165,24 @@ export const commitMethod = method("broker.commit", {
   group: t.name,
   generation: t.whole,
   member: t.token,
-  /** Offset of the next message to consume. */
+  /** The offset of the next message to consume. */
   offset: t.whole,
 }, claimMethod.answer);
 
-const knownLeader = t.record({ groupId: t.token, address: t.token, term: t.whole });
+const knownLeader = t.record({ raftGroupId: t.token, address: t.token, term: t.whole });
 /** The leader that a replica of a partition follows. */
 export type KnownLeader = t.Decoded<typeof knownLeader>;
 
-/** Answered at once from what the broker's replicas have heard; a hint, nothing more. */
+/**
+ * Returns the leaders that the broker's replicas currently know. The broker responds immediately,
+ * so the result is only a hint.
+ */
 export const leadersMethod = readMethod("broker.leaders", {
   groups: t.list(t.record(partitionFields)),
 }, {
-  /** Without the groups that the broker does not host in that epoch, or that have no leader there. */
+  /**
+   * The leaders. Raft groups that the broker does not host in that epoch, or for which it knows no
+   * leader, are omitted.
+   */
   leaders: t.list(knownLeader),
 });

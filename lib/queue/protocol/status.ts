@@ -1,16 +1,25 @@
-/** PURE. The state of the whole cluster, for `cluster status` and for the HTTP API. */
+/**
+ * PURE. This module declares the status of the whole cluster, for `trilog cluster status` and the
+ * HTTP API.
+ */
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { questionMethod } from "./metadata.ts";
-import { type AnswerOf, partitionFields, serverFields } from "./method.ts";
+import { queryMethod } from "./metadata.ts";
+import { partitionFields, type ResponseOf, serverFields } from "./method.ts";
 
 const managerStatus = t.record({
   ...serverFields,
   role: t.word("leader", "follower", "learner"),
-  /** Entries that it lacks, as the leader sees it; null where it is not known. */
+  /**
+   * The number of log entries by which the manager lags behind the leader, or null if that is
+   * unknown.
+   */
   behind: t.nullable(t.whole),
-  /** Milliseconds since it answered the leader; null for the leader and where the answering manager has no such time. */
+  /**
+   * The time since the manager last responded to the leader, in milliseconds. It is null for the
+   * leader itself, and if the answering manager does not know it.
+   */
   lastHeardMs: t.nullable(t.whole),
 });
 export type ManagerStatus = t.Decoded<typeof managerStatus>;
@@ -19,16 +28,23 @@ const brokerStatus = t.record({
   ...serverFields,
   rack: t.label,
   alive: t.flag,
-  /** Milliseconds since its last heartbeat; null where none came to the answering leader yet. */
+  /**
+   * The time since the broker's last heartbeat in milliseconds, or null if the answering leader has
+   * not received one.
+   */
   lastHeartbeatMs: t.nullable(t.whole),
-  /** Partitions of topics whose known leader it is, and replicas of such that are placed on it. */
+  /** The number of user partitions that the broker leads. */
   led: t.whole,
+  /** The number of replicas of user partitions that are assigned to the broker. */
   hosted: t.whole,
-  /** Replicas that it may have data of: also of homes, and those on their way elsewhere. */
+  /**
+   * The number of replicas for which the broker may still store data, including replicas of
+   * coordinator partitions and replicas that are being moved away.
+   */
   held: t.whole,
-  /** Whether it is being emptied. */
+  /** Whether all replicas are being moved off the broker. */
   draining: t.flag,
-  /** See `HeartbeatBrokerRequest`; null where it is not known. */
+  /** The commit latency (see `HeartbeatBrokerRequest`), or null if it is unknown. */
   commitMs: t.nullable(t.whole),
 });
 export type BrokerStatus = t.Decoded<typeof brokerStatus>;
@@ -38,38 +54,50 @@ const partitionStatus = t.record({
   partition: t.whole,
   ...partitionFields,
   /**
-   * Replica ids of brokers, as in `BrokerStatus`. Leads by its last heartbeat, or by what the managers
-   * have recorded where the answering one had no heartbeat of it; null where no broker leads.
+   * The replica id of the leading broker, or null if there is none. It comes from the latest
+   * heartbeat, or from the managers' stored state if the answering manager has received no
+   * heartbeat.
    */
   leader: t.nullable(t.token),
   leaderTerm: t.whole,
   replicas: t.list(t.token),
-  /** Voters of the newest committed membership that was reported; empty before the first report. */
+  /**
+   * The voters of the latest reported committed membership. The list is empty before the first
+   * report.
+   */
   voters: t.list(t.token),
-  /** Replica ids whose replica has rotted or is gone, and takes no part until it is rebuilt. */
+  /**
+   * The ids of the replicas that are corrupt or missing, and are excluded until they are rebuilt.
+   */
   quarantined: t.list(t.token),
-  /** Replica ids that repair rotted entries; empty where the answering manager does not lead. */
+  /**
+   * The ids of the replicas that are repairing corrupt entries. The list is empty if the answering
+   * manager is not the leader.
+   */
   repairing: t.list(t.token),
   startOffset: t.whole,
   endOffset: t.whole,
-  /** Bytes on the leader's disk; 0 where the answering manager does not lead. */
+  /** The size on the leader's disk, or 0 if the answering manager is not the leader. */
   sizeBytes: t.whole,
 });
 export type PartitionStatus = t.Decoded<typeof partitionStatus>;
 
-/** A `stale` answer is that of the manager that is asked, without what only the leader has. */
-export const clusterStatusMethod = questionMethod("manager.cluster_status", {
+/**
+ * Returns the cluster's status. A `stale` response comes from the manager that was asked, and lacks
+ * the data that only the leader has.
+ */
+export const clusterStatusMethod = queryMethod("manager.cluster_status", {
   clusterId: t.token,
   version: t.whole,
   term: t.whole,
   managers: t.list(managerStatus),
   brokers: t.list(brokerStatus),
   partitions: t.list(partitionStatus),
-  /** Replicas that brokers were asked to delete and still have. */
+  /** The number of replicas that brokers were asked to delete and still have. */
   tombstones: t.whole,
-  /** Milliseconds from one heartbeat of a broker to the next. */
+  /** The interval between a broker's heartbeats, in milliseconds. */
   heartbeatIntervalMs: t.whole,
-  /** How many topics are closed to clients because their restore has not finished. */
+  /** The number of topics that are closed to clients because their restore has not finished. */
   closedTopics: t.since(THIRD_LEVEL, t.whole, 0),
 });
-export type ClusterStatus = AnswerOf<typeof clusterStatusMethod>;
+export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;

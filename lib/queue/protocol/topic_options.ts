@@ -1,7 +1,8 @@
 /**
- * PURE. Settings of topics beside retention, as Kafka's programs name them. The managers keep them as
- * texts; who serves a topic gives them their meaning. Answers that older servers and clients read do not
- * have them, so they have methods of their own.
+ * PURE. This module declares topic options, which are the settings other than retention, under the
+ * names that Kafka uses. The managers store them as strings, and the servers of a topic interpret
+ * them. They have separate methods because the responses that older servers and clients read do not
+ * include them.
  */
 
 import * as t from "../../base/codec.ts";
@@ -11,52 +12,61 @@ import { changed, commandMethod, readMethod } from "./method.ts";
 const option = t.record({ name: t.token, value: t.text });
 export type TopicOption = t.Decoded<typeof option>;
 
-/** Sorted by name. */
+/** The options of a topic, sorted by name. */
 export const topicOptions: t.Codec<readonly TopicOption[]> = t.list(option);
 
 /**
- * `false`: no client makes the topic by using it. It outlives the topic, so that one that was deleted
- * does not return.
+ * If this option is `false`, clients cannot create the topic automatically by using it. The option
+ * outlives the topic, so that a deleted topic does not reappear.
  */
 export const AUTO_CREATE = "trilog.auto.create";
 
-/** `true`: messages are kept until every group has finished them, and at least one has. */
+/**
+ * If this option is `true`, messages are kept until at least one group exists and every group has
+ * finished them.
+ */
 export const UNTIL_DONE = "trilog.until.done";
 
 export function isUntilDone(options: readonly TopicOption[]): boolean {
   return options.some(({ name, value }) => name === UNTIL_DONE && value === "true");
 }
 
-/** Whether an option stays when its topic is deleted. */
+/** Returns whether an option is kept when its topic is deleted. */
 export function outlivesTopic({ name, value }: TopicOption): boolean {
   return name === AUTO_CREATE && value === "false";
 }
 
 export const topicOptionsMethod = readMethod("manager.topic_options", { consistency }, {
-  /** Sorted by name; topics without any are left out. */
+  /** The topics that have options, sorted by name. */
   topics: t.list(t.record({ topic: t.name, options: topicOptions })),
-  /** Topics that were deleted in the last minutes and do not exist, with the time since then. */
+  /**
+   * The topics that were deleted in the last few minutes and not created again, with the time since
+   * their deletion.
+   */
   deleted: t.list(t.record({ topic: t.name, agoMs: t.whole })),
-}, { since: 2, act: "read more of topics than their retention" });
+}, { since: 2, act: "read topic options other than retention" });
 
-/** As `createTopicMethod`, with options. */
+/** Like `createTopicMethod`, with options. */
 export const createConfiguredTopicMethod = commandMethod(
   "manager.create_configured_topic",
-  t.preceded({ options: topicOptions }, createTopicMethod.fields),
+  t.prefixed({ options: topicOptions }, createTopicMethod.fields),
   changed,
-  { since: 2, act: "set more of a topic than its retention" },
+  { since: 2, act: "set topic options other than retention" },
 );
 
 export const configureTopicMethod = commandMethod(
   "manager.configure_topic",
   {
     name: t.text,
-    /** Null leaves the limit, 0 lifts it. */
+    /** The new limit. Null leaves it unchanged, and 0 removes it. */
     retentionBytes: t.nullable(t.whole),
     retentionMs: t.nullable(t.whole),
-    /** A null value takes an option back; others stay as they are. */
+    /**
+     * The options to change. A null value removes an option. Options that are not listed stay
+     * unchanged.
+     */
     options: t.list(t.record({ name: t.token, value: t.nullable(t.text) })),
   },
   changed,
-  { since: 2, act: "set more of a topic than its retention" },
+  { since: 2, act: "set topic options other than retention" },
 );

@@ -1,43 +1,57 @@
 /**
- * PURE. What programs ask for that write in transactions. Each has a transactional id, and the leader of
- * the id's home (as for groups: `homeOf`) decides about its transactions, one after the other.
+ * PURE. This module declares the methods that transactional producers call. Each producer has a
+ * transactional id, which `coordinatorPartitionOf` maps to a coordinator partition, as it does for
+ * a group name. The leader of that partition coordinates the id's transactions, one at a time.
+ *
+ * A Kafka client may keep the same producer epoch across transactions, so the epoch cannot identify
+ * its delayed requests. A ticket serves that purpose. It is a token that the coordinator issues to
+ * a connection, and that the connection must present with its next request (see
+ * `../coordinator/DESIGN.md`).
  */
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { asker, place } from "./homes.ts";
-import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
-import { HOMES_SINCE } from "./work.ts";
+import { asker, partitionRef } from "./coordinators.ts";
+import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import { COORDINATOR_LEVEL } from "./work.ts";
 
-const TRANSACTIONS = { since: HOMES_SINCE, act: "use transactions" } as const;
+const TRANSACTIONS = { since: COORDINATOR_LEVEL, act: "use transactions" } as const;
 
-/** As in `transactions.ts`. */
+/** The producer id and epoch, as in `transactions.ts`. */
 const producer = { producerId: t.whole, producerEpoch: t.whole } as const;
 const identity = t.record(producer);
 export type ProducerIdentity = t.Decoded<typeof identity>;
 
-/** Null: the caller asks for itself; else a server of the cluster asks for this one. */
-const askerField = { asker: t.nullable(asker) } as const;
+/** The original caller if a server of the cluster forwards the request, and null otherwise. */
+const requesterField = { asker: t.nullable(asker) } as const;
 
-/** A connection presents this where it holds no ticket (`../groups/DESIGN.md`). */
+/** The value that a connection presents if it holds no ticket. */
 export const NO_TICKET = "";
 
 /** A broker sets this field when it forwards a request of a Kafka client. */
 export interface TicketRequest {
-  /** The coordinator checks nothing without it: the client library renews its epoch instead. */
+  /**
+   * The connection's ticket. If the request has none, the coordinator skips the ticket check,
+   * because trilog's client library bumps its producer epoch instead.
+   */
   readonly ticket?: string | null;
 }
 
 export interface TicketResponse {
   /** The ticket for the connection's next request. */
   readonly nextTicket?: string | null;
-  /** The request has changed nothing, and the other fields of the response mean nothing. */
+  /**
+   * Whether the ticket was out of date. If so, nothing was changed and the other fields must be
+   * ignored.
+   */
   readonly isTicketStale?: boolean;
 }
 
-const laterText = t.since(THIRD_LEVEL, t.nullable(t.text), null);
+const optionalText = t.since(THIRD_LEVEL, t.nullable(t.text), null);
 
-/** A record with fields of a later feature level, which a sender may leave out from the end. */
+/**
+ * Returns a record codec with trailing fields of a later feature level, which a sender may omit.
+ */
 function withOptional<Required extends object, Optional extends object>(
   required: t.Fields<Required>,
   optional: t.Fields<Optional>,
@@ -47,108 +61,132 @@ function withOptional<Required extends object, Optional extends object>(
 }
 
 function ticketRequest<Request extends object>(fields: t.Fields<Request>) {
-  return withOptional<Request, TicketRequest>(fields, { ticket: laterText });
+  return withOptional<Request, TicketRequest>(fields, { ticket: optionalText });
 }
 
 function ticketResponse<Response extends object>(fields: t.Fields<Response>) {
   const isTicketStale = t.since(THIRD_LEVEL, t.flag, false);
-  return withOptional<Response, TicketResponse>(fields, { nextTicket: laterText, isTicketStale });
+  return withOptional<Response, TicketResponse>(fields, {
+    nextTicket: optionalText,
+    isTicketStale,
+  });
 }
 
-/** Longest time that a transaction may be open. */
-export const LONGEST_TRANSACTION_MS = 15 * 60_000;
+/** The maximum time for which a transaction may be open. */
+export const MAX_TRANSACTION_MS = 15 * 60_000;
 
 /**
- * Begins to write under an id. Whoever did so before is fenced, and what it had open is aborted; a
- * repeat may fence the first attempt.
+ * Initializes a producer for a transactional id. The previous producer is fenced and its open
+ * transaction is aborted. A retry may fence the first attempt.
  */
 export const beginProducerMethod = method(
   "transactions.begin_producer",
   {
     ...partitionFields,
-    ...askerField,
+    ...requesterField,
     id: t.text,
-    /** A transaction that is open for longer is aborted. */
+    /** The time after which an open transaction is aborted. */
     timeoutMs: t.whole,
-    /** What the caller has been up to now: it is refused where another one has come since. */
+    /**
+     * The caller's previous producer id and epoch, if it has any. The request is refused if another
+     * producer has taken the transactional id since.
+     */
     former: t.nullable(identity),
   },
   identity,
   TRANSACTIONS,
 );
 
-/** Partitions and groups take part from now on; the first ones open a transaction. */
-export const takePartMethod = method(
+/** Adds partitions and groups to a transaction. The first participants open the transaction. */
+export const addParticipantsMethod = method(
   "transactions.take_part",
   ticketRequest({
     ...partitionFields,
-    ...askerField,
+    ...requesterField,
     id: t.text,
     ...producer,
     partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
-    /** Groups whose offsets are committed with it. */
+    /** The groups whose offsets are committed with the transaction. */
     groups: t.list(t.name),
   }),
   ticketResponse({}),
   TRANSACTIONS,
 );
 
-/** Commits or aborts, and answers with the next identity. Readers see the outcome a moment later. */
+/**
+ * Commits or aborts a transaction, and returns the producer id and epoch to use next. Readers see
+ * the outcome shortly afterwards.
+ */
 export const endTransactionMethod = method(
   "transactions.end",
   ticketRequest({
     ...partitionFields,
-    ...askerField,
+    ...requesterField,
     id: t.text,
     ...producer,
     commit: t.flag,
-    /** The producer has another epoch from now on: whatever of this transaction comes late is void. */
+    /**
+     * Whether to bump the producer's epoch, so that delayed requests of this transaction are
+     * refused.
+     */
     renew: t.flag,
   }),
   ticketResponse(producer),
   TRANSACTIONS,
 );
 
-const keptOffset = t.record({
-  place,
-  /** As in `broker.keep_offset`. */
+const transactionalOffset = t.record({
+  partitionRef,
+  /** The generation in which the group was created, as in `broker.keep_offset`. */
   born: t.whole,
   generation: t.whole,
-  /** "": any of a Kafka group. */
+  /** The member that owns the partition, or "" for any member of a Kafka group. */
   member: t.text,
   offset: t.nullable(t.whole),
   metadata: t.nullable(t.text),
   leaderEpoch: t.nullable(t.whole),
 });
-export type TransactionalOffset = t.Decoded<typeof keptOffset>;
+export type TransactionalOffset = t.Decoded<typeof transactionalOffset>;
 
 interface KafkaOffsetsRequest extends TicketRequest {
-  /** The member that the client names. A static member is replaced without a new generation. */
+  /**
+   * The member id that the client sent. It is needed because a static member is replaced without a
+   * new generation.
+   */
   readonly memberId?: string | null;
 }
 
-/** The leader of a group's home keeps offsets, which count when the transaction is committed. */
-export const keepOffsetsMethod = method(
+/** Sends offsets to a group's coordinator. They take effect when the transaction commits. */
+export const transactionOffsetsMethod = method(
   "transactions.keep_offsets",
   withOptional(
-    { ...partitionFields, ...askerField, ...producer, group: t.name, offsets: t.list(keptOffset) },
-    { ticket: laterText, memberId: laterText } as t.Fields<KafkaOffsetsRequest>,
+    {
+      ...partitionFields,
+      ...requesterField,
+      ...producer,
+      group: t.name,
+      offsets: t.list(transactionalOffset),
+    },
+    { ticket: optionalText, memberId: optionalText } as t.Fields<KafkaOffsetsRequest>,
   ),
   ticketResponse({
-    /** One for each offset, in the form of `errorToWire`; null where it is kept. */
+    /**
+     * One entry per offset, which is an error in the format of `errorToWire`, or null if the offset
+     * was stored.
+     */
     errors: t.list(t.packed),
   }),
   TRANSACTIONS,
 );
-export type KeepOffsetsRequest = RequestOf<typeof keepOffsetsMethod>;
+export type TransactionOffsetsRequest = RequestOf<typeof transactionOffsetsMethod>;
 
-/** The ids of one home that the caller may use. */
+/** Lists the transactional ids of one coordinator partition that the caller may use. */
 export const transactionalIdsMethod = readMethod(
   "transactions.list",
   {
     ...partitionFields,
-    ...askerField,
-    /** Null: all. */
+    ...requesterField,
+    /** The id to describe, or null for all. */
     id: t.nullable(t.text),
   },
   ticketResponse({
@@ -156,15 +194,18 @@ export const transactionalIdsMethod = readMethod(
       id: t.text,
       ...producer,
       timeoutMs: t.whole,
-      /** `ended`: not all partitions know of it yet. */
+      /**
+       * The state of the id. `ended` means that some participants have not received the outcome
+       * yet.
+       */
       state: t.word("idle", "open", "ended"),
-      /** What became of the last one; null: there was none. */
+      /** Whether the last transaction was committed, or null if there was none. */
       committed: t.nullable(t.flag),
-      /** Stamp at which it got into this state. */
+      /** The log append time at which the id entered this state. */
       sinceMs: t.whole,
       partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
     })),
   }),
   TRANSACTIONS,
 );
-export type TransactionalId = AnswerOf<typeof transactionalIdsMethod>["ids"][number];
+export type TransactionalId = ResponseOf<typeof transactionalIdsMethod>["ids"][number];

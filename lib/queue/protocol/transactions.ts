@@ -1,22 +1,26 @@
 /**
- * PURE. Transactions: the leader of a home decides whether one is committed, and tells the partitions
- * that it wrote to. The coordinator of a producer leads the home with the number `producerId % HOMES`.
+ * PURE. This module declares the methods between a transaction coordinator and the participants of
+ * a transaction. The coordinator decides the outcome and sends it to the participants. A producer's
+ * coordinator is the leader of coordinator partition `producerId % COORDINATOR_PARTITIONS`.
  */
 
 import * as t from "../../base/codec.ts";
-import { place } from "./homes.ts";
+import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
-import { HOMES_SINCE } from "./work.ts";
+import { COORDINATOR_LEVEL } from "./work.ts";
 
-const TRANSACTIONS = { since: HOMES_SINCE, act: "use transactions" } as const;
+const TRANSACTIONS = { since: COORDINATOR_LEVEL, act: "use transactions" } as const;
 
-/** A number, and how often it has changed hands: of two with one number, the higher epoch counts. */
+/** A producer id and its epoch. For the same id, a higher epoch fences a lower one. */
 export const producer = {
   producerId: t.packed as t.Codec<number>,
   producerEpoch: t.whole,
 } as const;
 
-/** The log id of the coordinator's entry that ended the transaction: the later one is higher. */
+/**
+ * The term and index of the coordinator's log entry that ended a transaction. A later decision has
+ * a higher term or index.
+ */
 export const decision = t.record({ term: t.whole, index: t.whole });
 
 export type Decision = t.Decoded<typeof decision>;
@@ -25,8 +29,9 @@ export const ended = t.record({ ...producer, decision, commit: t.flag });
 export type EndedTransaction = t.Decoded<typeof ended>;
 
 /**
- * Coordinators call it at the leader of each partition that took part, and at the leader of each home
- * that keeps offsets of the transaction, until it is answered. What is known there does nothing.
+ * Delivers outcomes to a participant, which is a partition that was written to or a coordinator
+ * partition with pending offsets. The coordinator retries until it gets a response. Outcomes that
+ * the participant already knows have no effect.
  */
 export const closeTransactionsMethod = method(
   "broker.close_transactions",
@@ -35,14 +40,22 @@ export const closeTransactionsMethod = method(
   TRANSACTIONS,
 );
 
-/** A partition's leader asks it before the first batch of a transaction is appended. */
-export const takesPartMethod = readMethod(
+/**
+ * Checks that a partition is a participant. Its leader calls this before it appends the first batch
+ * of a transaction.
+ */
+export const verifyParticipantMethod = readMethod(
   "transactions.takes_part",
-  { ...partitionFields, ...producer, place },
+  { ...partitionFields, ...producer, partitionRef },
   {
-    /** False: no transaction of that producer and epoch is open that the partition was added to. */
+    /**
+     * Whether this producer and epoch have an open transaction to which the partition was added.
+     */
     open: t.flag,
-    /** How to close one that is open in the partition all the same; null while it is open. */
+    /**
+     * The outcome with which the partition must close any transaction that it still has open, or
+     * null if `open` is true.
+     */
     ended: t.nullable(ended),
   },
   TRANSACTIONS,

@@ -1,24 +1,28 @@
-/** PURE. Methods of managers about users and their rights, and about the audit log. */
+/**
+ * PURE. This module declares the managers' methods for users, their permissions and the audit log.
+ */
 
 import * as t from "../../base/codec.ts";
-import { questionMethod } from "./metadata.ts";
-import { changed, commandMethod, type Form, method, readMethod } from "./method.ts";
+import { queryMethod } from "./metadata.ts";
+import { changed, commandMethod, method, readMethod, type Schema } from "./method.ts";
 
 /**
- * `produce`: append messages. `consume`: read messages, keep offsets, join groups. `admin`: both,
- * and create, change and delete topics. `admin` of `*` is the right to administer the cluster.
+ * A permission. `produce` allows appending messages. `consume` allows reading messages, committing
+ * offsets and joining groups. `admin` allows both, and also creating, changing and deleting topics.
+ * `admin` on `*` allows administering the cluster.
  */
-export type Right = "produce" | "consume" | "admin";
-export const rights: readonly Right[] = ["produce", "consume", "admin"];
+export type Permission = "produce" | "consume" | "admin";
+export const permissions: readonly Permission[] = ["produce", "consume", "admin"];
 
 export const grant = t.record({
-  right: t.word<Right>("produce", "consume", "admin"),
-  /** Name of a topic, or the beginning of names and `*`. */
+  /** The permission that is granted. */
+  right: t.word<Permission>("produce", "consume", "admin"),
+  /** A topic name, or a prefix followed by `*`. */
   topics: t.text,
 });
 export type Grant = t.Decoded<typeof grant>;
 
-/** See `Verifier` of `lib/consensus/net/credentials.ts`. */
+/** A password verifier. See `Verifier` in `lib/consensus/net/credentials.ts`. */
 const verifier = t.record({
   salt: t.binary,
   iterations: t.whole,
@@ -27,89 +31,109 @@ const verifier = t.record({
 });
 const verifiers = t.record({ "sha-256": verifier, "sha-512": verifier });
 
-/** Also the stored form: a field that is added needs a section of a new version. */
+/**
+ * A user. This is also the stored format, so adding a field requires a new version of the stored
+ * section.
+ */
 export const userRecord = t.record({
   name: t.name,
   verifiers,
-  /** Sorted by right, then by topics. */
+  /** The grants, sorted by permission and then by topics. */
   grants: t.list(grant),
   createdAtMs: t.whole,
 });
 export type UserRecord = t.Decoded<typeof userRecord>;
 
-function changeOfUsers<Fields extends Form>(methodName: string, fields: Fields) {
+function userCommandMethod<Fields extends Schema>(methodName: string, fields: Fields) {
   return { ...commandMethod(methodName, fields, changed), changesUsers: true as const };
 }
 
-/** Adds a user. The first one must administer the cluster: others are refused from then on. */
-export const addUserMethod = changeOfUsers(
+/**
+ * Adds a user. The first user must be a cluster administrator, because callers without a login are
+ * refused from then on.
+ */
+export const addUserMethod = userCommandMethod(
   "manager.add_user",
   { user: t.text, verifiers, grants: t.list(grant) },
 );
 
-export const setPasswordMethod = changeOfUsers("manager.set_password", { user: t.text, verifiers });
+export const setPasswordMethod = userCommandMethod("manager.set_password", {
+  user: t.text,
+  verifiers,
+});
 
-export const removeUserMethod = changeOfUsers("manager.remove_user", { user: t.text });
+export const removeUserMethod = userCommandMethod("manager.remove_user", { user: t.text });
 
-/** Gives a user a right, or takes exactly that right away. */
-export const grantMethod = changeOfUsers("manager.grant", { user: t.text, grant, granted: t.flag });
+/** Grants a permission to a user, or revokes exactly that grant. */
+export const grantMethod = userCommandMethod("manager.grant", {
+  user: t.text,
+  grant,
+  granted: t.flag,
+});
 
 const userSummary = t.record({ name: t.name, grants: t.list(grant), createdAtMs: t.whole });
 
-export const listUsersMethod = questionMethod("manager.list_users", {
-  /** Sorted by name. */
+export const listUsersMethod = queryMethod("manager.list_users", {
+  /** The users, sorted by name. */
   users: t.list(userSummary),
 });
 
-/** What the asking connection has proved to be, and its rights. */
-export const whoamiMethod = questionMethod("manager.whoami", {
+/** Returns the authenticated identity and the permissions of the calling connection. */
+export const whoamiMethod = queryMethod("manager.whoami", {
   kind: t.word("peer", "client", "user", "anonymous"),
-  /** Name of the user; null for the others. */
+  /** The user name, or null for other kinds of callers. */
   user: t.nullable(t.name),
   grants: t.list(grant),
-  /** Whether the cluster has users. Without any, every client that reaches it may do all. */
+  /**
+   * Whether the cluster has users. Without users, every client that can reach it has all
+   * permissions.
+   */
   required: t.flag,
 });
 
-/** All users with their verifiers: for brokers, and for backups. */
+/** Returns all users with their password verifiers, for brokers and backups. */
 export const userDirectoryMethod = readMethod("manager.user_directory", {
-  /** Version that the caller has; 0: none. */
+  /** The version that the caller already has, or 0 if it has none. */
   knownVersion: t.whole,
-  /** The answer may be held back this long while nothing is newer. */
+  /** How long the manager may wait for a newer version before it responds. */
   maxWaitMs: t.whole,
 }, {
-  /** From 1; rises with each change. */
+  /** The version, which starts at 1 and increases with each change. */
   version: t.whole,
-  /** Null where the caller has the newest. */
+  /** The users, or null if the caller already has the latest version. */
   users: t.nullable(t.list(userRecord)),
 });
 
-/** An administrative act, carried out or refused. */
-const actFields = {
-  /** Name of a user, or the kind of the connection: `peer`, `client`, `anonymous`. */
+/** The fields of an administrative operation, whether it succeeded or was refused. */
+const auditFields = {
+  /** The user name, or the kind of connection (`peer`, `client` or `anonymous`). */
   who: t.text,
-  /** Address of the caller. */
+  /** The address of the caller. */
   from: t.text,
-  /** Such as `delete topic logs`. */
+  /** The operation, such as `delete topic logs`. */
   act: t.text,
-  /** `done`, or the code of the refusal. */
+  /** The result, which is `done` or an error code. */
   outcome: t.text,
 };
 
 export const auditEntry = t.record({
-  /** Stamp of the leader, milliseconds since 1970. */
+  /** The log append time, in milliseconds since the Unix epoch. */
   timeMs: t.whole,
-  ...actFields,
+  ...auditFields,
 });
 export type AuditEntry = t.Decoded<typeof auditEntry>;
 
-export const auditMethod = questionMethod("manager.audit", {
-  /** Oldest first; the last `limits.auditEntries` are kept. */
+export const auditMethod = queryMethod("manager.audit", {
+  /** The last `limits.auditEntries` entries, oldest first. */
   entries: t.list(auditEntry),
 });
 
 /**
- * Notes what a broker did for a client by itself, or refused: such as to delete messages. For servers
- * of the cluster only. `timeMs` is that of the managers.
+ * Adds an audit entry for an operation that a broker performed or refused itself, such as deleting
+ * messages. Only servers of the cluster may call it. The managers assign the time.
  */
-export const noteActMethod = method("manager.note_act", { requestId: t.token, ...actFields }, {});
+export const recordAuditMethod = method(
+  "manager.note_act",
+  { requestId: t.token, ...auditFields },
+  {},
+);

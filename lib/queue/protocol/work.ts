@@ -1,72 +1,90 @@
 /**
- * PURE. What workers of a work group ask the leader of the group's home for: it hands out jobs one by
- * one, and keeps what became of them.
+ * PURE. This module declares the methods of work groups. A group's coordinator delivers messages to
+ * workers as individual jobs and records the outcome of each job.
  */
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
+import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 import { receiver } from "./partitions.ts";
 
-/** A header with the time before which a message is not to be worked on, milliseconds since 1970. */
+/**
+ * The header that holds the time before which a job must not be delivered, in milliseconds since
+ * the Unix epoch.
+ */
 export const NOT_BEFORE_HEADER = "trilog-not-before";
-/** The same for the time from which on it need not be worked on any more. */
+/**
+ * The header that holds the time at which a job expires and is no longer delivered, in the same
+ * format.
+ */
 export const EXPIRES_HEADER = "trilog-expires";
 
-/** Why a group hands out no new jobs of a partition, and what helps. */
-export const FULL_TABLE = "it keeps a million ranges of jobs that are put off, out or dead; " +
-  "new ones follow as these are finished (trilog group dead --drop finishes the dead)";
+/** Explains why a group delivers no new jobs from a partition, and how to fix that. */
+export const FULL_TABLE_REASON =
+  "the group tracks a million ranges of delayed, running or dead jobs, which is the limit. " +
+  "New jobs are delivered as these finish (trilog group dead --drop finishes the dead jobs)";
 
 /**
- * The topic whose partitions are the homes of groups: placed, moved and recovered like all others. It
- * holds no messages, and is not among the topics that clients list.
+ * The internal topic whose partitions are the coordinator partitions. They are placed, moved and
+ * recovered like all other partitions. The topic holds no messages and is not listed for clients.
  */
-export const HOMES_TOPIC = "trilog.internal.groups";
-export const HOMES = 16;
-/** Level of a cluster from which on it may have them. */
-export const HOMES_SINCE = 2;
-const WORK = { since: HOMES_SINCE, act: "use work groups" } as const;
+export const COORDINATOR_TOPIC = "trilog.internal.groups";
+export const COORDINATOR_PARTITIONS = 16;
+/** The feature level that introduced coordinator partitions. */
+export const COORDINATOR_LEVEL = 2;
+const WORK = { since: COORDINATOR_LEVEL, act: "use work groups" } as const;
 
-export function noSuchWork(group: string): TrilogError {
+export function noSuchWorkGroup(group: string): TrilogError {
   const message = `Cannot find work group ${group}: there is none of that name`;
   return new TrilogError("no_such_group", message);
 }
 
-/** Makes the homes where there are none yet, for a worker on these topics. */
-export const openHomesMethod = method("manager.open_homes", { topics: t.list(t.name) }, {}, WORK);
+/**
+ * Creates the coordinator partitions if they do not exist, on behalf of a consumer of these topics.
+ */
+export const createCoordinatorTopicMethod = method(
+  "manager.open_homes",
+  { topics: t.list(t.name) },
+  {},
+  WORK,
+);
 
-/** What a person may set of a work group. */
+/** The configurable settings of a work group. */
 export const workSettings = t.record({
-  /** A job that failed is handed out so many times more, then it is dead. */
+  /**
+   * The number of times that a failed job is retried before it becomes dead (permanently failed).
+   */
   retries: t.whole,
-  /** Pause before the first retry; it doubles with each one more, up to the longest. */
+  /**
+   * The delay before the first retry. It doubles with each further retry, up to `longestBackoffMs`.
+   */
   backoffMs: t.whole,
   longestBackoffMs: t.whole,
-  /** A worker that is not heard for so long has lost its jobs. */
+  /** A worker that sends no request for this long loses its jobs. */
   leaseMs: t.whole,
-  /** Topic that gets copies of dead jobs; null: they stay listed. */
+  /** The topic that receives copies of dead jobs, or null if they stay listed in the group. */
   deadLetters: t.nullable(t.name),
-  /** Later jobs of a key wait while one of them is out, or waits for a retry. */
+  /** Whether later jobs of a key wait while an earlier one is running or waiting for a retry. */
   ordered: t.flag,
-  /** Where it begins in topics that are new to it; null: as the worker asks that comes first. */
+  /** Where the group starts in a new topic. If it is null, the first worker's request decides. */
   begins: t.nullable(t.word("earliest", "latest")),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
 
-const wantedSettings = t.record({
+const settingsUpdate = t.record({
   retries: t.nullable(t.whole),
   backoffMs: t.nullable(t.whole),
   longestBackoffMs: t.nullable(t.whole),
   leaseMs: t.nullable(t.whole),
-  /** Empty: no topic. */
+  /** The dead-letter topic. An empty string removes it. */
   deadLetters: t.nullable(t.label),
   ordered: t.nullable(t.flag),
   begins: t.nullable(t.word("earliest", "latest")),
 });
-/** Settings to change; null for those that stay as they are. */
-export type WantedSettings = t.Decoded<typeof wantedSettings>;
+/** The settings to change. A null field leaves its setting unchanged. */
+export type SettingsUpdate = t.Decoded<typeof settingsUpdate>;
 
-export const UNCHANGED_SETTINGS: WantedSettings = {
+export const UNCHANGED_SETTINGS: SettingsUpdate = {
   retries: null,
   backoffMs: null,
   longestBackoffMs: null,
@@ -76,24 +94,24 @@ export const UNCHANGED_SETTINGS: WantedSettings = {
   begins: null,
 };
 
-/** One delivery of one job. */
+/** The fields that identify one delivery of one job. */
 const deliveryFields = {
-  /** Number of the group's partition in its home. */
-  lane: t.whole,
+  /** The number of the share partition within its coordinator partition. */
+  sharePartition: t.whole,
   offset: t.whole,
   delivery: t.whole,
 } as const;
 const delivery = t.record(deliveryFields);
 export type Delivery = t.Decoded<typeof delivery>;
 
-/** `release`: as if it had not been handed out. */
+/** The outcome of a delivery. `release` returns the job without counting the attempt. */
 export type Outcome = "done" | "retry" | "release" | "reject";
 
 const workResult = t.record({
   ...deliveryFields,
   outcome: t.word("done", "retry", "release", "reject"),
-  /** Pause before the next try; null: as the group's settings say. */
-  pauseMs: t.nullable(t.whole),
+  /** The delay before the next attempt, or null to use the group's settings. */
+  delayMs: t.nullable(t.whole),
 });
 export type WorkResult = t.Decoded<typeof workResult>;
 
@@ -101,7 +119,7 @@ const job = t.record({
   ...deliveryFields,
   topic: t.name,
   partition: t.whole,
-  /** 1 for the first. */
+  /** The number of this attempt, starting at 1. */
   attempt: t.whole,
   timestampMs: t.packed as t.Codec<number>,
   key: t.nullable(t.binary),
@@ -113,49 +131,53 @@ export type WorkJob = t.Decoded<typeof job>;
 export const workMethod = method("groups.work", {
   ...partitionFields,
   group: t.name,
-  /** The worker's own name: random, and never used again. */
+  /** The worker's id, which is random and never reused. */
   worker: t.token,
-  /** For people: which program it is. */
+  /** The name of the application, for display. */
   client: t.label,
   topics: t.list(t.name),
-  /** Only jobs of these partitions; null: of all that the topics have. */
-  places: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
-  /** Where a topic is new to the group, it begins behind the last message, not at the first. */
+  /** The partitions to take jobs from, or null for all partitions of the topics. */
+  partitionRefs: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
+  /** Whether the group starts at the end of a new topic, instead of at its first message. */
   fromEnd: t.flag,
-  /** They count in its first turn, and where there is no such group. */
-  settings: wantedSettings,
+  /**
+   * The settings to apply. They take effect in the worker's first request, or if the group does not
+   * exist.
+   */
+  settings: settingsUpdate,
   results: t.list(workResult),
   /**
-   * Number of this call among those of the worker that ask for jobs: a repeat gets the same ones. 0:
-   * it asks for none.
+   * The sequence number among the worker's requests for jobs, or 0 if it requests none. A retry
+   * with the same number gets the same jobs.
    */
-  turn: t.whole,
-  /** Jobs that it has room for, and their bytes. */
-  room: t.whole,
-  roomBytes: t.whole,
+  sequence: t.whole,
+  /** The maximum number of jobs to return. The next field limits their size in bytes. */
+  maxJobs: t.whole,
+  maxBytes: t.whole,
   /**
-   * All deliveries that it has, to keep its leases under a new leader; null: says nothing. A worker that
-   * has none and asks for none has left.
+   * All deliveries that the worker holds, or null if it does not report them in this request.
+   * Reporting them preserves their leases when the coordinator changes. A worker that holds no
+   * deliveries and requests no jobs leaves the group.
    */
   held: t.nullable(t.list(delivery)),
-  /** The answer may be held back this long while there is no job. */
+  /** How long the coordinator may wait for a job before it responds. */
   maxWaitMs: t.whole,
 }, {
   jobs: t.list(job),
   leaseMs: t.whole,
-  /** Of those that it said it held: what other workers may have by now. */
+  /** The deliveries in `held` that have ended, so that other workers may now have those jobs. */
   lost: t.list(delivery),
 }, WORK);
 export type WorkRequest = RequestOf<typeof workMethod>;
-export type WorkAnswer = AnswerOf<typeof workMethod>;
+export type WorkResponse = ResponseOf<typeof workMethod>;
 
-/** A partition in which a group begins anew. */
-export const resetPlace = t.record({
+/** A partition in which a group is reset. */
+export const resetPartition = t.record({
   topic: t.name,
   partition: t.whole,
-  /** Of the partition. */
-  groupId: t.token,
-  /** Of the first job; null: the group does not know the partition any more. */
+  /** The Raft group id of the partition. */
+  raftGroupId: t.token,
+  /** The offset of the first job, or null to remove the partition from the group. */
   offset: t.nullable(t.whole),
 });
 
@@ -165,22 +187,25 @@ export const deadJobsMethod = method(
   {
     ...partitionFields,
     group: t.name,
-    /** `revive`: they wait again, as if they had never been handed out. `drop`: they are finished. */
+    /**
+     * The operation. `revive` requeues the jobs as if they had never been delivered, and `drop`
+     * marks them as finished.
+     */
     act: t.word("revive", "drop"),
   },
   { jobs: t.whole },
   WORK,
 );
 
-/** Has a group without workers begin anew in partitions, or forget them. */
+/** Restarts a group without workers at new offsets, or removes partitions from it. */
 export const resetWorkMethod = method(
   "groups.reset_work",
-  { ...partitionFields, group: t.name, places: t.list(resetPlace) },
+  { ...partitionFields, group: t.name, partitionRefs: t.list(resetPartition) },
   {},
   WORK,
 );
 
-/** Forgets a group and how far it has come. */
+/** Deletes a work group and its progress. */
 export const deleteWorkMethod = method(
   "groups.delete_work",
   { ...partitionFields, group: t.name },
@@ -196,72 +221,83 @@ export const listWorkMethod = readMethod("groups.list_work", partitionFields, {
     partitions: t.whole,
   })),
 }, WORK);
-export type WorkSummary = AnswerOf<typeof listWorkMethod>["groups"][number];
+export type WorkSummary = ResponseOf<typeof listWorkMethod>["groups"][number];
 
-/** How far a group has come in a partition, as a backup keeps it. Jobs that are out wait again. */
-export const savedLane = t.record({
+/**
+ * A group's progress in a partition, as it is stored in a backup. Running jobs are saved as
+ * waiting.
+ */
+export const savedSharePartition = t.record({
   topic: t.name,
   partition: t.whole,
-  /** All jobs before it are finished. */
+  /** The offset before which all jobs are finished. */
   first: t.whole,
   finished: t.whole,
   lost: t.whole,
-  /** From `first` on, neighbours that are alike together; those after them were never handed out. */
+  /** The jobs from `first` on, as runs with the same state. Later messages were never delivered. */
   jobs: t.list(t.record({
     count: t.whole,
     state: t.word("finished", "waiting", "dead"),
-    tries: t.whole,
-    /** Stamp from which a waiting job may be handed out, or of a dead one's end; else 0. */
-    stampMs: t.whole,
+    attempts: t.whole,
+    /**
+     * The log append time at which a waiting job becomes due or a dead job died, and 0 otherwise.
+     */
+    timestampMs: t.whole,
   })),
 });
-export type SavedLane = t.Decoded<typeof savedLane>;
+export type SavedSharePartition = t.Decoded<typeof savedSharePartition>;
 
-/** The offset after the last saved job. */
-export function endOfSavedLane({ first, jobs }: Pick<SavedLane, "first" | "jobs">): number {
+/** Returns the offset after the last saved job. */
+export function endOfSavedSharePartition(
+  { first, jobs }: Pick<SavedSharePartition, "first" | "jobs">,
+): number {
   return jobs.reduce((offset, { count }) => offset + count, first);
 }
 
-export const saveLaneMethod = readMethod(
+export const saveSharePartitionMethod = readMethod(
   "groups.save_lane",
   { ...partitionFields, group: t.name, topic: t.name, partition: t.whole },
-  savedLane,
+  savedSharePartition,
   WORK,
 );
 
-/** Makes a group, where there is none, and has it go on in a partition that it does not know yet. */
-export const restoreLaneMethod = method(
+/**
+ * Creates a group if necessary, and restores the group's progress in a partition for which the
+ * group has no state yet.
+ */
+export const restoreSharePartitionMethod = method(
   "groups.restore_lane",
   {
     ...partitionFields,
     group: t.name,
     settings: workSettings,
-    lane: t.nullable(savedLane),
+    sharePartition: t.nullable(savedSharePartition),
   },
   {},
   WORK,
 );
 
-const workLane = t.record({
+const sharePartitionStatus = t.record({
   topic: t.name,
   partition: t.whole,
-  /** All jobs before it are finished; those from `next` on were never handed out. */
+  /** The offset before which all jobs are finished. Jobs from `next` on were never delivered. */
   first: t.whole,
   next: t.whole,
-  /** The first job that is neither finished nor dead, or `next`. */
+  /** The offset of the first job that is neither finished nor dead, or `next` if there is none. */
   oldestOpen: t.whole,
-  /** See {@link FULL_TABLE}. */
+  /** Whether the table of jobs is full. See {@link FULL_TABLE_REASON}. */
   isFull: t.flag,
-  /** Of those before `next`: what is due. */
+  /** The number of jobs before `next` that are due. */
   waiting: t.whole,
-  /** Put off, or in the pause before a retry. */
+  /** The number of jobs that are scheduled for later or waiting for a retry. */
   delayed: t.whole,
+  /** The number of jobs that are leased to workers. */
   taken: t.whole,
   dead: t.whole,
   lost: t.whole,
   finished: t.whole,
 });
-export type WorkLane = t.Decoded<typeof workLane>;
+export type SharePartitionStatus = t.Decoded<typeof sharePartitionStatus>;
 
 export const describeWorkMethod = readMethod(
   "groups.describe_work",
@@ -269,22 +305,26 @@ export const describeWorkMethod = readMethod(
   {
     settings: workSettings,
     createdAtMs: t.whole,
-    lanes: t.list(workLane),
+    /** The group's share partitions, each of which is its state in one partition. */
+    lanes: t.list(
+      sharePartitionStatus,
+    ),
     workers: t.list(t.record({
       worker: t.token,
       client: t.label,
       host: t.label,
       jobs: t.whole,
-      /** How long it has had the oldest of them. */
+      /** How long the worker has held its oldest job. */
       oldestMs: t.whole,
+      /** The time since the worker's last request. */
       lastHeardMs: t.whole,
     })),
   },
   WORK,
 );
-export type WorkDescription = AnswerOf<typeof describeWorkMethod>;
+export type WorkDescription = ResponseOf<typeof describeWorkMethod>;
 
-/** The workers that got a job, as far as the leader of its group's home remembers. */
+/** Returns the workers that received a job, as far as the group's coordinator remembers. */
 export const traceJobMethod = readMethod(
   "groups.trace_job",
   {

@@ -1,3 +1,5 @@
+/** These tests check the parsing and formatting of amounts. */
+
 import { assertEquals } from "@std/assert";
 import { throwsWith } from "../../refusals.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -33,12 +35,12 @@ const refused = (why: string, ...texts: string[]) => texts.map((text) => [text, 
 
 const REFUSED = [
   // Signs, other notations of numbers, and separators.
-  ...refused("digits", "-5", "+5", "--5", "-0", "1e3", "NaN", "Infinity", "0x10"),
-  ...refused("digits", "1_000", "1,000", "1,5", "5.", ".5", ".", "1.2.3"),
-  // Blanks, other characters, and digits of other scripts.
-  ...refused("digits", "", " ", "5 ", " 5", "5\n", "5\0"),
-  ...refused("digits", "5x", "x5", "$5", "1\u20ac", "\u0663", "\uff15"),
-  ...refused("at most two more after a point", "1.234"),
+  ...refused("must be a number", "-5", "+5", "--5", "-0", "1e3", "NaN", "Infinity", "0x10"),
+  ...refused("must be a number", "1_000", "1,000", "1,5", "5.", ".5", ".", "1.2.3"),
+  // Whitespace, other characters, and non-ASCII digits.
+  ...refused("must be a number", "", " ", "5 ", " 5", "5\n", "5\0"),
+  ...refused("must be a number", "5x", "x5", "$5", "1\u20ac", "\u0663", "\uff15"),
+  ...refused("at most two decimal places", "1.234"),
   ...refused("must be above zero", "0", "0.0", "000.00"),
   ...refused(TOO_HIGH, "99999999999999999999", "90000000000000.01", "9".repeat(400)),
 ];
@@ -50,7 +52,7 @@ for (const [text, why] of REFUSED) {
   });
 }
 
-Deno.test("cents are written with two digits after the point and no separators", () => {
+Deno.test("cents are formatted with two decimal places and no separators", () => {
   assertEquals(formatCents(0), "0.00");
   assertEquals(formatCents(1), "0.01");
   assertEquals(formatCents(99), "0.99");
@@ -60,7 +62,7 @@ Deno.test("cents are written with two digits after the point and no separators",
   assertEquals(formatCents(2n ** 70n), "11805916207174113034.24");
 });
 
-Deno.test("reading what was written gives the same cents", () => {
+Deno.test("parsing a formatted amount gives the same cents", () => {
   for (let cents = 1; cents <= 9_999; cents += 1) {
     assertEquals(parseAmount(formatCents(cents)), cents);
   }

@@ -1,10 +1,10 @@
-/** A bank machine driven by commands and questions as values, with the log's indexes counted. */
+/** This helper drives a bank state machine with commands and queries, and assigns log indexes. */
 
 import {
-  type Answer,
   bankApp,
+  type BankResponse,
   type Command,
-  type Question,
+  type Query,
 } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -18,15 +18,15 @@ export class Bank {
 
   constructor(readonly machine = new BankMachine()) {}
 
-  /** Applies a command under an id of its own. */
-  run(command: WithoutId<Command>): Answer {
+  /** Applies a command with a new request id. */
+  run(command: WithoutId<Command>): BankResponse {
     this.ids += 1;
-    return this.repeat({ ...command, requestId: `auto-${this.ids}` } as Command);
+    return this.applyWithId({ ...command, requestId: `auto-${this.ids}` } as Command);
   }
 
-  /** Applies a command under the id it names. */
-  repeat(command: Command): Answer {
-    return bankApp.decodeAnswer(this.applyBytes(bankApp.encodeCommand(command)));
+  /** Applies a command with the request id that it already has. */
+  applyWithId(command: Command): BankResponse {
+    return bankApp.decodeResponse(this.applyBytes(bankApp.encodeCommand(command)));
   }
 
   applyBytes(command: Uint8Array): Packable {
@@ -35,52 +35,52 @@ export class Bank {
     return this.machine.apply(command, context);
   }
 
-  ask(question: Question): Answer {
-    return bankApp.decodeAnswer(this.machine.query(bankApp.encodeQuestion(question)));
+  query(query: Query): BankResponse {
+    return bankApp.decodeResponse(this.machine.query(bankApp.encodeQuery(query)));
   }
 
-  deposit(account: string, cents: number): Answer {
+  deposit(account: string, cents: number): BankResponse {
     return this.run({ op: "deposit", account, cents });
   }
 
-  withdraw(account: string, cents: number): Answer {
+  withdraw(account: string, cents: number): BankResponse {
     return this.run({ op: "withdraw", account, cents });
   }
 
-  transfer(from: string, to: string, cents: number): Answer {
+  transfer(from: string, to: string, cents: number): BankResponse {
     return this.run({ op: "transfer", from, to, cents });
   }
 
   balance(account: string): number | null {
-    const answer = this.ask({ op: "balance", account });
+    const answer = this.query({ op: "balance", account });
     return answer.kind === "balance" ? answer.balanceCents : null;
   }
 
-  /** A second bank at the same index, restored from this one's snapshot. */
+  /** Returns a second bank at the same index, restored from this one's snapshot. */
   restored(machine = new BankMachine()): Bank {
     machine.restore(this.machine.snapshot());
     return Object.assign(new Bank(machine), { index: this.index });
   }
 }
 
-export function codeOf(answer: Answer): string {
+export function codeOf(answer: BankResponse): string {
   return answer.kind === "refused" ? answer.code : "ok";
 }
 
-export function balanceIs(account: string, balanceCents: number): Answer {
+export function balanceIs(account: string, balanceCents: number): BankResponse {
   return { kind: "balance", account, balanceCents };
 }
 
-/** The answer to a transfer from alice to bob. */
-export function transferred(fromCents: number, toCents: number): Answer {
+/** Returns the response to a transfer from alice to bob. */
+export function transferred(fromCents: number, toCents: number): BankResponse {
   return { kind: "transferred", from: "alice", to: "bob", fromCents, toCents };
 }
 
-export function accountsAre(...items: [name: string, cents: number][]): Answer {
+export function accountsAre(...items: [name: string, cents: number][]): BankResponse {
   return { kind: "accounts", items, more: false };
 }
 
-/** What a typed line comes to at a client; null for a line of blanks. */
+/** Runs a command line through a client. Returns null for an empty line. */
 export async function bankLine(client: AtmClient, line: string): Promise<BankOutcome | null> {
   const parsed = language.line(line);
   if (parsed === null) return null;

@@ -1,5 +1,10 @@
+/**
+ * These tests check the ATM client's retries, request ids and error reporting against a backend
+ * that fails on demand.
+ */
+
 import { assert, assertEquals, assertLessOrEqual, assertStringIncludes } from "@std/assert";
-import { always, type Fate, Line } from "../line.ts";
+import { always, type CallOutcome, FakeBackend } from "../fake_backend.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { bankApp } from "../../../lib/apps/bank/application.ts";
@@ -8,22 +13,22 @@ import {
   type BankOutcome,
   bankRepl,
   language,
-  SHORTEST_TIMEOUT_MS,
+  MIN_TIMEOUT_MS,
 } from "../../../lib/apps/bank/client.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
-import { serveRepl } from "../../../lib/tools/cli/repl.ts";
+import { serveRepl } from "../../../lib/terminal/repl.ts";
 import { accountsAre, balanceIs, Bank, bankLine, transferred } from "./bank.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
 
 class Atm {
   readonly bank = new Bank();
-  readonly line = new Line(bankApp, this.bank);
+  readonly line = new FakeBackend(bankApp, this.bank);
   readonly clock = this.line.clock;
   readonly client: AtmClient;
 
-  constructor(commandFates: Fate[] = [], queryFates: Fate[] = []) {
+  constructor(commandOutcomes: CallOutcome[] = [], queryOutcomes: CallOutcome[] = []) {
     const { line: backend, clock } = this;
-    Object.assign(backend, { commandFates, queryFates });
+    Object.assign(backend, { commandOutcomes, queryOutcomes });
     let made = 0;
     this.client = new AtmClient({ backend, clock, unique: () => `u${made += 1}` });
   }
@@ -31,12 +36,12 @@ class Atm {
   async type(line: string): Promise<BankOutcome | null> {
     const startMs = this.clock.monotonicMs();
     const outcome = await this.clock.settle(bankLine(this.client, line));
-    assertLessOrEqual(this.clock.monotonicMs() - startMs, limits.answerMs);
+    assertLessOrEqual(this.clock.monotonicMs() - startMs, limits.responseMs);
     return outcome;
   }
 
-  /** Pushes all requests so far out of the bank's memory. */
-  passWindow(): void {
+  /** Evicts all earlier requests from the bank's request memory. */
+  evictAllRequests(): void {
     for (let done = 0; done <= REQUEST_WINDOW; done += 1) this.bank.deposit("bob", 1);
   }
 }
@@ -47,8 +52,8 @@ async function failureOf(atm: Atm, line: string) {
   return outcome.failure;
 }
 
-/** The answer to a line, or why it failed. */
-async function answerTo(atm: Atm, line: string) {
+/** Returns the response to a command line, or its failure. */
+async function responseTo(atm: Atm, line: string) {
   const outcome = await atm.type(line);
   assert(outcome !== null);
   return outcome.ok ? outcome.answer : outcome.failure;
@@ -59,23 +64,23 @@ function codeOf(outcome: BankOutcome | null): string {
   return outcome.ok ? "ok" : outcome.failure.code;
 }
 
-Deno.test("commands and questions reach the bank and return as results", async () => {
+Deno.test("commands and queries reach the bank and return results", async () => {
   const atm = new Atm();
-  assertEquals(await answerTo(atm, "deposit alice 100"), balanceIs("alice", 10_000));
-  assertEquals(await answerTo(atm, "deposit bob 1"), balanceIs("bob", 100));
-  assertEquals(await answerTo(atm, "transfer alice bob 60.50"), transferred(3_950, 6_150));
-  assertEquals(await answerTo(atm, "withdraw bob 1.50"), balanceIs("bob", 6_000));
-  assertEquals(await answerTo(atm, "balance bob"), balanceIs("bob", 6_000));
-  assertEquals(await answerTo(atm, "accounts"), accountsAre(["alice", 3_950], ["bob", 6_000]));
+  assertEquals(await responseTo(atm, "deposit alice 100"), balanceIs("alice", 10_000));
+  assertEquals(await responseTo(atm, "deposit bob 1"), balanceIs("bob", 100));
+  assertEquals(await responseTo(atm, "transfer alice bob 60.50"), transferred(3_950, 6_150));
+  assertEquals(await responseTo(atm, "withdraw bob 1.50"), balanceIs("bob", 6_000));
+  assertEquals(await responseTo(atm, "balance bob"), balanceIs("bob", 6_000));
+  assertEquals(await responseTo(atm, "accounts"), accountsAre(["alice", 3_950], ["bob", 6_000]));
   const history = await atm.type("history bob");
   assert(history !== null && history.ok && history.answer.kind === "history");
   assertEquals(history.answer.entries.length, 3);
-  assertEquals(await answerTo(atm, "status"), { kind: "status", status: STATUS });
-  assertEquals(await answerTo(atm, "help"), { kind: "help", commands: language.help() });
+  assertEquals(await responseTo(atm, "status"), { kind: "status", status: STATUS });
+  assertEquals(await responseTo(atm, "help"), { kind: "help", commands: language.help() });
   assertEquals(await atm.type(" "), null);
 });
 
-Deno.test("refusals of the bank say why in words", async () => {
+Deno.test("the bank's refusals are explained in words", async () => {
   const atm = new Atm();
   await atm.type("deposit alice 3");
   await atm.type("deposit full 90000000000000");
@@ -85,7 +90,7 @@ Deno.test("refusals of the bank say why in words", async () => {
     ["history bob", "no_such_account", "there is no account bob"],
     ["transfer bob alice 1", "no_such_account", "there is no account bob"],
     ["transfer alice bob 1", "no_such_account", "there is no account bob"],
-    ["deposit full 0.01", "balance_limit", "no balance goes above 90000000000000.00"],
+    ["deposit full 0.01", "balance_limit", "a balance cannot exceed 90000000000000.00"],
     ["transfer alice full 1", "balance_limit", "full has 90000000000000.00"],
   ];
   for (const [line, code, text] of cases) {
@@ -95,7 +100,7 @@ Deno.test("refusals of the bank say why in words", async () => {
   }
 });
 
-Deno.test("nonsense never reaches the bank", async () => {
+Deno.test("invalid input never reaches the bank", async () => {
   const atm = new Atm();
   for (const line of ["deposit a -5", "deposit a/b 5", "transfer a a 5", "depose a 5", "deposit"]) {
     assert(codeOf(await atm.type(line)) !== "ok");
@@ -103,16 +108,16 @@ Deno.test("nonsense never reaches the bank", async () => {
   assertEquals(atm.line.calls, 0);
 });
 
-for (const fate of [{ before: "not_leader" }, { before: "unavailable" }] as const) {
-  Deno.test(`${fate.before} is tried again and then done once`, async () => {
-    const atm = new Atm([fate, fate, fate]);
+for (const outcome of [{ before: "not_leader" }, { before: "unavailable" }] as const) {
+  Deno.test(`${outcome.before} is retried and the command is executed once`, async () => {
+    const atm = new Atm([outcome, outcome, outcome]);
     assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
     assertEquals(atm.line.commands, ["t0.u1-1", "t0.u1-1", "t0.u1-1", "t0.u1-1"]);
     assertEquals(atm.bank.balance("alice"), 100);
   });
 }
 
-const UNKNOWN: Fate[] = [
+const UNKNOWN: CallOutcome[] = [
   { before: "connection_closed" },
   { after: "connection_closed" },
   { before: "deadline_exceeded" },
@@ -121,38 +126,38 @@ const UNKNOWN: Fate[] = [
   { after: "outcome_unknown" },
   { before: "cancelled" },
 ];
-/** Backends that break their promise to answer in time. */
-const SILENT: Fate[] = ["hangs before", "hangs after"];
+/** Backends that do not respond within the timeout. */
+const HANGING: CallOutcome[] = ["hangs before", "hangs after"];
 
-for (const fate of UNKNOWN) {
-  Deno.test(`a try of unknown outcome (${JSON.stringify(fate)}) is repeated and moves money once`, async () => {
-    const atm = new Atm([fate]);
-    assertEquals(await answerTo(atm, "deposit alice 1"), balanceIs("alice", 100));
+for (const outcome of UNKNOWN) {
+  Deno.test(`an attempt with an unknown outcome (${JSON.stringify(outcome)}) is retried and moves money once`, async () => {
+    const atm = new Atm([outcome]);
+    assertEquals(await responseTo(atm, "deposit alice 1"), balanceIs("alice", 100));
     assertEquals(atm.line.commands.length, 2);
     assertEquals(atm.bank.balance("alice"), 100);
   });
 }
 
-for (const fate of [...UNKNOWN, ...SILENT]) {
-  Deno.test(`${JSON.stringify(fate)} at every try is outcome_unknown with an id that repeats safely`, async () => {
-    const atm = new Atm(always(fate));
+for (const outcome of [...UNKNOWN, ...HANGING]) {
+  Deno.test(`${JSON.stringify(outcome)} at every attempt gives outcome_unknown with an id that is safe to retry`, async () => {
+    const atm = new Atm(always(outcome));
     const failure = await failureOf(atm, "deposit alice 1");
     assertEquals(failure.code, "outcome_unknown");
     const id = failure.requestId!;
-    atm.line.commandFates.length = 0;
+    atm.line.commandOutcomes.length = 0;
     for (let times = 0; times < 3; times += 1) {
       assertEquals(codeOf(await atm.type(`deposit alice 1 --request-id ${id}`)), "ok");
       assertEquals(atm.bank.balance("alice"), 100);
     }
   });
 
-  Deno.test(`unavailable after ${JSON.stringify(fate)} stays outcome_unknown`, async () => {
-    const atm = new Atm([fate, ...always({ before: "unavailable" })]);
+  Deno.test(`unavailable after ${JSON.stringify(outcome)} stays outcome_unknown`, async () => {
+    const atm = new Atm([outcome, ...always({ before: "unavailable" })]);
     assertEquals(codeOf(await atm.type("deposit alice 1")), "outcome_unknown");
   });
 }
 
-Deno.test("certain failures until the time is up are unavailable, and nothing moved", async () => {
+Deno.test("definite failures until the timeout give unavailable, and no money moves", async () => {
   for (const code of ["unavailable", "not_leader", "overloaded", "disk_full"] as const) {
     const atm = new Atm(always({ before: code }));
     const failure = await failureOf(atm, "deposit alice 1");
@@ -163,23 +168,23 @@ Deno.test("certain failures until the time is up are unavailable, and nothing mo
   }
 });
 
-Deno.test("a certain failure counts also when the backend took all its time", async () => {
+Deno.test("a definite failure is reported even if the backend used its whole timeout", async () => {
   const atm = new Atm(always({ before: "unavailable", slow: true }));
   assertEquals(codeOf(await atm.type("deposit alice 1")), "unavailable");
   assertEquals(atm.line.commands.length, 1);
 });
 
-Deno.test("under an id of the user's own a certain failure is outcome_unknown: an earlier call may have moved it", async () => {
+Deno.test("with a user-supplied id, a definite failure gives outcome_unknown, because an earlier call may have succeeded", async () => {
   const atm = new Atm([{ after: "cancelled" }, ...always({ before: "unavailable" })]);
   assertEquals(codeOf(await atm.type("deposit alice 1 --request-id mine")), "outcome_unknown");
   const again = await failureOf(atm, "deposit alice 1 --request-id mine");
   assertEquals([again.code, again.requestId], ["outcome_unknown", "mine"]);
-  atm.line.commandFates.length = 0;
+  atm.line.commandOutcomes.length = 0;
   assertEquals(codeOf(await atm.type("deposit alice 1 --request-id mine")), "ok");
   assertEquals(atm.bank.balance("alice"), 100);
 });
 
-Deno.test("a failure that no repeat mends ends at once", async () => {
+Deno.test("a non-retryable failure is reported at once", async () => {
   const certain = new Atm(always({ before: "unauthorized" }));
   assertEquals(codeOf(await certain.type("deposit alice 1")), "unavailable");
   assertEquals(certain.line.commands.length, 1);
@@ -188,52 +193,52 @@ Deno.test("a failure that no repeat mends ends at once", async () => {
   assertEquals(unknown.line.commands.length, 1);
 });
 
-Deno.test("a question is asked again, and is unavailable when no answer ever comes", async () => {
+Deno.test("a query is retried, and gives unavailable if no response ever arrives", async () => {
   for (const line of ["balance alice", "accounts", "history alice", "status"]) {
-    for (const fate of [{ before: "not_leader" }, { after: "cancelled" }] as const) {
-      const mended = new Atm([], [fate]);
+    for (const outcome of [{ before: "not_leader" }, { after: "cancelled" }] as const) {
+      const mended = new Atm([], [outcome]);
       await mended.type("deposit alice 1");
       assertEquals(codeOf(await mended.type(line)), "ok");
     }
     const fates = [{ before: "not_leader" }, { after: "cancelled" }, "hangs before"] as const;
-    for (const fate of fates) {
-      const broken = new Atm([], always(fate));
+    for (const outcome of fates) {
+      const broken = new Atm([], always(outcome));
       await broken.type("deposit alice 1");
       assertEquals(codeOf(await broken.type(line)), "unavailable");
     }
   }
 });
 
-Deno.test("an id reused for another command is refused, and a forgotten one is outcome_unknown", async () => {
+Deno.test("an id reused for another command is refused, and an expired id gives outcome_unknown", async () => {
   const atm = new Atm();
   await atm.type("deposit alice 1 --request-id x");
   const other = await failureOf(atm, "deposit alice 2 --request-id x");
   assertEquals(other.code, "invalid_argument");
-  assertStringIncludes(other.message, "its request id was used for another command");
-  atm.passWindow();
+  assertStringIncludes(other.message, "the request id was already used for another command");
+  atm.evictAllRequests();
   assertEquals(codeOf(await atm.type("deposit alice 1 --request-id t0.old")), "outcome_unknown");
   assertEquals(atm.bank.balance("alice"), 100);
 });
 
-Deno.test("at a replica that lags far behind, the bank itself is asked for the count", async () => {
+Deno.test("if a replica lags far behind, the request count is read linearizably", async () => {
   const atm = new Atm();
   atm.line.lags = true;
-  atm.passWindow();
+  atm.evictAllRequests();
   assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
   assertEquals(atm.line.commands, ["t0.u1-1", `t${REQUEST_WINDOW + 1}.u1-2`]);
   assertEquals(atm.bank.balance("alice"), 100);
 });
 
-Deno.test("an id refused as forgotten after a try of unknown outcome stays outcome_unknown", async () => {
+Deno.test("an id that expires after an attempt with an unknown outcome still gives outcome_unknown", async () => {
   const atm = new Atm([{ after: "cancelled" }]);
   atm.line.lags = true;
   const pending = bankLine(atm.client, "deposit alice 1");
-  atm.passWindow();
+  atm.evictAllRequests();
   assertEquals(codeOf(await atm.clock.settle(pending)), "outcome_unknown");
 });
 
-Deno.test("a client that has had an answer meets failures exactly as a new one", async () => {
-  const fates: Fate[] = [
+Deno.test("a client that has received a response handles failures like a new client", async () => {
+  const fates: CallOutcome[] = [
     "ok",
     "hangs before",
     "hangs after",
@@ -242,7 +247,7 @@ Deno.test("a client that has had an answer meets failures exactly as a new one",
     { before: "unauthorized" },
     { after: "connection_closed" },
   ];
-  const outcomeOf = async (isNew: boolean, some: Fate[]) => {
+  const outcomeOf = async (isNew: boolean, some: CallOutcome[]) => {
     const atm = new Atm([...some]);
     if (!isNew) atm.line.requests = 0;
     const code = codeOf(await atm.type("deposit alice 1"));
@@ -256,15 +261,15 @@ Deno.test("a client that has had an answer meets failures exactly as a new one",
   }
 });
 
-Deno.test("an id with an old count from the last answer is replaced by a new one", async () => {
+Deno.test("an id with an outdated request count is replaced by a new one", async () => {
   const atm = new Atm();
-  atm.passWindow();
+  atm.evictAllRequests();
   atm.line.requests = 0;
   assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
   assertEquals(atm.line.commands, ["t0.u1-1", `t${REQUEST_WINDOW + 1}.u1-2`]);
 });
 
-Deno.test("every command gets an id of its own that carries the count of requests so far", async () => {
+Deno.test("every command gets its own id, which carries the current request count", async () => {
   const atm = new Atm();
   await atm.type("deposit alice 1");
   await atm.type("deposit alice 1");
@@ -286,8 +291,8 @@ Deno.test("accounts are listed over all pages", async () => {
 });
 
 Deno.test("no timer is left behind", async () => {
-  const queryFates: Fate[] = [{ after: "cancelled" }, "hangs before"];
-  const atm = new Atm([{ before: "not_leader" }, "hangs after"], queryFates);
+  const queryOutcomes: CallOutcome[] = [{ after: "cancelled" }, "hangs before"];
+  const atm = new Atm([{ before: "not_leader" }, "hangs after"], queryOutcomes);
   await atm.type("deposit alice 1");
   await atm.type("balance alice");
   assertEquals(atm.clock.pendingTimers, 0);
@@ -301,7 +306,7 @@ async function serve(lines: readonly (string | TrilogError)[]): Promise<[boolean
   return [await clock.settle(serveRepl(bankRepl(client), pipe)), printed];
 }
 
-Deno.test("a pipe gets one line per command, in order, and whether all succeeded", async () => {
+Deno.test("piped input gives one output line per command, in order, and reports whether all succeeded", async () => {
   const [ok, printed] = await serve(["deposit alice 1", "", "balance alice", "withdraw alice 1"]);
   assertEquals(ok, true);
   assertEquals(printed, [
@@ -311,7 +316,7 @@ Deno.test("a pipe gets one line per command, in order, and whether all succeeded
   ]);
 });
 
-Deno.test("one failed command in a pipe fails the whole, and the commands after it still run", async () => {
+Deno.test("one failed command in a pipe fails the run, and later commands still run", async () => {
   const unreadable = new TrilogError("malformed", "Cannot read line 2: it is not UTF-8");
   for (const bad of ["deposit alice -5", "nonsense", "withdraw alice 9", unreadable]) {
     const [ok, printed] = await serve(["deposit alice 1", bad, "balance alice"]);
@@ -328,21 +333,21 @@ Deno.test("an empty pipe succeeds, and quit ends the reading", async () => {
   assertEquals([ok, printed], [true, ['{"ok":true,"op":"quit"}']]);
 });
 
-Deno.test("an ATM is added and removed by a command; a removal whose answer was lost is reported as done", async () => {
+Deno.test("commands add and remove an ATM, and a removal whose response was lost is reported as done", async () => {
   const atm = new Atm([{ after: "connection_closed" }]);
-  assertEquals(await answerTo(atm, "member remove a3"), { kind: "member", state: "removed" });
-  const added = await answerTo(atm, "member add a4=127.0.0.1:7004");
+  assertEquals(await responseTo(atm, "member remove a3"), { kind: "member", state: "removed" });
+  const added = await responseTo(atm, "member add a4=127.0.0.1:7004");
   assertEquals(added, { kind: "member", state: "invited" });
   assertEquals(codeOf(await atm.type("member remove a3")), "invalid_membership");
-  assertEquals(await answerTo(atm, "members"), { kind: "status", status: STATUS });
+  assertEquals(await responseTo(atm, "members"), { kind: "status", status: STATUS });
   for (const words of ["", " add a4", " add a/4=h:1", " add a=h:0", " remove"]) {
     const bad = `member${words}`;
     assertEquals(codeOf(await atm.type(bad)), "unknown_command", bad);
   }
 });
 
-Deno.test("the time for an answer is what the client was given, shorter or longer", async () => {
-  for (const timeoutMs of [SHORTEST_TIMEOUT_MS, 12_000]) {
+Deno.test("the client uses its configured timeout, whether shorter or longer than the default", async () => {
+  for (const timeoutMs of [MIN_TIMEOUT_MS, 12_000]) {
     const { clock, line } = new Atm(always("hangs before"));
     const client = new AtmClient({ backend: line, clock, unique: () => "u1", timeoutMs });
     const startMs = clock.monotonicMs();

@@ -1,15 +1,17 @@
+/** These tests check how the bank's responses and failures are formatted as text and JSON. */
+
 import { assert, assertEquals } from "@std/assert";
-import type { Answer } from "../../../lib/apps/bank/application.ts";
+import type { BankResponse } from "../../../lib/apps/bank/application.ts";
 import { type BankOutcome, language } from "../../../lib/apps/bank/client.ts";
-import type { CommonAnswer } from "../../../lib/apps/replicated_app/common.ts";
+import type { CommonResponse } from "../../../lib/apps/replicated_app/common.ts";
 import { formatOutcome } from "../../../lib/apps/replicated_app/repl.ts";
-import type { Layout } from "../../../lib/tools/cli/repl.ts";
+import type { Layout } from "../../../lib/terminal/repl.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
 import { accountsAre, balanceIs, transferred } from "./bank.ts";
 
-type Answered = readonly [line: string, answer: Answer | CommonAnswer];
+type Answered = readonly [line: string, answer: BankResponse | CommonResponse];
 
-/** The outcome of a typed line that was answered. */
+/** Returns the outcome of a command line that received the given response. */
 function answered([line, answer]: Answered): BankOutcome {
   const parsed = language.line(line);
   assert(parsed?.ok);
@@ -23,7 +25,7 @@ function format(outcome: BankOutcome, layout: Layout): string {
 const json = (...given: Answered) => format(answered(given), "json");
 const text = (...given: Answered) => format(answered(given), "lines");
 
-const HISTORY: Answer = {
+const HISTORY: BankResponse = {
   kind: "history",
   account: "alice",
   entries: [
@@ -39,7 +41,7 @@ const HISTORY: Answer = {
   ],
 };
 
-Deno.test("JSON results have the contract's shapes, field by field", () => {
+Deno.test("JSON results have exactly the documented fields", () => {
   for (const [op, amount] of [["deposit", "1"], ["withdraw", "1"], ["balance", ""]]) {
     assertEquals(
       json(`${op} alice ${amount}`, balanceIs("alice", 10_000)),
@@ -83,7 +85,7 @@ Deno.test("JSON failures have code, message and, where the outcome is unknown, t
   );
 });
 
-Deno.test("text results are for people, and say how to repeat what is not known", () => {
+Deno.test("text results are readable, and explain how to retry after an unknown outcome", () => {
   assertEquals(text("deposit alice 100", balanceIs("alice", 10_000)), "alice 100.00");
   assertEquals(text("transfer alice bob 1", transferred(1, 250)), "alice 0.01, bob 2.50");
   assertEquals(text("accounts", accountsAre()), "no accounts");
@@ -106,7 +108,7 @@ Deno.test("text results are for people, and say how to repeat what is not known"
   );
 });
 
-Deno.test("in a pipe every outcome is one line, whatever it holds", () => {
+Deno.test("in a pipe, every outcome is printed as one line", () => {
   const answers: Answered[] = [
     ["history alice", HISTORY],
     ["help", { kind: "help", commands: language.help() }],

@@ -1,5 +1,7 @@
+/** These tests check the ring buffer that holds an account's history. */
+
 import { assertEquals, assertThrows } from "@std/assert";
-import { InvariantError } from "../../../lib/base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   type HistoryRecord,
@@ -21,7 +23,7 @@ function record(number: number): HistoryRecord {
   };
 }
 
-Deno.test("a ring gives back the newest records, oldest first, at every fill", () => {
+Deno.test("a ring returns the newest records, oldest first, at every fill level", () => {
   const ring = new HistoryRing();
   const all: HistoryRecord[] = [];
   for (let number = 0; number < 2_345; number += 1) {
@@ -33,7 +35,7 @@ Deno.test("a ring gives back the newest records, oldest first, at every fill", (
   }
 });
 
-Deno.test("an unpacked ring has the same records and bytes and goes on alike", () => {
+Deno.test("an unpacked ring has the same records and bytes and behaves the same", () => {
   for (const fill of [0, 1, 7, 8, 9, 500, 999, 1_000, 1_001, 1_700, 2_000]) {
     const ring = new HistoryRing();
     for (let number = 0; number < fill; number += 1) ring.add(record(number));
@@ -47,8 +49,8 @@ Deno.test("an unpacked ring has the same records and bytes and goes on alike", (
   }
 });
 
-Deno.test("bytes that are no whole number of records, or too many, are no history", () => {
+Deno.test("a packed history with a partial record or too many records is refused", () => {
   for (const size of [1, 36, 38, 37 * 1_001]) {
-    assertThrows(() => HistoryRing.unpack(new Uint8Array(size)), InvariantError);
+    assertThrows(() => HistoryRing.unpack(new Uint8Array(size)), AssertionError);
   }
 });

@@ -1,3 +1,5 @@
+/** These tests check the parsing of ATM command lines. */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { LINE_CHARACTERS, type Request } from "../../../lib/apps/bank/application.ts";
 import { language } from "../../../lib/apps/bank/client.ts";
@@ -15,7 +17,7 @@ function failureOf(line: string) {
   return parsed.failure;
 }
 
-Deno.test("every command of the language is read", () => {
+Deno.test("every command is parsed", () => {
   const changes = {
     "deposit alice 100": { op: "deposit", account: "alice", cents: 10_000 },
     "withdraw alice 0.5": { op: "withdraw", account: "alice", cents: 50 },
@@ -31,7 +33,7 @@ Deno.test("every command of the language is read", () => {
   }
 });
 
-Deno.test("blanks, tabs, quotes and a carriage return at the end part words and are no words", () => {
+Deno.test("spaces, tabs, quotes and a trailing carriage return separate words", () => {
   const plain = requestOf("deposit alice 100");
   const lines = [
     "  deposit   alice  100  ",
@@ -45,7 +47,7 @@ Deno.test("blanks, tabs, quotes and a carriage return at the end part words and 
   for (const blank of ["", " ", "\t", "\r", "  \r"]) assertEquals(language.line(blank), null);
 });
 
-Deno.test("a request id may be at any place and in either spelling", () => {
+Deno.test("a request id may appear at any position and in either syntax", () => {
   const request = { op: "deposit", account: "alice", cents: 100, requestId: "abc" } as const;
   const lines = [
     "deposit alice 1 --request-id abc",
@@ -60,7 +62,7 @@ Deno.test("a request id may be at any place and in either spelling", () => {
   });
 });
 
-Deno.test("request ids that are missing, malformed, doubled or out of place are refused", () => {
+Deno.test("request ids that are missing, malformed, repeated or not allowed are refused", () => {
   const lines = [
     "deposit alice 1 --request-id",
     "deposit alice 1 --request-id=",
@@ -80,7 +82,7 @@ Deno.test("a quoted word is never a flag: a name may look like one", () => {
   assertEquals(requestOf(`balance "--request-id"`), { op: "balance", account: "--request-id" });
 });
 
-Deno.test("what is no command is refused with what was meant, or with all that is expected", () => {
+Deno.test("an unknown command is refused with a suggestion or the list of commands", () => {
   const { op, code, message } = failureOf("depsit alice 1");
   assertEquals([op, code], ["depsit", "unknown_command"]);
   assertStringIncludes(message, "there is no such command; did you mean deposit?");
@@ -92,13 +94,13 @@ Deno.test("what is no command is refused with what was meant, or with all that i
   assertEquals(language.words([]).ok, false);
 });
 
-Deno.test("too few or too many words are refused with how the command is typed", () => {
+Deno.test("too few or too many arguments are refused with the usage line", () => {
   const tooFew = ["deposit", "deposit alice", "transfer a b", "transfer a 1", "balance"];
   const deposits = ["deposit alice 1 2", "deposit alice 1 000", "deposit al ice 1"];
   for (const line of [...tooFew, ...deposits, "balance a b", "accounts all", "quit now"]) {
     const { op, code, message } = failureOf(line);
     assertEquals(code, "unknown_command");
-    assertStringIncludes(message, `Cannot run ${op}: it is typed ${op}`);
+    assertStringIncludes(message, `Cannot run ${op}: usage: ${op}`);
   }
 });
 
@@ -125,7 +127,7 @@ const BAD_NAMES = [
 ];
 
 for (const name of BAD_NAMES) {
-  Deno.test(`the account name ${JSON.stringify(name.slice(0, 20))} is refused, and shows what is invisible`, () => {
+  Deno.test(`the account name ${JSON.stringify(name.slice(0, 20))} is refused, with invisible characters escaped`, () => {
     const ofOne = [`deposit ${name} 1`, `withdraw ${name} 1`, `balance ${name}`, `history ${name}`];
     for (const line of [...ofOne, `transfer ${name} bob 1`, `transfer bob ${name} 1`]) {
       const { code, message } = failureOf(line);
@@ -135,7 +137,7 @@ for (const name of BAD_NAMES) {
   });
 }
 
-Deno.test("a comment and a blank line are no commands, and blanks of any kind part words", () => {
+Deno.test("comments and empty lines are ignored, and any whitespace separates words", () => {
   for (const line of ["# prices", "  # deposit alice 5", "", " \u00a0\t\r"]) {
     assertEquals(language.line(line), null, line);
   }
@@ -149,11 +151,11 @@ Deno.test("letters of any language are shown as they are", () => {
   assertStringIncludes(failureOf("deposit zoe 5\u20ac").message, '"5\u20ac"');
 });
 
-Deno.test("a control character in a name is shown by its number", () => {
+Deno.test("a control character in a name is shown as its code point", () => {
   assertStringIncludes(failureOf("balance al\u001bice").message, '"al\\u{1b}ice"');
 });
 
-Deno.test("names use all that is allowed", () => {
+Deno.test("names may use every allowed character", () => {
   for (const account of ["a", "A-b_c.9", "-", "-5", "...", "1", "a".repeat(249)]) {
     assertEquals(requestOf(`balance ${account}`), { op: "balance", account });
   }

@@ -1,26 +1,28 @@
+/** These tests check the bank's state machine and its snapshots. */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { throwsWith } from "../../refusals.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type Answer, bankApp } from "../../../lib/apps/bank/application.ts";
+import { bankApp, type BankResponse } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import { accountsAre, balanceIs, Bank, transferred } from "./bank.ts";
 
-const MOST = limits.balanceCents;
+const MAX_CENTS = limits.balanceCents;
 
 function refused(code: string, account: string | null = null, balanceCents: number | null = null) {
-  return { kind: "refused", code, account, balanceCents } as Answer;
+  return { kind: "refused", code, account, balanceCents } as BankResponse;
 }
 
 function historyOf(bank: Bank, account: string) {
-  const answer = bank.ask({ op: "history", account });
+  const answer = bank.query({ op: "history", account });
   assert(answer.kind === "history" && answer.account === account);
   return answer.entries;
 }
 
-Deno.test("a deposit opens the account, withdrawals and transfers move what is there", () => {
+Deno.test("a deposit opens the account, and withdrawals and transfers move existing money", () => {
   const bank = new Bank();
   assertEquals(bank.deposit("alice", 10_000), balanceIs("alice", 10_000));
   bank.deposit("bob", 1);
@@ -29,37 +31,37 @@ Deno.test("a deposit opens the account, withdrawals and transfers move what is t
   assertEquals(bank.machine.totals(), { total: 7_501n, deposited: 10_001n, withdrawn: 2_500n });
 });
 
-Deno.test("a refusal names the account in the way and changes nothing but the request memory", () => {
+Deno.test("a refusal names the account that caused it and changes only the request memory", () => {
   const bank = new Bank();
   bank.deposit("alice", 100);
-  bank.deposit("full", MOST);
-  const before = bank.ask({ op: "accounts", after: "" });
+  bank.deposit("full", MAX_CENTS);
+  const before = bank.query({ op: "accounts", after: "" });
   assertEquals(bank.withdraw("alice", 101), refused("insufficient_funds", "alice", 100));
   assertEquals(bank.withdraw("nobody", 1), refused("no_such_account", "nobody"));
   assertEquals(bank.transfer("nobody", "alice", 1), refused("no_such_account", "nobody"));
   assertEquals(bank.transfer("alice", "nobody", 1), refused("no_such_account", "nobody"));
   assertEquals(bank.transfer("alice", "full", 101), refused("insufficient_funds", "alice", 100));
-  assertEquals(bank.transfer("alice", "full", 1), refused("balance_limit", "full", MOST));
-  assertEquals(bank.deposit("full", 1), refused("balance_limit", "full", MOST));
+  assertEquals(bank.transfer("alice", "full", 1), refused("balance_limit", "full", MAX_CENTS));
+  assertEquals(bank.deposit("full", 1), refused("balance_limit", "full", MAX_CENTS));
   assertEquals(bank.transfer("alice", "alice", 1), refused("same_account", "alice"));
-  assertEquals(bank.ask({ op: "accounts", after: "" }), before);
+  assertEquals(bank.query({ op: "accounts", after: "" }), before);
   for (const op of ["balance", "history"] as const) {
-    assertEquals(bank.ask({ op, account: "nobody" }), refused("no_such_account", "nobody"));
+    assertEquals(bank.query({ op, account: "nobody" }), refused("no_such_account", "nobody"));
   }
 });
 
 Deno.test("balances reach the limit exactly, and sums beyond 2^53 stay exact", () => {
   const bank = new Bank();
-  bank.deposit("a", MOST - 1);
-  assertEquals(bank.deposit("a", 2), refused("balance_limit", "a", MOST - 1));
-  assertEquals(bank.deposit("a", 1), balanceIs("a", MOST));
-  bank.deposit("b", MOST);
+  bank.deposit("a", MAX_CENTS - 1);
+  assertEquals(bank.deposit("a", 2), refused("balance_limit", "a", MAX_CENTS - 1));
+  assertEquals(bank.deposit("a", 1), balanceIs("a", MAX_CENTS));
+  bank.deposit("b", MAX_CENTS);
   bank.deposit("c", 1);
-  assertEquals(bank.machine.totals().total, 2n * BigInt(MOST) + 1n);
+  assertEquals(bank.machine.totals().total, 2n * BigInt(MAX_CENTS) + 1n);
   assertEquals(bank.restored().machine.totals(), bank.machine.totals());
 });
 
-Deno.test("names and amounts are judged again by the machine, and nothing is remembered of them", () => {
+Deno.test("the state machine validates names and amounts, and does not remember invalid requests", () => {
   const bank = new Bank();
   bank.deposit("alice", 100);
   const before = bank.machine.snapshot();
@@ -68,10 +70,10 @@ Deno.test("names and amounts are judged again by the machine, and nothing is rem
     assertEquals(bank.withdraw(account, 1), refused("invalid_account"));
     assertEquals(bank.transfer("alice", account, 1), refused("invalid_account"));
     assertEquals(bank.transfer(account, "alice", 1), refused("invalid_account"));
-    assertEquals(bank.ask({ op: "balance", account }), refused("invalid_account"));
-    assertEquals(bank.ask({ op: "history", account }), refused("invalid_account"));
+    assertEquals(bank.query({ op: "balance", account }), refused("invalid_account"));
+    assertEquals(bank.query({ op: "history", account }), refused("invalid_account"));
   }
-  for (const cents of [0, -1, 1.5, NaN, Infinity, -Infinity, MOST + 1, 2 ** 60]) {
+  for (const cents of [0, -1, 1.5, NaN, Infinity, -Infinity, MAX_CENTS + 1, 2 ** 60]) {
     assertEquals(bank.deposit("alice", cents), refused("invalid_amount"));
     assertEquals(bank.withdraw("alice", cents), refused("invalid_amount"));
     assertEquals(bank.transfer("alice", "bob", cents), refused("invalid_amount"));
@@ -79,7 +81,7 @@ Deno.test("names and amounts are judged again by the machine, and nothing is rem
   assertEquals(bank.machine.snapshot(), before);
 });
 
-Deno.test("names that are properties of every object are accounts like others", () => {
+Deno.test("names of Object properties are ordinary account names", () => {
   const bank = new Bank();
   for (const name of ["__proto__", "constructor", "toString", "hasOwnProperty"]) {
     assertEquals(bank.withdraw(name, 1), refused("no_such_account", name));
@@ -88,7 +90,7 @@ Deno.test("names that are properties of every object are accounts like others", 
   }
 });
 
-Deno.test("bytes that are no command are refused, never thrown, and change nothing", () => {
+Deno.test("invalid command bytes are refused without throwing and change nothing", () => {
   const bank = new Bank();
   bank.deposit("alice", 100);
   const before = bank.machine.snapshot();
@@ -116,8 +118,8 @@ Deno.test("bytes that are no command are refused, never thrown, and change nothi
     ...Array.from({ length: 500 }, noise),
   ];
   for (const bytes of bad) {
-    assertEquals(bankApp.decodeAnswer(bank.applyBytes(bytes)), refused("malformed"));
-    assertEquals(bankApp.decodeAnswer(bank.machine.query(bytes)), refused("malformed"));
+    assertEquals(bankApp.decodeResponse(bank.applyBytes(bytes)), refused("malformed"));
+    assertEquals(bankApp.decodeResponse(bank.machine.query(bytes)), refused("malformed"));
   }
   assertEquals(bank.machine.snapshot(), before);
 });
@@ -150,11 +152,11 @@ Deno.test("the last 1,000 movements of an account are kept", () => {
   const history = historyOf(bank, "alice");
   assertEquals(history.length, 1_000);
   assertEquals([history[0].balanceCents, history.at(-1)!.balanceCents], [6, 1_005]);
-  const copy = bankApp.decodeAnswer(bank.restored().machine.query(pack([3, "alice"])));
+  const copy = bankApp.decodeResponse(bank.restored().machine.query(pack([3, "alice"])));
   assertEquals(copy, { kind: "history", account: "alice", entries: history });
 });
 
-Deno.test("accounts come in the order of their names, in pages that lose and repeat none", () => {
+Deno.test("accounts are listed by name, in pages without gaps or duplicates", () => {
   const bank = new Bank();
   const long = "x".repeat(240);
   const names = Array.from({ length: 6_000 }, (_, at) => `${long}${String(at).padStart(5, "0")}`);
@@ -162,20 +164,34 @@ Deno.test("accounts come in the order of their names, in pages that lose and rep
   const seen: string[] = [];
   let pages = 0;
   for (let more = true; more; pages += 1) {
-    const page = bank.ask({ op: "accounts", after: seen.at(-1) ?? "" });
+    const page = bank.query({ op: "accounts", after: seen.at(-1) ?? "" });
     assert(page.kind === "accounts" && page.items.length > 0);
     for (const [name] of page.items) seen.push(name);
     more = page.more;
   }
   assertEquals(seen, names);
   assertEquals(pages, 2);
-  assertEquals(bank.ask({ op: "accounts", after: "y" }), accountsAre());
+  assertEquals(bank.query({ op: "accounts", after: "y" }), accountsAre());
 });
 
-/** One random command; small amounts, few accounts, and now and then nonsense or the limit. */
-function randomStep(bank: Bank, prng: Prng): Answer {
+/**
+ * Runs one random command. Most have small amounts and few accounts, and some are invalid or at the
+ * limit.
+ */
+function randomStep(bank: Bank, prng: Prng): BankResponse {
   const names = ["a", "b", "c", "d", "e", "no name"];
-  const cents = prng.pick([1, 5, 99, 1_000, prng.below(5_000), MOST, MOST - 1, 0, -3, 0.5]);
+  const cents = prng.pick([
+    1,
+    5,
+    99,
+    1_000,
+    prng.below(5_000),
+    MAX_CENTS,
+    MAX_CENTS - 1,
+    0,
+    -3,
+    0.5,
+  ]);
   switch (prng.below(3)) {
     case 0:
       return bank.deposit(prng.pick(names), cents);
@@ -197,10 +213,10 @@ Deno.test("random commands conserve money, keep every balance in range and agree
       const { total, deposited, withdrawn } = bank.machine.totals();
       assertEquals(total, deposited - withdrawn);
     }
-    const page = bank.ask({ op: "accounts", after: "" });
+    const page = bank.query({ op: "accounts", after: "" });
     assert(page.kind === "accounts");
     for (const [name, cents] of page.items) {
-      assert(Number.isSafeInteger(cents) && cents >= 0 && cents <= MOST);
+      assert(Number.isSafeInteger(cents) && cents >= 0 && cents <= MAX_CENTS);
       const history = historyOf(bank, name);
       assertEquals(history.reduce((sum, entry) => sum + signed(entry), 0), cents);
       assertEquals(history.at(-1)!.balanceCents, cents);
@@ -222,7 +238,7 @@ function signed({ movement, cents }: { movement: string; cents: number }): numbe
   return movement === "deposit" || movement === "transfer_in" ? cents : -cents;
 }
 
-Deno.test("at every step a restored copy has the same bytes, and goes on as the original does", () => {
+Deno.test("at every step, a restored copy has the same bytes and behaves like the original", () => {
   const prng = new Prng(77);
   const bank = new Bank();
   const shadow = new Bank();
@@ -234,30 +250,30 @@ Deno.test("at every step a restored copy has the same bytes, and goes on as the 
     assertEquals(copy.snapshot(), snapshot);
     assertEquals(copy.checksum(), bank.machine.checksum());
     assertEquals(bank.machine.snapshot(), snapshot, "taking a snapshot changes nothing");
-    // The shadow forgets itself and lives from the original's last snapshot at every step.
+    // The copy is restored from the original's latest snapshot at every step.
     if (answer.kind === "refused") continue;
     shadow.machine.restore(snapshot);
     shadow.index = bank.index;
     const next = { op: "deposit", requestId: `next-${step}`, account: "z", cents: 1 } as const;
-    assertEquals(shadow.repeat(next), bank.repeat(next));
+    assertEquals(shadow.applyWithId(next), bank.applyWithId(next));
     assertEquals(shadow.machine.snapshot(), bank.machine.snapshot());
   }
 });
 
-Deno.test("restoring replaces everything: nothing of the old state remains", () => {
+Deno.test("restoring a snapshot replaces the whole state", () => {
   const bank = new Bank();
   bank.deposit("alice", 1);
   const other = new Bank();
-  other.repeat({ op: "deposit", requestId: "auto-1", account: "mallory", cents: 999 });
+  other.applyWithId({ op: "deposit", requestId: "auto-1", account: "mallory", cents: 999 });
   other.machine.restore(bank.machine.snapshot());
   assertEquals(other.balance("mallory"), null);
   assertEquals(other.machine.snapshot(), bank.machine.snapshot());
   other.machine.restore(new BankMachine().snapshot());
   assertEquals(other.machine.totals(), { total: 0n, deposited: 0n, withdrawn: 0n });
-  assertEquals(other.ask({ op: "accounts", after: "" }), accountsAre());
+  assertEquals(other.query({ op: "accounts", after: "" }), accountsAre());
 });
 
-Deno.test("a snapshot of a newer version, a cut one and one that makes money are refused whole", () => {
+Deno.test("snapshots that are newer, truncated or unbalanced are refused", () => {
   const bank = new Bank();
   bank.deposit("alice", 100);
   const before = bank.machine.snapshot();

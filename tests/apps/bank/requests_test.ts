@@ -1,7 +1,9 @@
+/** These tests check that the bank deduplicates retried requests by their ids. */
+
 import { assert, assertEquals } from "@std/assert";
 import { Bank, codeOf } from "./bank.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type Answer, bankApp, type Command } from "../../../lib/apps/bank/application.ts";
+import { bankApp, type BankResponse, type Command } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import {
   REQUEST_WINDOW,
@@ -12,100 +14,100 @@ function deposit(requestId: string, cents = 100, account = "alice"): Command {
   return { op: "deposit", requestId, account, cents };
 }
 
-Deno.test("a repeated request gets its first answer and moves nothing", () => {
+Deno.test("a retried request gets its original response and moves no money", () => {
   const bank = new Bank();
-  const first = bank.repeat(deposit("r1"));
-  bank.repeat(deposit("r2", 50));
+  const first = bank.applyWithId(deposit("r1"));
+  bank.applyWithId(deposit("r2", 50));
   const before = bank.machine.snapshot();
-  for (let times = 0; times < 3; times += 1) assertEquals(bank.repeat(deposit("r1")), first);
+  for (let times = 0; times < 3; times += 1) assertEquals(bank.applyWithId(deposit("r1")), first);
   assertEquals(bank.machine.snapshot(), before);
   assertEquals(bank.balance("alice"), 150);
 });
 
-Deno.test("a refusal is an answer like others: its repeat is refused although money came in", () => {
+Deno.test("a retry of a refused request is refused again, even after a deposit", () => {
   const bank = new Bank();
-  bank.repeat(deposit("r1", 10));
+  bank.applyWithId(deposit("r1", 10));
   const withdraw: Command = { op: "withdraw", requestId: "w", account: "alice", cents: 20 };
-  assertEquals(codeOf(bank.repeat(withdraw)), "insufficient_funds");
-  bank.repeat(deposit("r2", 90));
-  assertEquals(codeOf(bank.repeat(withdraw)), "insufficient_funds");
+  assertEquals(codeOf(bank.applyWithId(withdraw)), "insufficient_funds");
+  bank.applyWithId(deposit("r2", 90));
+  assertEquals(codeOf(bank.applyWithId(withdraw)), "insufficient_funds");
   assertEquals(bank.balance("alice"), 100);
 });
 
-Deno.test("an id that was used for another command is refused, whatever differs", () => {
+Deno.test("an id that was used for a different command is refused", () => {
   const bank = new Bank();
-  bank.repeat(deposit("x"));
-  bank.repeat(deposit("y", 100, "bob"));
+  bank.applyWithId(deposit("x"));
+  bank.applyWithId(deposit("y", 100, "bob"));
   const others: Command[] = [
     deposit("x", 101),
     deposit("x", 100, "bob"),
     { op: "withdraw", requestId: "x", account: "alice", cents: 100 },
     { op: "transfer", requestId: "x", from: "alice", to: "bob", cents: 100 },
   ];
-  for (const other of others) assertEquals(codeOf(bank.repeat(other)), "invalid_argument");
+  for (const other of others) assertEquals(codeOf(bank.applyWithId(other)), "invalid_argument");
   assertEquals(bank.balance("alice"), 100);
   assertEquals(bank.balance("bob"), 100);
 });
 
-Deno.test("repeats are known after a snapshot and a restore, also the oldest one", () => {
+Deno.test("retries are detected after a snapshot is restored, including of the oldest request", () => {
   const bank = new Bank();
-  const firsts = Array.from({ length: 20 }, (_, at) => bank.repeat(deposit(`r${at}`, at + 1)));
+  const firsts = Array.from({ length: 20 }, (_, at) => bank.applyWithId(deposit(`r${at}`, at + 1)));
   const copy = bank.restored();
-  firsts.forEach((first, at) => assertEquals(copy.repeat(deposit(`r${at}`, at + 1)), first));
+  firsts.forEach((first, at) => assertEquals(copy.applyWithId(deposit(`r${at}`, at + 1)), first));
   assertEquals(copy.machine.snapshot(), bank.machine.snapshot());
 });
 
-Deno.test("the window forgets in log order, and the same on a machine that was restored", () => {
+Deno.test("requests are evicted in log order, also on a restored state machine", () => {
   const bank = new Bank();
-  for (let at = 0; at < REQUEST_WINDOW; at += 1) bank.repeat(deposit(`r${at}`, 1));
-  // A repeat does not make its request any younger.
-  bank.repeat(deposit("r0", 1));
+  for (let at = 0; at < REQUEST_WINDOW; at += 1) bank.applyWithId(deposit(`r${at}`, 1));
+  // A retry does not move its request to the end of the window.
+  bank.applyWithId(deposit("r0", 1));
   assertEquals(bank.balance("alice"), REQUEST_WINDOW);
   const copy = bank.restored();
   for (const each of [bank, copy]) {
-    // These push out r0 and r1; r1 is then new again and pushes out r2.
-    for (const id of ["s0", "s1", "r1"]) each.repeat(deposit(id, 1));
-    each.repeat(deposit("r3", 1));
+    // These evict r0 and r1. r1 then counts as new and evicts r2.
+    for (const id of ["s0", "s1", "r1"]) each.applyWithId(deposit(id, 1));
+    each.applyWithId(deposit("r3", 1));
   }
   assertEquals(bank.balance("alice"), REQUEST_WINDOW + 3, "r1 was forgotten, r3 was not");
   assertEquals(copy.machine.snapshot(), bank.machine.snapshot());
 });
 
-Deno.test("an id with a ticket is refused once it may have been forgotten, never carried out twice", () => {
+Deno.test("an id with a ticket is refused once it may have been evicted, and is never executed twice", () => {
   const bank = new Bank();
   const requests = () => {
-    const answer = bank.ask({ op: "requests" });
+    const answer = bank.query({ op: "requests" });
     assert(answer.kind === "requests");
     return answer.requests;
   };
-  bank.repeat(deposit("before", 1));
+  bank.applyWithId(deposit("before", 1));
   const id = ticketedRequestId(requests(), "abc");
   assertEquals(id, "t1.abc");
-  const first = bank.repeat(deposit(id, 1));
-  for (let at = 0; at < REQUEST_WINDOW - 1; at += 1) bank.repeat(deposit(`r${at}`, 1));
-  assertEquals(bank.repeat(deposit(id, 1)), first);
+  const first = bank.applyWithId(deposit(id, 1));
+  for (let at = 0; at < REQUEST_WINDOW - 1; at += 1) bank.applyWithId(deposit(`r${at}`, 1));
+  assertEquals(bank.applyWithId(deposit(id, 1)), first);
   const before = bank.balance("alice");
-  bank.repeat(deposit("pushes-it-out", 1));
-  assertEquals(codeOf(bank.repeat(deposit(id, 1))), "session_expired");
+  bank.applyWithId(deposit("pushes-it-out", 1));
+  assertEquals(codeOf(bank.applyWithId(deposit(id, 1))), "session_expired");
   assertEquals(bank.balance("alice"), before! + 1);
   assertEquals(requests(), REQUEST_WINDOW + 2);
 });
 
-Deno.test("repeats and crashes at random leave the same bank as each command once", () => {
+Deno.test("random retries and crashes give the same state as executing each command once", () => {
   for (let seed = 1; seed <= 10; seed += 1) {
     const prng = new Prng(seed);
     const once = new Bank();
     const often = new Bank();
-    const sent: { command: Command; answer: Answer }[] = [];
+    const sent: { command: Command; answer: BankResponse }[] = [];
     for (let step = 0; step < 200; step += 1) {
       const command = randomCommand(prng, `id-${step}`);
-      const answer = once.repeat(command);
+      const answer = once.applyWithId(command);
       often.index = once.index - 1;
-      assertEquals(often.repeat(command), answer);
+      assertEquals(often.applyWithId(command), answer);
       sent.push({ command, answer });
       if (prng.chance(0.4)) {
         const again = prng.pick(sent);
-        assertEquals(often.repeat(again.command), again.answer);
+        assertEquals(often.applyWithId(again.command), again.answer);
       }
       if (prng.chance(0.1)) often.machine.restore(often.restored().machine.snapshot());
     }
@@ -122,7 +124,7 @@ function randomCommand(prng: Prng, requestId: string): Command {
   return { op: "transfer", requestId, from, to, cents };
 }
 
-Deno.test("what a request was is kept apart from the buffer it arrived in", () => {
+Deno.test("a remembered request does not depend on the buffer that it arrived in", () => {
   const machine = new BankMachine();
   const context = { index: 1, term: 1, timeMs: 1 };
   const command = bankApp.encodeCommand(deposit("r1"));

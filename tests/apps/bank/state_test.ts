@@ -1,4 +1,4 @@
-/** The state of the bank as a whole: frozen, streamed, limited. */
+/** These tests check the bank's point-in-time views, snapshots and size limit. */
 
 import { assert, assertEquals } from "@std/assert";
 import { Bank, codeOf } from "./bank.ts";
@@ -6,12 +6,12 @@ import { concatBytes } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type Answer, bankApp, type Command } from "../../../lib/apps/bank/application.ts";
+import { bankApp, type BankResponse, type Command } from "../../../lib/apps/bank/application.ts";
 import { Bank as BankState } from "../../../lib/apps/bank/bank.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
 
-Deno.test("a frozen bank is the bank of its moment, whatever moves while it is taken", () => {
+Deno.test("a frozen view is not affected by movements made while it is read", () => {
   const bank = new Bank();
   const random = new Prng(4);
   const act = () => {
@@ -32,7 +32,7 @@ Deno.test("a frozen bank is the bank of its moment, whatever moves while it is t
   assertEquals(copy.snapshot(), before);
 });
 
-Deno.test("a bank that has reached its limit refuses what adds to it, and money stays whole", () => {
+Deno.test("a full bank refuses commands that grow it, and money is conserved", () => {
   const limit = 20_000;
   const bank = new Bank(new BankMachine(limit));
   let accounts = 0;
@@ -47,7 +47,7 @@ Deno.test("a bank that has reached its limit refuses what adds to it, and money 
   assertEquals(total, deposited - withdrawn);
   const copy = bank.restored(new BankMachine(limit));
   const again = { op: "withdraw", requestId: "another", account: "a1", cents: 1 } as const;
-  assertEquals(codeOf(copy.repeat(again)), "storage_full");
+  assertEquals(codeOf(copy.applyWithId(again)), "storage_full");
 });
 
 Deno.test("names stay in order while accounts are opened, and are not sorted again", () => {
@@ -61,7 +61,7 @@ Deno.test("names stay in order while accounts are opened, and are not sorted aga
   assertEquals([names.length, bank.names() === names], [203, true]);
 });
 
-Deno.test("an account whose history is full moves money in a bank that is full", () => {
+Deno.test("an account with a full history can still move money in a full bank", () => {
   const bank = new Bank(new BankMachine(limits.historyEntries * 37 + 1_100));
   for (let at = 0; at < limits.historyEntries + 5; at += 1) {
     assertEquals(codeOf(bank.deposit("a", 1)), "ok");
@@ -71,8 +71,8 @@ Deno.test("an account whose history is full moves money in a bank that is full",
 
 Deno.test("snapshots of versions 1 and 2 are still restored, with the requests they remember", () => {
   const command: Command = { op: "deposit", requestId: "id-1", account: "alice", cents: 100 };
-  const answer: Answer = { kind: "balance", account: "alice", balanceCents: 100 };
-  const request = ["id-1", bankApp.encodeCommand(command), pack(bankApp.answers.encode(answer))];
+  const answer: BankResponse = { kind: "balance", account: "alice", balanceCents: 100 };
+  const request = ["id-1", bankApp.encodeCommand(command), pack(bankApp.responses.encode(answer))];
   const none = new Uint8Array(0);
   const first = pack([1, ["150", "50", [["alice", 100, 0]], none, [1, [request]]]]);
   const second = [["150", "50", 1], [["alice", 100, none]], null, [request], null];
@@ -80,8 +80,8 @@ Deno.test("snapshots of versions 1 and 2 are still restored, with the requests t
     const bank = new Bank();
     bank.machine.restore(snapshot);
     assertEquals(bank.machine.totals(), { total: 100n, deposited: 150n, withdrawn: 50n });
-    assertEquals(bank.repeat(command), answer);
-    assertEquals(codeOf(bank.repeat({ ...command, cents: 1 })), "invalid_argument");
+    assertEquals(bank.applyWithId(command), answer);
+    assertEquals(codeOf(bank.applyWithId({ ...command, cents: 1 })), "invalid_argument");
     assertEquals(bank.restored().machine.snapshot(), bank.machine.snapshot());
   }
 });

@@ -1,10 +1,12 @@
+/** These tests check how the key-value store's responses and failures are formatted. */
+
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import type { Answer } from "../../../lib/apps/kv/application.ts";
+import type { KvResponse } from "../../../lib/apps/kv/application.ts";
 import { base64Language, type KvOutcome, language } from "../../../lib/apps/kv/client.ts";
 import { formatChange } from "../../../lib/apps/kv/commands/watch.ts";
 import { formatOutcome } from "../../../lib/apps/replicated_app/repl.ts";
-import type { Layout } from "../../../lib/tools/cli/repl.ts";
+import type { Layout } from "../../../lib/terminal/repl.ts";
 
 const key = utf8("color");
 const binary = Uint8Array.of(0xff, 0);
@@ -17,22 +19,24 @@ function format(outcome: KvOutcome, layout: Layout, base64 = false) {
   return formatOutcome(base64 ? base64Language : language, outcome, layout);
 }
 
-/** How the answer to a typed line reads. */
-function shown(layout: Layout, line: string, answer: Answer, base64: boolean) {
+/** Formats the response to a command line. */
+function shown(layout: Layout, line: string, answer: KvResponse, base64: boolean) {
   const parsed = language.line(line);
   assert(parsed?.ok);
   return format({ ok: true, request: parsed.request, answer }, layout, base64);
 }
 
-const text = (line: string, answer: Answer, base64 = false) => shown("lines", line, answer, base64);
-const json = (line: string, answer: Answer, base64 = false) => shown("json", line, answer, base64);
+const text = (line: string, answer: KvResponse, base64 = false) =>
+  shown("lines", line, answer, base64);
+const json = (line: string, answer: KvResponse, base64 = false) =>
+  shown("json", line, answer, base64);
 
 Deno.test("a value is printed as its own bytes, or in base64", () => {
   assertEquals(text("get color", { kind: "value", entry: entry(binary) }), binary);
   assertEquals(text("get color", { kind: "value", entry: entry(binary) }, true), "/wA=");
 });
 
-Deno.test("lists take a line each, and nothing in a key or value breaks it", () => {
+Deno.test("lists have one line per entry, whatever the keys and values contain", () => {
   const items = [
     entry(utf8("blue")),
     entry(utf8("two\nlines")),
@@ -43,7 +47,7 @@ Deno.test("lists take a line each, and nothing in a key or value breaks it", () 
   assertEquals(text("list", { kind: "entries", items: [], more: false }), null);
 });
 
-Deno.test("results are JSON with text where it is text, and base64 where it is not", () => {
+Deno.test("JSON results use text for UTF-8 and base64 for other bytes", () => {
   assertEquals(
     json("get color", { kind: "value", entry: entry(utf8("blue"), 1_700_000_000_000) }),
     '{"ok":true,"op":"get","key":"color","value":"blue","revision":3,' +
@@ -72,7 +76,7 @@ Deno.test("a missing key prints nothing as text, and its code as JSON", () => {
   );
 });
 
-Deno.test("a failure shows the leader and the id to repeat it with", () => {
+Deno.test("a failure shows the leader and the id for a retry", () => {
   const failure = { op: "get", code: "unavailable", message: "Cannot get", leader: "h:1" } as const;
   assertEquals(
     format({ ok: false, failure }, "line"),

@@ -1,9 +1,11 @@
+/** These tests check the heap that orders keys by expiry time. */
+
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { Expiries, type Expiry } from "../../../lib/apps/kv/expiries.ts";
+import { type Expiry, ExpiryHeap } from "../../../lib/apps/kv/expiries.ts";
 
-/** The keys in the order in which they end. */
-function taken(expiries: Expiries): string[] {
+/** Removes all keys and returns them in order of expiry. */
+function drain(expiries: ExpiryHeap): string[] {
   const keys: string[] = [];
   for (let next = expiries.first; next !== null; next = expiries.first) {
     keys.push(`${next.atMs} ${next.key}`);
@@ -12,10 +14,10 @@ function taken(expiries: Expiries): string[] {
   return keys;
 }
 
-Deno.test("keys end by time and then in their order, whatever was set, moved and deleted before", () => {
+Deno.test("keys expire by time and then by key, after any sequence of sets, updates and deletes", () => {
   const random = new Prng(5);
   for (let run = 0; run < 50; run += 1) {
-    const expiries = new Expiries();
+    const expiries = new ExpiryHeap();
     const model = new Map<string, Expiry>();
     for (let step = 0; step < 200; step += 1) {
       const key = `k${random.below(40)}`;
@@ -28,12 +30,12 @@ Deno.test("keys end by time and then in their order, whatever was set, moved and
       }
     }
     const wanted = [...model].map(([key, { atMs }]) => `${atMs} ${key}`).sort();
-    assertEquals(taken(expiries), wanted);
+    assertEquals(drain(expiries), wanted);
   }
 });
 
-Deno.test("keys that are kept alive leave nothing behind", () => {
-  const expiries = new Expiries();
+Deno.test("renewing keys leaves no stale entries", () => {
+  const expiries = new ExpiryHeap();
   const held: (Expiry | undefined)[] = [];
   for (let atMs = 0; atMs < 10_000; atMs += 1) {
     const number = atMs % 100;

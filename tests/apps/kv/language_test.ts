@@ -1,3 +1,5 @@
+/** These tests check the parsing of key-value command lines. */
+
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -19,7 +21,7 @@ function codeOf(line: string, base64 = false): string {
 
 const a = utf8("a");
 
-Deno.test("every command is read with its words", () => {
+Deno.test("every command is parsed with its arguments", () => {
   const set = { op: "set", key: a, value: utf8("1"), ttlMs: null, requestId: null };
   assertEquals(requestOf("set a 1"), set as Request);
   assertEquals(requestOf("get a"), { op: "get", key: a });
@@ -43,21 +45,21 @@ Deno.test("every command is read with its words", () => {
   assertEquals(language.line("  \t "), null);
 });
 
-Deno.test("quotes hold words together and take the meaning from flags", () => {
+Deno.test("quotes group words and prevent them from being parsed as flags", () => {
   const request = requestOf(`set "two words" '--ttl'`);
   assert(request.op === "set");
   assertEquals([request.key, request.value], [utf8("two words"), utf8("--ttl")]);
   assertEquals(codeOf("set 'a 1"), "unknown_command");
 });
 
-Deno.test("words that are no flag of the command are keys and values", () => {
+Deno.test("words that are not flags of the command are keys and values", () => {
   const request = requestOf("set --absent --max");
   assert(request.op === "set");
   assertEquals([request.key, request.value], [utf8("--absent"), utf8("--max")]);
   assertEquals(requestOf("get --ttl"), { op: "get", key: utf8("--ttl") });
 });
 
-Deno.test("a time to live is a duration, and an id a name", () => {
+Deno.test("a time to live must be a duration, and an id must be a valid name", () => {
   const request = requestOf("set a 1 --ttl 1.5s --request-id once");
   assert(request.op === "set");
   assertEquals([request.ttlMs, request.requestId], [1_500, "once"]);
@@ -69,7 +71,7 @@ Deno.test("a time to live is a duration, and an id a name", () => {
   }
 });
 
-Deno.test("too many words, too few, and unknown commands say how it is typed", () => {
+Deno.test("wrong argument counts and unknown commands are refused with the usage", () => {
   for (const op of ["set a", "set a 1 2", "get", "get a b", "delete", "cas a 1", "cas a"]) {
     assertEquals(codeOf(op), "unknown_command", op);
   }
@@ -82,7 +84,7 @@ Deno.test("too many words, too few, and unknown commands say how it is typed", (
   assertEquals(language.words([]).ok, false);
 });
 
-Deno.test("what is empty or too long is refused before it is sent", () => {
+Deno.test("empty keys and oversized keys or values are refused before they are sent", () => {
   assertEquals(codeOf("set '' 1"), "invalid_key");
   assertEquals(codeOf(`get ${"k".repeat(limits.keyBytes + 1)}`), "key_too_large");
   const value = "v".repeat(limits.valueBytes);
@@ -93,7 +95,7 @@ Deno.test("what is empty or too long is refused before it is sent", () => {
   assertEquals(codeOf(`get ${"é".repeat(limits.keyBytes / 2 + 1)}`), "key_too_large");
 });
 
-Deno.test("in base64 keys and values are any bytes", () => {
+Deno.test("with base64, keys and values can be any bytes", () => {
   const request = requestOf("set AP8= gA==", true);
   assert(request.op === "set");
   assertEquals([request.key, request.value], [Uint8Array.of(0, 0xff), Uint8Array.of(0x80)]);

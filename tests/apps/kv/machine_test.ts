@@ -1,15 +1,17 @@
+/** These tests check the commands, expiry and change log of the key-value state machine. */
+
 import { assert, assertEquals } from "@std/assert";
 import { throwsWith } from "../../refusals.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, unpack } from "../../../lib/base/msgpack.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
-import { Changes } from "../../../lib/apps/kv/changes.ts";
+import { ChangeLog } from "../../../lib/apps/kv/changes.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
 import { codeOf, setCommand, START_MS, Store } from "./store.ts";
 
-Deno.test("a value is there after set, another one after the next, none after delete", () => {
+Deno.test("set stores and replaces a value, and delete removes it", () => {
   const store = new Store();
   assertEquals(store.get("a"), null);
   assertEquals(store.set("a", "1"), { kind: "set", revision: 1 });
@@ -22,7 +24,7 @@ Deno.test("a value is there after set, another one after the next, none after de
   assertEquals(store.machine.revision, 3);
 });
 
-Deno.test("compare-and-set changes what it expects and nothing else", () => {
+Deno.test("compare-and-set writes only if the expected value matches", () => {
   const store = new Store();
   assertEquals(codeOf(store.cas("a", "1", "2")), "no_such_key");
   assertEquals(codeOf(store.cas("a", null, "1")), "ok");
@@ -44,12 +46,12 @@ Deno.test("keys and values are bytes of any kind", () => {
   const key = Uint8Array.of(0, 0xff, 0x80);
   const value = Uint8Array.from({ length: 256 }, (_, byte) => byte);
   store.run({ op: "set", requestId: "x", key, value, ttlMs: null });
-  const answer = store.ask({ op: "get", key });
+  const answer = store.query({ op: "get", key });
   assert(answer.kind === "value");
   assertEquals(answer.entry.value, value);
 });
 
-Deno.test("lists go by the order of the bytes, whatever the order of writing", () => {
+Deno.test("lists are sorted by key bytes, regardless of insertion order", () => {
   const store = new Store();
   for (const key of ["é", "b", "a", "aa", "ab", "Z", "a\u{10000}", "a\uffff"]) store.set(key, "x");
   const keys = () => store.list().map(([key]) => key);
@@ -61,17 +63,17 @@ Deno.test("lists go by the order of the bytes, whatever the order of writing", (
   assertEquals(store.list("zz"), []);
 });
 
-Deno.test("a list of many large values comes in pages that leave out nothing", () => {
+Deno.test("a list of many large values is paged without gaps", () => {
   const store = new Store();
   const large = "v".repeat(400_000);
   for (let at = 0; at < 7; at += 1) store.set(`k${at}`, large);
   store.set("k7", "w".repeat(limits.valueBytes));
-  const first = store.ask({ op: "list", prefix: utf8("k"), after: new Uint8Array(0) });
+  const first = store.query({ op: "list", prefix: utf8("k"), after: new Uint8Array(0) });
   assert(first.kind === "entries" && first.more && first.items.length === 2);
   assertEquals(store.list("k").map(([key]) => key), [0, 1, 2, 3, 4, 5, 6, 7].map((at) => `k${at}`));
 });
 
-Deno.test("what is too long, empty or malformed is refused and changes nothing", () => {
+Deno.test("oversized, empty or malformed commands are refused and change nothing", () => {
   const store = new Store();
   const before = store.machine.snapshot();
   const key = "k".repeat(limits.keyBytes);
@@ -92,7 +94,7 @@ Deno.test("what is too long, empty or malformed is refused and changes nothing",
 
 Deno.test("attack: commands of a million values keep all nodes busy", () => {
   const store = new Store();
-  // An array of so many blank ones.
+  // An array of empty arrays.
   const bytes = new Uint8Array(1024 * 1024).fill(0x90);
   bytes[0] = 0xdd;
   new DataView(bytes.buffer).setUint32(1, bytes.length - 5);
@@ -102,12 +104,12 @@ Deno.test("attack: commands of a million values keep all nodes busy", () => {
     return performance.now() - startMs;
   };
   const refused = () => assertEquals(store.applyBytes(bytes), [0, "malformed"]);
-  // Other processes may take the time of one of them.
+  // Take the fastest of five runs, because other processes may delay some.
   const times = Array.from({ length: 5 }, () => timeOf(refused));
   assert(10 * Math.min(...times) < timeOf(() => unpack(bytes)));
 });
 
-Deno.test("a repeated request gets its first answer and changes nothing", () => {
+Deno.test("a retried request gets its original response and changes nothing", () => {
   const store = new Store();
   const command = kvApp.encodeCommand(setCommand("once", "a", "x".repeat(1_000)));
   const first = store.applyBytes(command);
@@ -118,7 +120,7 @@ Deno.test("a repeated request gets its first answer and changes nothing", () => 
   assertEquals(codeOf(store.run(other)), "invalid_argument");
 });
 
-Deno.test("the same id with another long value is no repeat", () => {
+Deno.test("the same id with a different long value is not treated as a retry", () => {
   const store = new Store();
   const setting = (value: string) => store.run(setCommand("once", "a", value));
   const long = "x".repeat(5_000);
@@ -127,7 +129,7 @@ Deno.test("the same id with another long value is no repeat", () => {
   assertEquals(codeOf(setting(`${long}1`)), "ok");
 });
 
-Deno.test("an id with a ticket that may have been forgotten is refused", () => {
+Deno.test("an id with a ticket that may have been evicted is refused", () => {
   const store = new Store();
   const command = { op: "delete", requestId: "t0.x", key: utf8("a") } as const;
   assertEquals(codeOf(store.run(command)), "ok");
@@ -135,7 +137,7 @@ Deno.test("an id with a ticket that may have been forgotten is refused", () => {
   assertEquals(codeOf(store.run(command)), "session_expired");
 });
 
-Deno.test("a key with a time to live ends by the stamps of entries, and never by itself", () => {
+Deno.test("a key with a time to live expires only by the timestamps of log entries", () => {
   const store = new Store();
   store.set("a", "1", 1_000);
   assertEquals(store.machine.nextExpiryMs, START_MS + 1_000);
@@ -144,7 +146,7 @@ Deno.test("a key with a time to live ends by the stamps of entries, and never by
   store.set("b", "2");
   assertEquals(store.get("a"), "1");
   store.timeMs += 1;
-  // The time has come, but no entry has said so: every replica still has the key.
+  // The key is due, but no entry has advanced the log time, so every replica still has it.
   assertEquals(store.get("a"), "1");
   store.run({ op: "expire" });
   assertEquals(store.get("a"), null);
@@ -152,7 +154,7 @@ Deno.test("a key with a time to live ends by the stamps of entries, and never by
   assertEquals(store.changes(0), ["1 set a 1", "2 set b 2", "3 expire a"]);
 });
 
-Deno.test("a due key ends before the command that brings the time takes effect", () => {
+Deno.test("a due key expires before the command that advances the time takes effect", () => {
   const store = new Store();
   store.set("a", "1", 1_000);
   store.timeMs += 1_000;
@@ -160,7 +162,7 @@ Deno.test("a due key ends before the command that brings the time takes effect",
   assertEquals(store.changes(1), ["2 expire a", "3 set a 2"]);
 });
 
-Deno.test("a new value without a time to live stays, one with another lives by the new one", () => {
+Deno.test("setting a key replaces or removes its time to live", () => {
   const store = new Store();
   store.set("stays", "1", 1_000);
   store.set("stays", "2");
@@ -179,7 +181,7 @@ Deno.test("a new value without a time to live stays, one with another lives by t
   assertEquals(store.list().map(([key]) => key), ["deleted", "stays"]);
 });
 
-Deno.test("keys that are due together end by time, then in their order", () => {
+Deno.test("keys that are due together expire by time and then by key", () => {
   const store = new Store();
   store.set("b", "", 10);
   store.set("c", "", 5);
@@ -200,11 +202,11 @@ Deno.test("changes are listed after a revision and by prefix", () => {
   assertEquals(store.changes(1, "a"), ["3 delete a1", "4 set a2 z"]);
   assertEquals(store.changes(4), []);
   assertEquals(store.changes(99), []);
-  const answer = store.ask({ op: "changes", prefix: utf8("none"), after: 1 });
+  const answer = store.query({ op: "changes", prefix: utf8("none"), after: 1 });
   assertEquals(answer, { kind: "changes", changes: [], upTo: 4 });
 });
 
-Deno.test("changes that are forgotten are refused rather than left out", () => {
+Deno.test("a query for evicted changes is refused", () => {
   const store = new Store();
   for (let at = 0; at < limits.watchedChanges + 5; at += 1) store.set("a", String(at));
   assertEquals(store.changes(4), "changes_forgotten");
@@ -213,8 +215,8 @@ Deno.test("changes that are forgotten are refused rather than left out", () => {
   assertEquals(kept[0], "6 set a 5");
 });
 
-Deno.test("a value that is written again and again fills no memory with its former states", () => {
-  const changes = new Changes();
+Deno.test("overwriting a value repeatedly does not fill memory with old values", () => {
+  const changes = new ChangeLog();
   const value = new Uint8Array(limits.valueBytes);
   for (let revision = 1; revision <= 1_000; revision += 1) {
     changes.add({ revision, kind: "set", key: "k", value });
@@ -223,14 +225,14 @@ Deno.test("a value that is written again and again fills no memory with its form
   assert(held <= 2 * limits.watchedBytes + limits.valueBytes, `${held} bytes are held`);
 });
 
-Deno.test("large values push older changes out, and pages of changes leave out nothing", () => {
+Deno.test("large values evict older changes, and changes are paged without gaps", () => {
   const store = new Store();
   const value = "v".repeat(limits.valueBytes);
   for (let at = 0; at < 10; at += 1) store.set("k", value);
   assertEquals(store.changes(0), "changes_forgotten");
   const revisions: number[] = [];
   for (let after = 3; after < 10;) {
-    const page = store.ask({ op: "changes", prefix: utf8(""), after });
+    const page = store.query({ op: "changes", prefix: utf8(""), after });
     assert(page.kind === "changes");
     assertEquals(page.changes.length, 1);
     revisions.push(...page.changes.map(({ revision }) => revision));
@@ -239,6 +241,6 @@ Deno.test("large values push older changes out, and pages of changes leave out n
   assertEquals(revisions, [4, 5, 6, 7, 8, 9, 10]);
 });
 
-Deno.test("a snapshot of a version that is not known is refused", () => {
+Deno.test("a snapshot of an unknown version is refused", () => {
   throwsWith("unsupported_version", () => new KvMachine().restore(pack([99, null])));
 });

@@ -1,13 +1,15 @@
+/** These tests compare the copy-on-write ordered map with a plain map. */
+
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { OrderedMap } from "../../../lib/apps/kv/ordered_map.ts";
 
-/** The entries of a map, by keys in order. */
+/** Returns the entries of a map, sorted by key. */
 function sorted(model: ReadonlyMap<string, number>): [string, number][] {
   return [...model].sort(([left], [right]) => left < right ? -1 : 1);
 }
 
-/** One random change of both. */
+/** Applies one random change to both maps. */
 function change(map: OrderedMap<number>, model: Map<string, number>, random: Prng): void {
   const key = `k${random.below(3_000)}`;
   if (random.chance(0.3)) {
@@ -19,7 +21,7 @@ function change(map: OrderedMap<number>, model: Map<string, number>, random: Prn
   model.set(key, value);
 }
 
-Deno.test("an ordered map holds what a map holds, in the order of the keys", () => {
+Deno.test("an ordered map has the same entries as a plain map, sorted by key", () => {
   const random = new Prng(1);
   const [map, model] = [new OrderedMap<number>(), new Map<string, number>()];
   for (let step = 0; step < 20_000; step += 1) change(map, model, random);
@@ -41,7 +43,7 @@ Deno.test("keys that come in order fill their chunks", () => {
   assertEquals([...map.from("", "")].map(([, value]) => value), [...Array(10_000).keys()]);
 });
 
-Deno.test("a frozen view shows its moment, also while older and newer views are taken", () => {
+Deno.test("a frozen view stays unchanged while older and newer views are read", () => {
   const random = new Prng(2);
   const [map, model] = [new OrderedMap<number>(), new Map<string, number>()];
   const views: { taken: [string, number][]; left: Iterator<readonly [string, number]> }[] = [];

@@ -1,4 +1,4 @@
-/** What a node does for keys that are due and for watchers. */
+/** These tests check how a node expires keys and serves watchers. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -6,13 +6,15 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
-import { LOOK_MS, startExpirer } from "../../../lib/apps/kv/expirer.ts";
-import { watchCodec, Watching } from "../../../lib/apps/kv/watching.ts";
+import { CHECK_INTERVAL_MS, startExpirer } from "../../../lib/apps/kv/expirer.ts";
+import { watchCodec, WatchService } from "../../../lib/apps/kv/watch_service.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "./store.ts";
 
-/** A store whose entries are stamped by the clock, with an expirer that proposes to it. */
+/**
+ * A store whose entries get their timestamps from the clock, with an expirer that proposes to it.
+ */
 class Node {
   readonly clock = new VirtualClock();
   readonly store = new Store();
@@ -20,7 +22,7 @@ class Node {
   proposals = 0;
   failures = 0;
   readonly expirer = startExpirer({
-    stampMs: () => this.clock.wallMs(),
+    logTimeMs: () => this.clock.wallMs(),
     clock: this.clock,
     logger: silentLogger,
     machine: this.store.machine,
@@ -42,18 +44,18 @@ class Node {
   }
 }
 
-Deno.test("the leader ends a key soon after its time, and proposes nothing before", async () => {
+Deno.test("the leader expires a key soon after it is due, and proposes nothing before", async () => {
   const node = new Node();
   node.store.set("a", "1", 1_000);
   await node.clock.run(999);
   assertEquals([node.proposals, node.store.get("a")], [0, "1"]);
-  await node.clock.run(LOOK_MS + 2);
+  await node.clock.run(CHECK_INTERVAL_MS + 2);
   assertEquals([node.proposals, node.store.get("a")], [1, null]);
   await node.clock.run(10_000);
   assertEquals(node.proposals, 1);
 });
 
-Deno.test("a follower ends no keys; a failed proposal is tried again", async () => {
+Deno.test("a follower expires no keys, and a failed proposal is retried", async () => {
   const node = new Node();
   node.store.set("a", "1", 100);
   node.leads = false;
@@ -61,7 +63,7 @@ Deno.test("a follower ends no keys; a failed proposal is tried again", async () 
   assertEquals([node.proposals, node.store.get("a")], [0, "1"]);
   node.leads = true;
   node.failures = 2;
-  await node.clock.run(10 * LOOK_MS);
+  await node.clock.run(10 * CHECK_INTERVAL_MS);
   assertEquals([node.proposals, node.store.get("a")], [3, null]);
   node.expirer.cancel();
   node.store.set("b", "1", 1);
@@ -69,16 +71,16 @@ Deno.test("a follower ends no keys; a failed proposal is tried again", async () 
   assertEquals(node.proposals, 3);
 });
 
-/** Of callers that wait for their answers. */
+/** The signal of callers that never abort. */
 const WAITING = new AbortController().signal;
 
-/** A node that applies to a store, as far as watchers can see. */
+/** The parts of a node that watchers depend on. */
 class Watched {
   readonly clock = new VirtualClock();
   readonly store = new Store();
   readonly listeners = new Set<(applied: number) => void>();
   leader: string | null = "k1";
-  readonly watching: Watching;
+  readonly watching: WatchService;
 
   constructor() {
     const replica = {
@@ -89,7 +91,7 @@ class Watched {
       },
     };
     const { clock, store } = this;
-    this.watching = new Watching({ clock, machine: store.machine, replica: () => replica });
+    this.watching = new WatchService({ clock, machine: store.machine, replica: () => replica });
   }
 
   set(key: string, value = "x"): void {
@@ -97,16 +99,19 @@ class Watched {
     for (const listener of this.listeners) listener(this.store.index);
   }
 
-  /** Revisions of the changes in an answer, and how far the node looked. */
+  /**
+   * Returns the revisions of the changes in the response, and the revision up to which it is
+   * complete.
+   */
   async watch(prefix: string, after: number, signal = WAITING): Promise<[number[], number]> {
     const params = watchCodec.encode({ prefix: utf8(prefix), after, deadlineMs: 1_000 });
-    const answer = kvApp.decodeAnswer(await this.watching.serve(params, signal));
+    const answer = kvApp.decodeResponse(await this.watching.serve(params, signal));
     if (answer.kind !== "changes") throw new Error(answer.kind);
     return [answer.changes.map(({ revision }) => revision), answer.upTo];
   }
 }
 
-Deno.test("present changes are answered at once, later ones when they come", async () => {
+Deno.test("existing changes are returned at once, and later ones when they happen", async () => {
   const node = new Watched();
   node.set("a");
   node.set("b");
@@ -120,14 +125,14 @@ Deno.test("present changes are answered at once, later ones when they come", asy
   assertEquals([node.listeners.size, node.clock.pendingTimers], [0, 0]);
 });
 
-Deno.test("a call ends with its time, and returns how far it looked", async () => {
+Deno.test("a call ends at its timeout and returns the revision that it reached", async () => {
   const node = new Watched();
   node.set("b");
   assertEquals(await node.clock.settle(node.watch("a", 0)), [[], 1]);
   assertEquals([node.listeners.size, node.clock.pendingTimers], [0, 0]);
 });
 
-Deno.test("changes of other keys, however many, cost a watcher that is waiting nothing", async () => {
+Deno.test("changes to other keys do not affect a waiting watcher", async () => {
   const node = new Watched();
   const value = "x".repeat(200 * 1024);
   const seen: number[] = [];
@@ -139,7 +144,7 @@ Deno.test("changes of other keys, however many, cost a watcher that is waiting n
     }
   })();
   node.set("mine");
-  // 24 MiB of other keys, three times what is remembered.
+  // Write 24 MiB to other keys, three times the size of the change log.
   for (let at = 0; at < 120; at += 1) {
     node.set("other", value);
     for (let turn = 0; turn < 10; turn += 1) await Promise.resolve();
@@ -149,7 +154,7 @@ Deno.test("changes of other keys, however many, cost a watcher that is waiting n
   assertEquals(seen, [1, 122]);
 });
 
-Deno.test("a change of other keys wakes none of the thousands that wait for theirs", async () => {
+Deno.test("a change wakes none of the thousands of watchers of other keys", async () => {
   const node = new Watched();
   for (const key of ["one", "two", "three"]) node.set(key);
   let asked = 0;
@@ -166,11 +171,11 @@ Deno.test("a change of other keys wakes none of the thousands that wait for thei
   node.set("w7.key");
   assertEquals(await waiting[7], [[14], 14]);
   assertEquals(asked, 1_001);
-  // The others have seen all of it.
+  // The other watchers have advanced past all changes.
   assertEquals(await node.clock.settle(waiting[8]), [[], 14]);
 });
 
-Deno.test("a held call is answered before its caller's position is forgotten", async () => {
+Deno.test("a held call is answered before its caller's revision is evicted", async () => {
   const node = new Watched();
   node.set("mine");
   let done = false;
@@ -185,19 +190,19 @@ Deno.test("a held call is answered before its caller's position is forgotten", a
   assertEquals(node.store.changes(1, "mine"), [], "the old position is still remembered");
 });
 
-Deno.test("a node that is behind the watcher waits until it is not", async () => {
+Deno.test("a node that is behind the watcher waits until it has caught up", async () => {
   const node = new Watched();
   node.set("a");
   assertEquals(await node.clock.settle(node.watch("a", 5)), [[], 5]);
 });
 
-Deno.test("a node that follows no leader sends the watcher elsewhere", async () => {
+Deno.test("a node without a leader refuses a watch", async () => {
   const node = new Watched();
   node.leader = null;
   await rejectsWith("unavailable", () => node.watch("a", 0));
 });
 
-Deno.test("a node that stops sends the watchers elsewhere that it holds", async () => {
+Deno.test("a stopping node ends the watch calls that it holds", async () => {
   const node = new Watched();
   const held = assertRejects(() => node.watch("a", 0), TrilogError);
   node.watching.stop();
@@ -225,7 +230,7 @@ Deno.test("attack: calls of some clients that wait for changes take all memory o
   const node = new Watched();
   const callers = Array.from({ length: 16_384 }, () => new AbortController());
   const held = callers.map(({ signal }) => node.watch("a", 0, signal).catch(() => {}));
-  await assertRejects(() => node.watch("a", 0), TrilogError, "too many others");
+  await assertRejects(() => node.watch("a", 0), TrilogError, "too many watchers");
   for (const caller of callers) caller.abort();
   await Promise.all(held);
   assertEquals(await node.clock.settle(node.watch("a", 0)), [[], 0]);
@@ -235,11 +240,11 @@ Deno.test("attack: thousands of calls at once for all changes fill the memory of
   const clock = new VirtualClock();
   const value = new Uint8Array(2 ** 20);
   const change = { revision: 1, kind: "set", key: utf8("k"), value } as const;
-  const answer = kvApp.answers.encode({ kind: "changes", changes: [change], upTo: 1 });
+  const answer = kvApp.responses.encode({ kind: "changes", changes: [change], upTo: 1 });
   let asked = 0;
   const query = () => (asked += 1, answer);
-  const machine = { query, forgetsSoon: () => false, hasNews: () => true, revision: 1 };
-  const watching = new Watching({ clock, machine, replica: () => null });
+  const machine = { query, isNearEviction: () => false, hasChanges: () => true, revision: 1 };
+  const watching = new WatchService({ clock, machine, replica: () => null });
   const params = watchCodec.encode({ prefix: utf8(""), after: 0, deadlineMs: 1_000 });
   const answers = Promise.all(Array.from({ length: 1_000 }, () => watching.serve(params, WAITING)));
   await Promise.resolve();

@@ -1,22 +1,22 @@
-/** The state of the key-value store as a whole: frozen, streamed, limited. */
+/** These tests check the key-value store's point-in-time views, snapshots and size limit. */
 
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type Answer, kvApp } from "../../../lib/apps/kv/application.ts";
+import { kvApp, type KvResponse } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import {
   openSessionCommand,
-  sessionAnswers,
   sessionCommand,
   SessionMachine,
+  sessionResponses,
 } from "../../../lib/consensus/node/sessions.ts";
 import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
-import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
+import { crc32c } from "../../../lib/base/crc32c.ts";
 import { codeOf, restored, setCommand, START_MS, Store } from "./store.ts";
 
-Deno.test("a frozen state is the state of its moment, whatever is applied while it is taken", () => {
+Deno.test("a frozen view is not affected by commands applied while it is read", () => {
   const store = new Store();
   const random = new Prng(3);
   const act = () => {
@@ -39,7 +39,7 @@ Deno.test("a frozen state is the state of its moment, whatever is applied while 
   assertEquals(restored(parts).snapshot(), before);
 });
 
-Deno.test("a store that has reached its limit refuses what makes it larger, and nothing else", () => {
+Deno.test("a full store refuses only the commands that would grow it", () => {
   const store = new Store(new KvMachine(10_000));
   let stored = 0;
   while (codeOf(store.set(`k${stored}`, "x".repeat(900))) === "ok") stored += 1;
@@ -72,11 +72,11 @@ Deno.test("snapshots of versions 1 and 2 are still restored, with the requests t
   const [a, b] = [utf8("a"), utf8("b")];
   const changes = [["set", b, utf8("2")], ["delete", utf8("c"), null]];
   const set = (requestId: string, value: string) => setCommand(requestId, "a", value);
-  const answer: Answer = { kind: "set", revision: 1 };
-  // Of a long command its length, its checksum and its first bytes were stored.
+  const answer: KvResponse = { kind: "set", revision: 1 };
+  // A long command was stored as its length, its checksum and its first bytes.
   const long = kvApp.encodeCommand(set("id-2", "x".repeat(500)));
   const short = concatBytes([pack([long.length, crc32c(long)]), long.subarray(0, 64)]);
-  const packed = pack(kvApp.answers.encode(answer));
+  const packed = pack(kvApp.responses.encode(answer));
   const whole = kvApp.encodeCommand(set("id-1", "x"));
   const requests = [["id-1", whole, packed], ["id-2", short, packed]];
   const entries = [[a, utf8("1"), 1, null], [b, utf8("2"), 2, START_MS + 5]];
@@ -95,7 +95,7 @@ Deno.test("snapshots of versions 1 and 2 are still restored, with the requests t
   }
 });
 
-Deno.test("a restored state replaces the one before, and nothing of that is left", () => {
+Deno.test("restoring a snapshot replaces the whole state", () => {
   const [store, other] = [new Store(), new Store()];
   store.set("kept", "new");
   other.set("kept", "old");
@@ -104,7 +104,7 @@ Deno.test("a restored state replaces the one before, and nothing of that is left
   assertEquals(other.machine.snapshot(), store.machine.snapshot());
 });
 
-Deno.test("answers in an older snapshot of sessions count as those of a replica that gave them", () => {
+Deno.test("session responses from an older snapshot equal those of a replica that applied the commands", () => {
   const commands = [kvApp.encodeCommand(setCommand("id", "a", "1"))];
   const request = { session: 1, sequence: 1, lowestUnacknowledged: 1, commands };
   const context = (index: number) => ({ index, term: 1, timeMs: START_MS });
@@ -112,7 +112,7 @@ Deno.test("answers in an older snapshot of sessions count as those of a replica 
   const machine = new SessionMachine(kv);
   machine.apply(openSessionCommand(), context(1));
   const answer = machine.apply(sessionCommand(request), context(2));
-  const older = pack(sessionAnswers(answer)[0]);
+  const older = pack(sessionResponses(answer)[0]);
   const sessions = streamOf(2, [[1, 1, [[1, older]]], null, machine.invitations.snapshot()]);
   const copy = new SessionMachine(new KvMachine());
   copy.restore(concatBytes([...sessions, kv.snapshot()]));

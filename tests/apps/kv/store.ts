@@ -1,11 +1,14 @@
-/** A key-value machine driven by commands and questions as values, with the log's time in hand. */
+/**
+ * This helper drives a key-value state machine with commands and queries, and controls the log
+ * time.
+ */
 
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import {
-  type Answer,
   type Command,
   kvApp,
-  type Question,
+  type KvResponse,
+  type Query,
 } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -23,7 +26,7 @@ export function setCommand(requestId: string, key: string, value: string, ttlMs?
 }
 
 export class Store {
-  /** Stamp of the next entry. */
+  /** The timestamp of the next entry. */
   timeMs = START_MS;
   index = 0;
   private ids = 0;
@@ -35,8 +38,8 @@ export class Store {
     return `id-${this.ids}`;
   }
 
-  run(command: Command): Answer {
-    return kvApp.decodeAnswer(this.applyBytes(kvApp.encodeCommand(command)));
+  run(command: Command): KvResponse {
+    return kvApp.decodeResponse(this.applyBytes(kvApp.encodeCommand(command)));
   }
 
   applyBytes(command: Uint8Array): Packable {
@@ -44,35 +47,35 @@ export class Store {
     return this.machine.apply(command, { index: this.index, term: 1, timeMs: this.timeMs });
   }
 
-  ask(question: Question): Answer {
-    return kvApp.decodeAnswer(this.machine.query(kvApp.encodeQuestion(question)));
+  query(query: Query): KvResponse {
+    return kvApp.decodeResponse(this.machine.query(kvApp.encodeQuery(query)));
   }
 
-  set(key: string, value: string, ttlMs: number | null = null): Answer {
+  set(key: string, value: string, ttlMs: number | null = null): KvResponse {
     return this.run(setCommand(this.newId(), key, value, ttlMs));
   }
 
-  cas(key: string, old: string | null, value: string): Answer {
+  cas(key: string, old: string | null, value: string): KvResponse {
     const set = setCommand(this.newId(), key, value);
     return this.run({ ...set, op: "cas", old: old === null ? null : utf8(old) });
   }
 
-  delete(key: string): Answer {
+  delete(key: string): KvResponse {
     return this.run({ op: "delete", requestId: this.newId(), key: utf8(key) });
   }
 
-  /** The value as text, or null. */
+  /** Returns the value as text, or null. */
   get(key: string): string | null {
-    const answer = this.ask({ op: "get", key: utf8(key) });
+    const answer = this.query({ op: "get", key: utf8(key) });
     return answer.kind === "value" ? textOf(answer.entry.value) : null;
   }
 
-  /** All pages of a list, as texts. */
+  /** Returns all pages of a list as text. */
   list(prefix = ""): [string, string][] {
     const all: [string, string][] = [];
     let after: Uint8Array = new Uint8Array(0);
     while (true) {
-      const page = this.ask({ op: "list", prefix: utf8(prefix), after });
+      const page = this.query({ op: "list", prefix: utf8(prefix), after });
       if (page.kind !== "entries") throw new Error(JSON.stringify(page));
       for (const { key, value } of page.items) all.push([textOf(key), textOf(value)]);
       if (!page.more) return all;
@@ -80,9 +83,11 @@ export class Store {
     }
   }
 
-  /** Changes after a revision as texts, `3 set a 1`; or the refusal's code. */
+  /**
+   * Returns the changes after a revision as text, such as `3 set a 1`, or the code of the refusal.
+   */
   changes(after: number, prefix = ""): string[] | string {
-    const answer = this.ask({ op: "changes", prefix: utf8(prefix), after });
+    const answer = this.query({ op: "changes", prefix: utf8(prefix), after });
     if (answer.kind === "refused") return answer.code;
     if (answer.kind !== "changes") throw new Error(JSON.stringify(answer));
     return answer.changes.map(({ revision, kind, key, value }) =>
@@ -97,6 +102,6 @@ export function restored(parts: Iterable<Uint8Array>): KvMachine {
   return machine;
 }
 
-export function codeOf(answer: Answer): string {
+export function codeOf(answer: KvResponse): string {
   return answer.kind === "refused" ? answer.code : "ok";
 }

@@ -1,3 +1,5 @@
+/** This test checks the ring of request ids with good and with colliding hash functions. */
+
 import { assertEquals } from "@std/assert";
 import { hashOf, IdRing } from "../../../lib/apps/replicated_app/id_ring.ts";
 
@@ -12,7 +14,7 @@ for (const [name, hash] of Object.entries(HASHES)) {
   Deno.test(`a ring finds exactly its last ids, with ${name}`, () => {
     const capacity = 300;
     const ring = new IdRing(capacity);
-    const placeOf = (number: number) => ring.placeOf(`id${number}`, hash(`id${number}`));
+    const placeOf = (number: number) => ring.indexOf(`id${number}`, hash(`id${number}`));
     for (let added = 0; added < 4 * capacity; added += 1) {
       assertEquals(placeOf(added), -1);
       assertEquals(ring.add(`id${added}`, hash(`id${added}`)), added % capacity);

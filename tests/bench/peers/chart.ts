@@ -1,12 +1,12 @@
-/** A bar chart as SVG that reads well on a light and on a dark page. */
+/** This module draws an SVG bar chart that is legible on both light and dark pages. */
 
-import { escaped } from "../../../lib/tools/failure/view.ts";
+import { escaped } from "../../../lib/verify/failure/view.ts";
 
 export interface Bar {
   readonly label: string;
   readonly value: number;
   readonly text: string;
-  /** Drawn in the accent colour. */
+  /** Whether the bar belongs to trilog. Such bars are drawn in the accent colour. */
   readonly isOurs: boolean;
 }
 
@@ -32,7 +32,7 @@ text { font: 12px system-ui, sans-serif; fill: #24292f }
   .ours { fill: #58a6ff }
 }`;
 
-/** Each group has a scale of its own: its longest bar is its largest value. */
+/** Returns the chart. Each group of bars is scaled to its own largest value. */
 export function barChart(title: string, groups: readonly Group[]): string {
   const parts: string[] = [];
   let y = 0;

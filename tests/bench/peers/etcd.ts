@@ -1,10 +1,13 @@
-/** etcd: a key-value store that syncs each batch of writes on a majority before it confirms. */
+/**
+ * This module runs etcd, a key-value store that syncs each batch of writes on a majority of nodes
+ * before it acknowledges them.
+ */
 
 import { join } from "@std/path";
 import { freePort } from "../../e2e/harness.ts";
 import { findProgram } from "../../programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
-import { listening, type Peer, versionOf } from "./peer.ts";
+import { type Peer, versionOf, waitForPorts } from "./peer.ts";
 
 const url = (port: number) => `http://127.0.0.1:${port}`;
 
@@ -26,7 +29,7 @@ export const etcd: Peer = {
         ...["--initial-cluster", cluster, "--initial-cluster-state", "new"],
       ).pid
     );
-    await listening(ports);
+    await waitForPorts(ports);
     const client = new GoClient("etcd", ports, pids);
     return {
       pids: () => pids,

@@ -1,9 +1,12 @@
-/** The program in go/, which loads NATS, RabbitMQ and etcd through their own Go clients. */
+/**
+ * This module runs the program in go/, which generates load on NATS, RabbitMQ and etcd through
+ * their official Go clients.
+ */
 
 import { join } from "@std/path";
 import { findProgram, outputOf } from "../../programs.ts";
 import { withServerMicros } from "../processor_time.ts";
-import { type Figures, oneWidth, type QueueLoad } from "./peer.ts";
+import { type Figures, type QueueLoad, queueSetResizer } from "./peer.ts";
 
 const PROGRAM = join(import.meta.dirname!, "../../../dist/peers/load");
 const DURATION = "1500ms";
@@ -15,7 +18,7 @@ export function hasGo(): boolean {
 }
 
 export class GoClient {
-  private readonly width = oneWidth(
+  private readonly width = queueSetResizer(
     (queues) => this.run("create", { queues }),
     (queues) => this.run("remove", { queues }),
   );
@@ -36,7 +39,7 @@ export class GoClient {
     return this.run("read", { "in-flight": inFlight });
   }
 
-  /** One kill: the node is not started again. */
+  /** Measures a single failover, because the killed node is not restarted. */
   async failover(): Promise<readonly number[]> {
     await this.width(1);
     return [(await this.run("kill", { pids: JSON.stringify(this.pids) })).gapMs];

@@ -1,13 +1,22 @@
-/** Kafka: three nodes that are broker and controller each. It confirms before it syncs. */
+/**
+ * This module runs three Kafka nodes, each of which is both a broker and a controller. Kafka
+ * acknowledges writes before it syncs them.
+ */
 
 import { join } from "@std/path";
 import { eventually, freePort } from "../../e2e/harness.ts";
 import { outputOf } from "../../programs.ts";
-import { classPath, gapsOfKills, hasJava, KAFKA_VERSION, KafkaClients } from "./kafka_clients.ts";
-import { listening, oneWidth, type Peer } from "./peer.ts";
+import {
+  classPath,
+  hasJava,
+  KAFKA_VERSION,
+  KafkaClients,
+  measureFailovers,
+} from "./kafka_clients.ts";
+import { type Peer, queueSetResizer, waitForPorts } from "./peer.ts";
 
-/** Those of kafka-server-start.sh. */
-const MACHINE = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
+/** The JVM options that kafka-server-start.sh uses. */
+const JVM_OPTIONS = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
 const CLUSTER_ID = "dHJpbG9nLWJlbmNoLXBlZQ";
 
 export const kafka: Peer = {
@@ -25,20 +34,20 @@ export const kafka: Peer = {
       files.map((file) => outputOf(["java", "-XX:TieredStopAtLevel=1", ...path, ...format, file])),
     );
     const launch = (at: number) =>
-      harness.startCommand("java", ...MACHINE, ...path, "kafka.Kafka", files[at]).pid;
+      harness.startCommand("java", ...JVM_OPTIONS, ...path, "kafka.Kafka", files[at]).pid;
     const pids = [0, 1, 2].map(launch);
-    await listening(ports);
+    await waitForPorts(ports);
     const side = topicsAt(KafkaClients.of(harness), ports);
     const brokers = {
       ...side,
       processes: () => Object.fromEntries(ports.map((port, at) => [port, pids[at]])),
       restart(port: number) {
         pids[ports.indexOf(port)] = launch(ports.indexOf(port));
-        return listening([port]);
+        return waitForPorts([port]);
       },
     };
-    // A kill and a new start take half a minute.
-    return { pids: () => pids, kafka: side, failover: () => gapsOfKills(harness, brokers, 1) };
+    // Only one failover is measured, because a kill and a restart take half a minute.
+    return { pids: () => pids, kafka: side, failover: () => measureFailovers(harness, brokers, 1) };
   },
 };
 
@@ -49,13 +58,13 @@ function topicsAt(clients: KafkaClients, ports: readonly number[]) {
   const create = async (count: number) => {
     const shape = ["--partitions", String(count), "--replication-factor", "3"];
     await run("TopicCommand", count, "--create", ...shape);
-    // A producer that begins before all leaders serve can be stuck until its batches expire.
+    // A producer that starts before all leaders are ready can be stuck until its batches expire.
     await eventually(`the leaders of t${count}`, async () => {
       const printed = await run("GetOffsetShell", count);
       return printed.match(/^t\d+:\d+:0$/gm)?.length === count || null;
     });
   };
-  const width = oneWidth(create, (count) => run("TopicCommand", count, "--delete"));
+  const width = queueSetResizer(create, (count) => run("TopicCommand", count, "--delete"));
   return { bootstrap, topic: (count: number) => width(count).then(() => `t${count}`) };
 }
 

@@ -1,24 +1,26 @@
-/** Kafka's clients as the load, the same for Kafka and for trilog. */
+/** This module generates load with Kafka's clients, in the same way for Kafka and for trilog. */
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { type Harness, nowMs, type Running } from "../../e2e/harness.ts";
+import { type Harness, nowMs, type RunningProcess } from "../../e2e/harness.ts";
 import { findProgram, findPython, outputOf } from "../../programs.ts";
-import type { Figures, KafkaSide } from "./peer.ts";
+import type { Figures, KafkaEndpoint } from "./peer.ts";
 
 export const KAFKA_VERSION = "4.4.0";
 const LIBRARIES = join(import.meta.dirname!, "../../../dist/peers/kafka");
 const TOOLS = join(import.meta.dirname!, "../../clients/kafka/java/Tools.java");
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
-/** So many messages of so many bytes into a topic with so many partitions. */
+/** A load, defined by the partition count, the message size and the number of messages. */
 export interface KafkaLoad {
   readonly partitions: number;
   readonly size: number;
   readonly messages: number;
 }
 
-/** Words for `java` that name Kafka's libraries. Fetches them once. */
+/**
+ * Returns the `java` arguments for the class path of Kafka's libraries, downloading them if needed.
+ */
 export async function classPath(): Promise<string[]> {
   if (!existsSync(join(LIBRARIES, `kafka-tools-${KAFKA_VERSION}.jar`))) {
     const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${LIBRARIES}`];
@@ -35,25 +37,30 @@ export function hasKcat(): boolean {
   return findProgram("kcat", ["kcat"], ["-V"]) !== null;
 }
 
-const made = new WeakMap<Harness, KafkaClients>();
+const instances = new WeakMap<Harness, KafkaClients>();
 
 export class KafkaClients {
   private readonly directory: string;
-  /** One machine runs all of Kafka's tools, so that it is warm. */
-  private tools: Promise<Running> | null = null;
+  /** The JVM that runs all of Kafka's tools. It is reused so that it stays warmed up. */
+  private tools: Promise<RunningProcess> | null = null;
 
   private constructor(private readonly harness: Harness) {
     this.directory = harness.temporaryDirectory();
   }
 
-  /** The same ones for all systems of a harness. */
+  /** Returns the instance that all systems of a harness share. */
   static of(harness: Harness): KafkaClients {
-    if (!made.has(harness)) made.set(harness, new KafkaClients(harness));
-    return made.get(harness)!;
+    if (!instances.has(harness)) instances.set(harness, new KafkaClients(harness));
+    return instances.get(harness)!;
   }
 
-  /** librdkafka, in kcat; the start of that process counts. */
-  async librdkafka(kafka: KafkaSide, { partitions, size, messages }: KafkaLoad): Promise<Figures> {
+  /**
+   * Produces with librdkafka through kcat. The measured time includes the start of that process.
+   */
+  async librdkafka(
+    kafka: KafkaEndpoint,
+    { partitions, size, messages }: KafkaLoad,
+  ): Promise<Figures> {
     const topic = await kafka.topic(partitions);
     const words = ["-P", "-b", kafka.bootstrap, "-t", topic, "-l", this.lines(size, messages)];
     const settings = ["-X", "acks=all", "-X", "queue.buffering.max.messages=200000"];
@@ -62,29 +69,32 @@ export class KafkaClients {
     return { perSecond: messages / (nowMs() - startMs) * 1_000 };
   }
 
-  /** kafka-producer-perf-test, with the producer's defaults. */
-  async producer(kafka: KafkaSide, { partitions, size, messages }: KafkaLoad): Promise<Figures> {
+  /** Runs kafka-producer-perf-test with the producer's default settings. */
+  async producer(
+    kafka: KafkaEndpoint,
+    { partitions, size, messages }: KafkaLoad,
+  ): Promise<Figures> {
     const printed = await this.tool(
       ...["ProducerPerformance", "--bootstrap-server", kafka.bootstrap],
       ...["--topic", await kafka.topic(partitions), "--num-records", String(messages)],
       ...["--throughput", "-1", "--payload-file", this.lines(size, 1_000)],
     );
     const last = new RegExp(`^${messages} records sent, ([\\d.]+) .* 99th`, "m");
-    return { perSecond: Number(found(last, printed)[1]) };
+    return { perSecond: Number(requireMatch(last, printed)[1]) };
   }
 
-  /** kafka-consumer-perf-test, without the time that it takes to join its group. */
-  async consumer(kafka: KafkaSide, { partitions, messages }: KafkaLoad): Promise<Figures> {
+  /** Runs kafka-consumer-perf-test. The time to join the consumer group is not counted. */
+  async consumer(kafka: KafkaEndpoint, { partitions, messages }: KafkaLoad): Promise<Figures> {
     const printed = await this.tool(
       ...["ConsumerPerformance", "--bootstrap-server", kafka.bootstrap, "--hide-header"],
       ...["--topic", await kafka.topic(partitions), "--num-records", String(messages)],
     );
-    const cells = found(/^\d{4}-.*, .*$/m, printed)[0].split(", ");
+    const cells = requireMatch(/^\d{4}-.*, .*$/m, printed)[0].split(", ");
     if (Number(cells[4]) < messages) throw new Error(`Cannot consume all messages: ${printed}`);
     return { perSecond: Number(cells.at(-1)) };
   }
 
-  /** What a class of org.apache.kafka.tools prints. */
+  /** Runs a class of org.apache.kafka.tools and returns its output. */
   async tool(...words: string[]): Promise<string> {
     const tools =
       await (this.tools ??= classPath().then((path) =>
@@ -92,14 +102,14 @@ export class KafkaClients {
       ));
     const from = tools.lines("stdout").length;
     await tools.write(`${words.join("\t")}\n`);
-    const wait = { from, patienceMs: PATIENCE_MS };
-    const { text, place } = await tools.line("stdout", /^status /, wait);
-    const printed = tools.lines("stdout").slice(from, place).join("\n");
+    const wait = { from, timeoutMs: TIMEOUT_MS };
+    const { text, lineIndex } = await tools.line("stdout", /^status /, wait);
+    const printed = tools.lines("stdout").slice(from, lineIndex).join("\n");
     if (text !== "status 0") throw new Error(`Cannot run ${words.join(" ")}: ${printed}`);
     return printed;
   }
 
-  /** A file of so many lines of letters and digits. */
+  /** Returns the path of a file with `count` lines of letters and digits. */
   private lines(size: number, count: number): string {
     const path = join(this.directory, `${size}-${count}`);
     if (existsSync(path)) return path;
@@ -110,21 +120,28 @@ export class KafkaClients {
   }
 }
 
-function found(pattern: RegExp, printed: string): RegExpExecArray {
+function requireMatch(pattern: RegExp, printed: string): RegExpExecArray {
   const match = pattern.exec(printed);
   if (match === null) throw new Error(`Cannot find the figures in: ${printed}`);
   return match;
 }
 
-/** Brokers that can be killed and started again. */
-export interface Mortal extends KafkaSide {
-  /** Process ids by port. */
+/** Brokers that can be killed and restarted. */
+export interface RestartableBrokers extends KafkaEndpoint {
+  /** Returns the process ids by port. */
   processes(): Readonly<Record<string, number>>;
   restart(port: number): Promise<void>;
 }
 
-/** For each kill of the leader, how long librdkafka gets no confirmation; none without Python's. */
-export async function gapsOfKills(harness: Harness, brokers: Mortal, kills: number) {
+/**
+ * Kills the leader `kills` times, and returns for each kill how long librdkafka received no
+ * acknowledgement. The result is empty if Python's confluent_kafka is not installed.
+ */
+export async function measureFailovers(
+  harness: Harness,
+  brokers: RestartableBrokers,
+  kills: number,
+) {
   const python = findPython("confluent_kafka");
   if (python === null) return [];
   const script = join(import.meta.dirname!, "kafka/failover.py");

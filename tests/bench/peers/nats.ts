@@ -1,13 +1,16 @@
-/** NATS JetStream: streams of three replicas on files; it confirms before it syncs. */
+/**
+ * This module runs NATS JetStream with file-backed streams of three replicas. JetStream
+ * acknowledges writes before it syncs them.
+ */
 
 import { join } from "@std/path";
 import { freePort } from "../../e2e/harness.ts";
 import { findProgram } from "../../programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
-import { listening, type Peer, versionOf } from "./peer.ts";
+import { type Peer, versionOf, waitForPorts } from "./peer.ts";
 
-/** More streams than this take minutes to make. */
-const MOST_QUEUES = 64;
+/** The maximum number of streams. Creating more would take minutes. */
+const MAX_QUEUES = 64;
 
 export const nats: Peer = {
   name: "NATS JetStream",
@@ -30,11 +33,11 @@ cluster { name: C, listen: 127.0.0.1:${routes[at]}, routes: [${urls}] }
       );
       return harness.startCommand("nats-server", "-c", path).pid;
     });
-    await listening(ports);
+    await waitForPorts(ports);
     const client = new GoClient("nats", ports, pids);
     return {
       pids: () => pids,
-      publish: (load) => load.queues > MOST_QUEUES ? null : client.write(load),
+      publish: (load) => load.queues > MAX_QUEUES ? null : client.write(load),
       failover: () => client.failover(),
     };
   },

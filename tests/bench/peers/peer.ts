@@ -1,60 +1,72 @@
-/** A system that is measured: three nodes on loopback. */
+/**
+ * This module defines a peer, which is a system under measurement that runs as three nodes on the
+ * loopback interface.
+ */
 
 import { eventually, type Harness } from "../../e2e/harness.ts";
 
-/** What one measurement gives, by name; times in milliseconds. */
+/** The results of one measurement, by name. Times are in milliseconds. */
 export type Figures = Readonly<Record<string, number>>;
 
-/** A load on queues whose messages are replicated three times and confirmed. */
+/** A load on queues whose messages have three replicas and are acknowledged. */
 export interface QueueLoad {
   readonly queues: number;
-  /** Bytes of a message. */
+  /** The message size in bytes. */
   readonly size: number;
   readonly inFlight: number;
 }
 
-/** What Kafka's clients need of a system that speaks their protocol. */
-export interface KafkaSide {
+/** The interface of a system that speaks Kafka's protocol. */
+export interface KafkaEndpoint {
   readonly bootstrap: string;
-  /** The name of a topic with so many partitions, which lasts until another one is asked for. */
+  /**
+   * Returns the name of a topic with this many partitions. The topic exists until another is
+   * requested.
+   */
   topic(partitions: number): Promise<string>;
 }
 
-/** Three running nodes. What a system does not offer is missing. */
+/** Three running nodes. Methods for features that the system lacks are absent. */
 export interface Nodes {
   pids(): readonly number[];
-  /** Of the first node, for loads beside these. */
+  /** The address of the first node, for loads that this interface does not cover. */
   readonly address?: string;
-  readonly kafka?: KafkaSide;
-  /** Through the system's own client: `perSecond`, `p50Ms`, `p99Ms`, `serverMicros`. */
+  readonly kafka?: KafkaEndpoint;
+  /** Publishes with the native client. Returns `perSecond`, `p50Ms`, `p99Ms` and `serverMicros`. */
   publish?(load: QueueLoad): Promise<Figures> | null;
-  /** `setPerSecond`, `setP50Ms`, and `getPerSecond` of linearizable reads. */
+  /** Returns `setPerSecond`, `setP50Ms` and, for linearizable reads, `getPerSecond`. */
   store?(inFlight: number): Promise<Figures>;
-  /** `transferPerSecond`. */
+  /** Returns `transferPerSecond`. */
   bank?(inFlight: number): Promise<Figures>;
-  /** Kills leaders (-9), up to so many; for each the milliseconds without a confirmation. */
+  /**
+   * Kills up to `kills` leaders with SIGKILL. Returns the milliseconds without an acknowledgement
+   * after each kill.
+   */
   failover?(kills: number): Promise<readonly number[]>;
 }
 
 export interface Peer {
   readonly name: string;
-  /** When it confirms a write. */
+  /** A description of when the system acknowledges a write. */
   readonly confirms: string;
-  /** Its version; null, after a line that says what is missing, where it cannot run here. */
+  /**
+   * Returns the installed version. If the system cannot run here, prints the reason and returns
+   * null.
+   */
   version(): string | null;
-  /** The harness stops the nodes and removes their files. */
+  /** Starts the nodes. The harness stops them and removes their files. */
   start(harness: Harness): Promise<Nodes>;
 }
 
-/** The first version number that a program prints; null where there is no program. */
+/** Returns the first version number that a program prints, or null if the program is missing. */
 export function versionOf(program: string | null, ...args: string[]): string | null {
   if (program === null) return null;
   const { stdout } = new Deno.Command(program, { args, stderr: "null" }).outputSync();
   return /\d+\.\d+\.\d+/.exec(new TextDecoder().decode(stdout))?.[0] ?? "unknown";
 }
 
-/** Waits until something listens at each of these ports. */
-export async function listening(ports: readonly number[]): Promise<void> {
+/** Waits until each of these ports accepts connections. */
+export async function waitForPorts(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     await eventually(`port ${port}`, async () => {
       (await Deno.connect({ hostname: "127.0.0.1", port })).close();
@@ -64,10 +76,10 @@ export async function listening(ports: readonly number[]): Promise<void> {
 }
 
 /**
- * Keeps one set of queues at a time, so that those of an earlier row cost a later one nothing. The
- * function that it gives resolves when there are so many.
+ * Returns a function that creates a given number of queues after it has removed the previous set.
+ * This prevents the queues of one measurement from slowing down the next.
  */
-export function oneWidth(
+export function queueSetResizer(
   create: (count: number) => Promise<unknown>,
   remove: (count: number) => Promise<unknown>,
 ): (count: number) => Promise<void> {

@@ -1,17 +1,23 @@
-/** RabbitMQ: quorum queues of three replicas, which sync a shared log before they confirm. */
+/**
+ * This module runs RabbitMQ with quorum queues of three replicas, which sync a shared log before
+ * they acknowledge a write.
+ */
 
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { freePort, type Harness } from "../../e2e/harness.ts";
 import { outputOf } from "../../programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
-import { listening, type Peer } from "./peer.ts";
+import { type Peer, waitForPorts } from "./peer.ts";
 
-/** Debian's programs on the PATH change the user; these are what they run. */
+/** The real program. Debian's wrappers on the PATH switch to another user before they run it. */
 const DEBIAN = "/usr/lib/rabbitmq/bin/rabbitmqctl";
 const ON_LOOPBACK = "-kernel inet_dist_use_interface {127,0,0,1}";
 
-/** Only looked for: every run of it leaves an `epmd` behind, unless there is one. */
+/**
+ * Finds `rabbitmqctl` without running it, because a run leaves an `epmd` process behind if there is
+ * none yet.
+ */
 function findControl(): string | null {
   const onPath = (Deno.env.get("PATH") ?? "").split(":").map((path) => join(path, "rabbitmqctl"));
   return [DEBIAN, ...onPath].find((path) => existsSync(path)) ?? null;
@@ -31,27 +37,27 @@ export const rabbitmq: Peer = {
   version,
 
   async start(harness) {
-    const home = harness.temporaryDirectory();
+    const directory = harness.temporaryDirectory();
     const control = findControl()!;
     const env = {
-      HOME: home,
+      HOME: directory,
       ERL_EPMD_PORT: String(freePort()),
       ERL_EPMD_ADDRESS: "127.0.0.1",
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: ON_LOOPBACK,
       RABBITMQ_CTL_ERL_ARGS: ON_LOOPBACK,
     };
-    Deno.writeTextFileSync(join(home, ".erlang.cookie"), crypto.randomUUID(), { mode: 0o600 });
-    // Else the first node starts one that outlives it.
+    Deno.writeTextFileSync(join(directory, ".erlang.cookie"), crypto.randomUUID(), { mode: 0o600 });
+    // Otherwise the first node would start an `epmd` that outlives it.
     startWith(harness, env, "epmd");
-    await listening([Number(env.ERL_EPMD_PORT)]);
+    await waitForPorts([Number(env.ERL_EPMD_PORT)]);
     const ports = [0, 1, 2].map(freePort);
     const server = join(dirname(control), "rabbitmq-server");
     for (const [at, port] of ports.entries()) {
-      startWith(harness, { ...env, ...nodeSettings(home, at, port) }, server);
+      startWith(harness, { ...env, ...nodeSettings(directory, at, port) }, server);
     }
-    await listening(ports);
+    await waitForPorts(ports);
     await outputOf([control, "-n", "r0@localhost", "await_online_nodes", "3"], { env });
-    const pids = [0, 1, 2].map((at) => Number(Deno.readTextFileSync(join(home, `${at}.pid`))));
+    const pids = [0, 1, 2].map((at) => Number(Deno.readTextFileSync(join(directory, `${at}.pid`))));
     const client = new GoClient("rabbitmq", ports, pids);
     return {
       pids: () => pids,
@@ -67,9 +73,12 @@ function startWith(harness: Harness, env: Record<string, string>, program: strin
   harness.startCommand("env", ...settings, program);
 }
 
-/** Writes the files of a node, and gives the variables that name them. */
-function nodeSettings(home: string, at: number, port: number): Record<string, string> {
-  const path = (ending: string) => join(home, `${at}.${ending}`);
+/**
+ * Writes the configuration files of a node and returns the environment variables that refer to
+ * them.
+ */
+function nodeSettings(directory: string, at: number, port: number): Record<string, string> {
+  const path = (ending: string) => join(directory, `${at}.${ending}`);
   const lines = [
     `listeners.tcp.1 = 127.0.0.1:${port}`,
     "cluster_formation.peer_discovery_backend = classic_config",
@@ -79,7 +88,8 @@ function nodeSettings(home: string, at: number, port: number): Record<string, st
   Deno.writeTextFileSync(path("conf"), `${lines.join("\n")}\n`);
   Deno.writeTextFileSync(path("plugins"), "[].\n");
   return {
-    // With this the script becomes the node, which so ends with the process that was started.
+    // This makes the script replace itself with the node, so that stopping the process stops the
+    // node.
     RUNNING_UNDER_SYSTEMD: "true",
     RABBITMQ_NODENAME: `r${at}@localhost`,
     RABBITMQ_DIST_PORT: String(freePort()),

@@ -1,4 +1,4 @@
-/** What docs/ keeps of the measurements: every single figure, a table of medians, and a chart. */
+/** This module writes the measurements to docs/ as raw results, a table of medians and a chart. */
 
 import { join } from "@std/path";
 import { outputOf } from "../../programs.ts";
@@ -6,7 +6,7 @@ import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
 import { barChart } from "./chart.ts";
 import type { Peer } from "./peer.ts";
 import { median } from "../figures.ts";
-import { PARTS, type Row, shown } from "./rows.ts";
+import { formatFigure, PARTS, type Row } from "./rows.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../docs");
 const RESULTS = join(DOCS, "figures/peers.jsonl");
@@ -19,7 +19,7 @@ export interface Result {
   readonly value: number;
 }
 
-/** The median of each system that has the row. */
+/** Returns the median of each system that has results for the row. */
 function mediansOf(results: readonly Result[], { title }: Row): Map<string, number> {
   const bySystem = Map.groupBy(results.filter(({ row }) => row === title), ({ system }) => system);
   return new Map(
@@ -27,12 +27,13 @@ function mediansOf(results: readonly Result[], { title }: Row): Map<string, numb
   );
 }
 
-/** How many times better ours is than the best of the others. */
+/** Returns the factor by which trilog is better than the best of the other systems. */
 function ratioOf({ unit }: Row, medians: ReadonlyMap<string, number>, ours: string): string {
   const others = [...medians].filter(([system]) => system !== ours).map(([, value]) => value);
-  const own = medians.get(ours);
-  if (own === undefined || others.length === 0 || unit === "") return "";
-  return (unit === "/s" ? own / Math.max(...others) : Math.min(...others) / own).toFixed(1);
+  const trilogMedian = medians.get(ours);
+  if (trilogMedian === undefined || others.length === 0 || unit === "") return "";
+  return (unit === "/s" ? trilogMedian / Math.max(...others) : Math.min(...others) / trilogMedian)
+    .toFixed(1);
 }
 
 function rowsIn(results: readonly Result[]): Row[] {
@@ -40,14 +41,14 @@ function rowsIn(results: readonly Result[]): Row[] {
     .filter(({ title }) => results.some(({ row }) => row === title));
 }
 
-/** The first of `peers` is ours. */
+/** Returns the table of medians. The first element of `peers` is trilog. */
 export function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
   const versions = new Map(results.map(({ system, version }) => [system, version]));
   const present = peers.filter(({ name }) => versions.has(name));
   const lines = rowsIn(results).map((row) => {
     const medians = mediansOf(results, row);
     const cells = present.map(({ name }) =>
-      medians.has(name) ? shown(medians.get(name)!, row.unit) : ""
+      medians.has(name) ? formatFigure(medians.get(name)!, row.unit) : ""
     );
     return [row.title, ...cells, ratioOf(row, medians, peers[0].name)];
   });
@@ -63,15 +64,17 @@ function chartOf(results: readonly Result[], peers: readonly Peer[]): string {
     bars: [...mediansOf(results, row)].map(([system, value]) => ({
       label: `${system}, ${peers.find(({ name }) => name === system)!.confirms}`,
       value,
-      text: shown(value, row.unit),
+      text: formatFigure(value, row.unit),
       isOurs: system === peers[0].name,
     })),
   }));
   return barChart("trilog and other systems", groups);
 }
 
-/** New results take the place of all earlier ones of their rows; other rows stay. */
-export async function keep(fresh: readonly Result[], peers: readonly Peer[]): Promise<void> {
+/**
+ * Saves new results. They replace all earlier results of the same rows, and other rows are kept.
+ */
+export async function saveResults(fresh: readonly Result[], peers: readonly Peer[]): Promise<void> {
   const earlier = Deno.readTextFileSync(RESULTS).split("\n").filter((line) => line !== "")
     .map((line): Result => JSON.parse(line))
     .filter(({ row }) => !fresh.some((result) => result.row === row));

@@ -1,16 +1,19 @@
-/** What is measured of the systems, in parts that can be run alone, and how a figure reads. */
+/**
+ * This module defines the measurements, grouped into parts that can be run separately, and the
+ * formatting of their results.
+ */
 
-import { median, whole } from "../figures.ts";
+import { formatInteger, median } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
 import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
 
-/** Only of rates more is better; a count is not compared. */
+/** The unit of a result. Higher is better only for rates. Plain counts are not compared. */
 export type Unit = "/s" | " ms" | " us" | " %" | " MiB" | "";
 
 export interface Row {
   readonly title: string;
-  /** Its name among the figures of its load. */
+  /** The key of this row's value in the results of its load. */
   readonly field: string;
   readonly unit: Unit;
   readonly isInChart?: boolean;
@@ -21,28 +24,33 @@ export interface Context {
   readonly kills: number;
 }
 
-/** One load, and the rows that it fills. */
+/** One load and the table rows that it produces. */
 export interface Load {
   readonly rows: readonly Row[];
-  /** Runs before the rounds that count; default: one. Null: a single round, and no run before it. */
+  /**
+   * The number of warm-up runs (default 1). If it is null, there is no warm-up and only one round.
+   */
   readonly warmUps?: number | null;
-  /** Null where the system does not offer it. */
+  /** Runs the load. Returns null if the system does not support it. */
   run(nodes: Nodes, context: Context): Promise<Figures | null> | null | undefined;
 }
 
 export interface Part {
   readonly name: string;
-  /** Those beside trilog. */
+  /** The systems that are compared with trilog. */
   readonly peers: readonly string[];
-  /** Whether its clients are installed. */
+  /** Returns whether the required clients are installed. */
   readonly canRun?: () => boolean;
   readonly loads: readonly Load[];
 }
 
 const ALL_PEERS = ["Kafka", "NATS JetStream", "RabbitMQ", "etcd"];
-const WIDTHS = [1, 8, 64, 500];
+const PARTITION_COUNTS = [1, 8, 64, 500];
 const IDLE_MS = 3_000;
-/** Kafka's machines compile for about so many of the first loads, which are smaller with its producer. */
+/**
+ * The number of warm-up runs that the JIT compiler of Kafka's JVMs needs. The Java producer needs
+ * more because its loads are smaller.
+ */
 const FIRST_WARM_UPS = { librdkafka: 4, producer: 8 };
 
 function shape(size: number, count: number): string {
@@ -53,9 +61,9 @@ function rate(title: string, isInChart = false, field = "perSecond"): Row {
   return { title, field, unit: "/s", isInChart };
 }
 
-/** `messages`: of 100 B and of 1 KiB. */
+/** `messages` holds the message counts for the sizes 100 B and 1 KiB. */
 function kafkaLoads(client: "librdkafka" | "producer", title: string, messages: number[]): Load[] {
-  return WIDTHS.flatMap((partitions) =>
+  return PARTITION_COUNTS.flatMap((partitions) =>
     [100, 1_024].map((size, at): Load => ({
       rows: [rate(`${title}, ${shape(size, partitions)}`, partitions === 8)],
       warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS[client] : 1,
@@ -111,7 +119,7 @@ const storeLoads: readonly Load[] = [{
   run: (nodes) => nodes.store?.(1),
 }, {
   rows: [rate("bank: transfers, 1,000 in flight", false, "transferPerSecond")],
-  // Deposits come first.
+  // The initial deposits serve as the warm-up.
   warmUps: 0,
   run: (nodes) => nodes.bank?.(1_000),
 }];
@@ -142,7 +150,10 @@ const failover: Load = {
   },
 };
 
-/** In the order in which they run: idle servers are new ones, and kills come last. */
+/**
+ * The parts in the order in which they run. The idle part needs new servers, and failovers come
+ * last.
+ */
 export const PARTS: readonly Part[] = [
   { name: "idle", peers: ALL_PEERS, loads: [idle] },
   {
@@ -164,15 +175,15 @@ export const PARTS: readonly Part[] = [
       oneAtATime,
       publishing(1, 100),
       publishing(1, 1_024),
-      ...WIDTHS.slice(1).map((queues) => publishing(queues, 100)),
+      ...PARTITION_COUNTS.slice(1).map((queues) => publishing(queues, 100)),
     ],
   },
   { name: "store", peers: ["etcd"], loads: storeLoads },
   { name: "failover", peers: ALL_PEERS, loads: [failover] },
 ];
 
-/** A figure as people read it. */
-export function shown(value: number, unit: Unit): string {
+/** Formats a result with its unit. */
+export function formatFigure(value: number, unit: Unit): string {
   const digits = value < 10 && unit !== "" ? value.toFixed(unit === " ms" ? 2 : 1) : null;
-  return `${digits ?? whole(value)}${unit}`;
+  return `${digits ?? formatInteger(value)}${unit}`;
 }

@@ -1,12 +1,13 @@
 /**
- * `deno task bench:peers`: trilog beside Kafka, NATS JetStream, RabbitMQ and etcd, three nodes each,
- * on this machine and in turn. What is not installed is named and left out. Writes the rows that it
- * has measured into docs/figures.md and its chart.
+ * This benchmark (`deno task bench:peers`) compares trilog with Kafka, NATS JetStream, RabbitMQ and
+ * etcd. Each system runs as three nodes on this machine, and the systems are measured alternately.
+ * Systems that are not installed are reported and skipped. The measured rows are written to
+ * docs/figures.md and its chart.
  *
- *     --only PART,...    of idle, librdkafka, java, own, store, failover (default: all)
- *     --rounds N         how often each figure is measured; the median counts (default 3)
- *     --kills N          leaders of trilog to kill (default 100)
- *     --print            writes nothing
+ *     --only PART,...    any of idle, librdkafka, java, own, store, failover (default: all)
+ *     --rounds N         the number of measurements, of which the median is used (default 3)
+ *     --kills N          the number of trilog leaders to kill (default 100)
+ *     --print            prints the results without writing any file
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -18,8 +19,8 @@ import { KafkaClients } from "./kafka_clients.ts";
 import { nats } from "./nats.ts";
 import type { Nodes, Peer } from "./peer.ts";
 import { rabbitmq } from "./rabbitmq.ts";
-import { keep, type Result, tableOf } from "./report.ts";
-import { type Context, type Load, type Part, PARTS, shown } from "./rows.ts";
+import { type Result, saveResults, tableOf } from "./report.ts";
+import { type Context, formatFigure, type Load, type Part, PARTS } from "./rows.ts";
 import { trilog } from "./trilog.ts";
 
 interface System {
@@ -28,7 +29,7 @@ interface System {
   readonly nodes: Nodes;
 }
 
-/** Ours, which is the first, and the installed ones of the part's peers. */
+/** Starts trilog, which is the first system, and those peers of the part that are installed. */
 async function systemsOf(part: Part, peers: readonly Peer[], harness: Harness): Promise<System[]> {
   const systems: System[] = [];
   for (const peer of peers.filter(({ name }, at) => at === 0 || part.peers.includes(name))) {
@@ -43,13 +44,15 @@ async function measure(load: Load, systems: readonly System[], rounds: number, c
   const results: Result[] = [];
   for (let round = 1 - (warmUps ?? 0); round <= (warmUps === null ? 1 : rounds); round += 1) {
     for (const { name: system, version, nodes } of systems) {
-      // What one system has left in the page cache must not be written in the time of the next.
+      // Flush the page cache, so that one system's pending writes do not slow down the next system.
       await outputOf(["sync"]);
       const figures = await load.run(nodes, context);
       for (const { title: row, field, unit } of load.rows) {
         const value = figures?.[field];
         if (value === undefined) continue;
-        console.error(`${round < 1 ? "warm-up" : round} ${system}: ${row}: ${shown(value, unit)}`);
+        console.error(
+          `${round < 1 ? "warm-up" : round} ${system}: ${row}: ${formatFigure(value, unit)}`,
+        );
         if (round >= 1) {
           results.push({ row, round, system, version, value: Number(value.toPrecision(4)) });
         }
@@ -85,7 +88,7 @@ if (import.meta.main) {
       const context = { clients: KafkaClients.of(harness), kills };
       for (const load of part.loads) {
         results.push(...await measure(load, systems, rounds, context));
-        if (!flags.print) await keep(results, peers);
+        if (!flags.print) await saveResults(results, peers);
       }
     });
   }

@@ -1,14 +1,17 @@
-/** Ours: three `trilog server` processes; three nodes of the store or the bank when they are asked for. */
+/**
+ * This module runs trilog as three `trilog server` processes. It starts three nodes of the
+ * key-value store or the bank on demand.
+ */
 
 import { join } from "@std/path";
 import { Client } from "../../../lib/queue/client/mod.ts";
-import { produceMany } from "../../../lib/tools/bench/queue.ts";
+import { produceMany } from "../../../lib/cli/bench/queue.ts";
 import { eventually, freePort, type Harness } from "../../e2e/harness.ts";
 import { Servers } from "../../e2e/servers.ts";
-import { figuresOf } from "../figures.ts";
+import { runBench } from "../figures.ts";
 import { withServerMicros } from "../processor_time.ts";
-import { gapsOfKills, type Mortal } from "./kafka_clients.ts";
-import { type Figures, oneWidth, type Peer, type QueueLoad, versionOf } from "./peer.ts";
+import { measureFailovers, type RestartableBrokers } from "./kafka_clients.ts";
+import { type Figures, type Peer, type QueueLoad, queueSetResizer, versionOf } from "./peer.ts";
 
 export function trilog(binary: string): Peer {
   return {
@@ -18,30 +21,30 @@ export function trilog(binary: string): Peer {
 
     async start(harness) {
       const queue = new Queue(harness);
-      await queue.servers.grown(3, 3);
+      await queue.servers.waitForSize(3, 3);
       return {
         pids: () => Object.values(queue.processes()),
         kafka: queue,
         publish: (load) => queue.publish(load),
         store: benchOf(harness, "kv"),
         bank: benchOf(harness, "atm"),
-        failover: (kills) => gapsOfKills(harness, queue, kills),
+        failover: (kills) => measureFailovers(harness, queue, kills),
       };
     },
   };
 }
 
-class Queue implements Mortal {
+class Queue implements RestartableBrokers {
   readonly servers: Servers;
   readonly bootstrap: string;
   private readonly pids: number[];
   private client: Client | null = null;
-  private readonly width = oneWidth(
+  private readonly width = queueSetResizer(
     async (count) => {
       await this.servers.cluster.createTopic(`t${count}`, count);
       await this.servers.cluster.allOk();
     },
-    (count) => this.servers.cluster.done(["topic", "delete", `t${count}`]),
+    (count) => this.servers.cluster.runOk(["topic", "delete", `t${count}`]),
   );
 
   constructor(harness: Harness) {
@@ -56,13 +59,13 @@ class Queue implements Mortal {
     return `t${partitions}`;
   }
 
-  /** As `trilog bench produce`, from a process that stays warm. */
+  /** Works like `trilog bench produce`, but in this process, which stays warmed up. */
   async publish({ queues, size, inFlight }: QueueLoad): Promise<Figures> {
     const topic = await this.topic(queues);
     this.client ??= await Client.connect({ bootstrap: this.servers.addresses });
     const producer = this.client.producer(inFlight === 1 ? { lingerMs: 0 } : {});
     await producer.prepare(topic);
-    // About a second and a half each.
+    // Each load takes about 1.5 seconds.
     const messages = inFlight === 1 ? 2_000 : Math.round(4e7 / Math.sqrt(queues * size * 100));
     const load = { topic, partitions: queues, size, messages, inFlight };
     return await withServerMicros(this.pids, async () => {
@@ -93,7 +96,10 @@ class Queue implements Mortal {
   }
 }
 
-/** Runs `trilog bench kv` or `atm` at the leader of three nodes, which the first call starts. */
+/**
+ * Returns a function that runs `trilog bench kv` or `trilog bench atm` against the leader of three
+ * nodes. Its first call starts the nodes.
+ */
 function benchOf(harness: Harness, app: "kv" | "atm"): (inFlight: number) => Promise<Figures> {
   let first: string | null = null;
   return async (inFlight) => {
@@ -103,11 +109,11 @@ function benchOf(harness: Harness, app: "kv" | "atm"): (inFlight: number) => Pro
       return JSON.parse(stdout).leaderAddress;
     });
     const counts = ["--in-flight", `${inFlight}`, "--messages", inFlight > 1 ? "150000" : "1500"];
-    return await figuresOf(harness, [app, "--connect", leader, ...counts]);
+    return await runBench(harness, [app, "--connect", leader, ...counts]);
   };
 }
 
-/** Gives the address of one of them. */
+/** Starts three nodes and returns the address of one of them. */
 function startNodes(harness: Harness, app: "kv" | "atm"): string {
   const directory = harness.temporaryDirectory();
   const addresses = [0, 1, 2].map(() => `127.0.0.1:${freePort()}`);

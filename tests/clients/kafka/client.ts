@@ -1,55 +1,66 @@
-/** Kafka clients as tests use them; the programs behind them are foreign. */
+/** This module gives the tests one interface to several third-party Kafka clients. */
 
 import { join } from "@std/path";
 import { type Harness, sleep } from "../../e2e/harness.ts";
 
-/** Messages have as many keys in turn. */
+/** The number of distinct keys, which messages use in round-robin order. */
 export const KEYS = 100;
 
-/** Messages `line N` under key `N % KEYS`, from `first` on. */
+/**
+ * A sequence of messages with the value `line N` and the key `N % KEYS`, starting at N = `first`.
+ */
 export interface Load {
   readonly topic: string;
   readonly codec: string;
   readonly first: number;
   readonly count: number;
-  /** Pause after every hundred messages, in milliseconds. */
+  /** The delay after every hundred messages, in milliseconds. */
   readonly pauseMs: number;
 }
 
-/** How a client reaches a cluster. */
+/** The settings with which a client connects to a cluster. */
 export interface Connection {
-  /** Addresses of brokers, with commas between them. */
+  /** The comma-separated broker addresses. */
   readonly servers: string;
-  /** A login with a password over TLS; `ca`: file of the authority. Null: neither. */
+  /**
+   * The password login over TLS, or null for plaintext without a login. `ca` is the path of the CA
+   * certificate.
+   */
   readonly login: { readonly ca: string; readonly user: string; readonly password: string } | null;
 }
 
 export interface KafkaClient {
-  /** Ways of compressing that it has here. */
+  /** The compression codecs that the client supports on this machine. */
   readonly codecs: readonly string[];
-  /** Whether what it sends again is never stored twice. */
+  /** Whether the client's retries never store a message twice. */
   readonly isIdempotent: boolean;
-  /** `failed N`, with the first reason. */
+  /** Produces the load, and returns `failed N` followed by the first error. */
   produce(load: Load): Promise<string>;
-  /** Values of a topic's messages from a time on, sorted. */
+  /** Returns the sorted values of a topic's messages from a given time onwards. */
   since(topic: string, timeMs: number): Promise<readonly string[]>;
-  /** Makes, changes and deletes a topic, and says what it saw; null: this client cannot. */
+  /** Creates, alters and deletes a topic, and reports the results. It is null if unsupported. */
   readonly administer: ((topic: string) => Promise<string>) | null;
-  /** Describes and deletes a consumer group; null: this client cannot. */
+  /** Describes and deletes a consumer group. It is null if unsupported. */
   readonly removeGroup: ((group: string) => Promise<string>) | null;
 }
 
-/** What a client has written, without what it may have sent twice when a leader changed. */
-export function withoutRepeats(client: KafkaClient, values: readonly string[]): readonly string[] {
+/** Removes the duplicates that a non-idempotent client may have sent during a leader change. */
+export function withoutDuplicates(
+  client: KafkaClient,
+  values: readonly string[],
+): readonly string[] {
   return client.isIdempotent ? values : [...new Set(values)];
 }
 
-/** Longest time for a program, on a busy machine. */
+/** The time limit for a program, which allows for a busy machine. */
 const PROGRAM_MS = 180_000;
 
 const ALL_CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/** Runs a program that must succeed; gives what it printed. The input has a pause after each part. */
+/**
+ * Runs a program that must succeed and returns its output. Each part of the input is followed by a
+ * delay.
+ */
 async function output(
   harness: Harness,
   [command, ...args]: readonly string[],
@@ -67,7 +78,7 @@ async function output(
   return process.text("stdout").trim();
 }
 
-/** `kcat`: its path. */
+/** Returns a client that uses kcat. `kcat` is the path of the program. */
 export function kcatClient(
   harness: Harness,
   { servers, login }: Connection,
@@ -103,7 +114,7 @@ export function kcatClient(
   };
 }
 
-/** `program`: a file beside this one. */
+/** Returns a client that uses Python. `program` is the name of a script in this folder. */
 export async function pythonClient(
   harness: Harness,
   connection: Connection,
@@ -115,7 +126,7 @@ export async function pythonClient(
     output(harness, [python, path, act, JSON.stringify(connection), ...args.map(String)]);
   const isConfluent = program === "confluent_client.py";
   return {
-    // kafka-python needs a package more for most of them.
+    // kafka-python needs an additional package for most codecs.
     codecs: isConfluent ? ALL_CODECS : JSON.parse(await run("codecs")),
     isIdempotent: isConfluent,
     produce: ({ topic, codec, first, count, pauseMs }) =>

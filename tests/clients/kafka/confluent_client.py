@@ -1,4 +1,4 @@
-"""A Kafka client for tests, on confluent-kafka; each act prints one line for what it did."""
+"""This script is a test client that uses confluent-kafka. Each action prints its result."""
 
 import json
 import sys
@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, Ne
 
 
 def settings(connection):
-    """What a connection, as the test describes it, is in this client's words."""
+    """Converts the test's description of a connection into this client's settings."""
     common = {"bootstrap.servers": connection["servers"]}
     login = connection["login"]
     if login is not None:
@@ -42,7 +42,7 @@ def produce(connection, topic, codec, first, count, pause_ms):
 
 
 def since(connection, topic, time_ms):
-    """Prints the values of all messages from a time on."""
+    """Prints the values of all messages from a given time onwards."""
     consumer = Consumer({**settings(connection), "group.id": "since",
                          "enable.auto.commit": False})
     numbers = consumer.list_topics(topic, 30).topics[topic].partitions
@@ -62,7 +62,7 @@ def since(connection, topic, time_ms):
 
 
 def crowd(connection, topic, count):
-    """Has many members share a topic, lets one leave; prints how long each rebalance took."""
+    """Starts many members on a topic, stops one, and prints how long each rebalance took."""
     members = [Consumer({**settings(connection), "group.id": "crowd",
                          "auto.offset.reset": "earliest"}) for _ in range(int(count))]
     partitions = len(members[0].list_topics(topic, 30).topics[topic].partitions)
@@ -89,7 +89,7 @@ def crowd(connection, topic, count):
 
 
 def administer(connection, topic):
-    """Makes, changes and deletes a topic; prints what is seen of it after each step."""
+    """Creates, alters and deletes a topic, and prints its state after each step."""
     admin = AdminClient(settings(connection))
     seen = []
 

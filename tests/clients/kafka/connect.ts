@@ -1,14 +1,19 @@
-/** A worker of Kafka Connect that moves lines from one file through the topic `piped` to another. */
+/**
+ * This module runs a Kafka Connect worker that copies lines from one file to another through the
+ * topic `piped`.
+ */
 
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type Running } from "../../e2e/harness.ts";
+import { eventually, freePort, type Harness, type RunningProcess } from "../../e2e/harness.ts";
 import { asText } from "../../e2e/queue_cluster.ts";
 import { START_MS } from "./java.ts";
 
 const JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter";
 
-/** What Kafka's config/connect-distributed.properties sets, beside the brokers. */
-const SHIPPED = [
+/**
+ * The settings of Kafka's config/connect-distributed.properties, except for the broker addresses.
+ */
+const DEFAULT_SETTINGS = [
   "group.id=connect-cluster",
   ...["key", "value"].flatMap((part) => [
     `${part}.converter=${JSON_CONVERTER}`,
@@ -24,20 +29,23 @@ export class Connect {
   private readonly rest = `http://127.0.0.1:${freePort()}`;
   private readonly directory: string;
 
-  /** `more`: settings beside those that are shipped. */
+  /** `extraSettings` holds settings that are added to the defaults. */
   constructor(
     private readonly harness: Harness,
     private readonly java: readonly string[],
     servers: string,
-    ...more: readonly string[]
+    ...extraSettings: readonly string[]
   ) {
     this.directory = harness.temporaryDirectory();
     const own = [`bootstrap.servers=${servers}`, `listeners=${this.rest}`];
-    Deno.writeTextFileSync(this.path("worker.properties"), asText([...own, ...SHIPPED, ...more]));
+    Deno.writeTextFileSync(
+      this.path("worker.properties"),
+      asText([...own, ...DEFAULT_SETTINGS, ...extraSettings]),
+    );
     for (const name of ["from", "to"]) Deno.writeTextFileSync(this.path(name), "");
   }
 
-  startWorker(): Running {
+  startWorker(): RunningProcess {
     const worker = "org.apache.kafka.connect.cli.ConnectDistributed";
     return this.harness.startCommand(...this.java, worker, this.path("worker.properties"));
   }
@@ -48,11 +56,15 @@ export class Connect {
       sink: { "connector.class": "LinesSink", file: this.path("to"), topics: "piped" },
     };
     for (const [name, config] of Object.entries(connectors)) {
-      await eventually(`the ${name}`, () => this.ask("PUT", `/${name}/config`, config), START_MS);
+      await eventually(
+        `the ${name}`,
+        () => this.request("PUT", `/${name}/config`, config),
+        START_MS,
+      );
     }
   }
 
-  async ask(method: string, path: string, config?: object): Promise<string> {
+  async request(method: string, path: string, config?: object): Promise<string> {
     const headers = { "content-type": "application/json" };
     const body = config === undefined ? null : JSON.stringify(config);
     const response = await fetch(`${this.rest}/connectors${path}`, { method, headers, body });
@@ -65,7 +77,9 @@ export class Connect {
     Deno.writeTextFileSync(this.path("from"), asText(lines), { append: true });
   }
 
-  /** Each line once: a sink writes again what it had not committed when it was killed. */
+  /**
+   * The distinct lines in the target file. A sink that was killed rewrites its uncommitted lines.
+   */
   get arrived(): string[] {
     return [...new Set(Deno.readTextFileSync(this.path("to")).split("\n").slice(0, -1))];
   }

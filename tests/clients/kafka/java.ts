@@ -1,11 +1,13 @@
-/** Programs on Kafka's own Java libraries, where this machine has Java and Maven. */
+/**
+ * This module builds and runs programs that use Kafka's Java libraries. It needs Java and Maven.
+ */
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { execute, findProgram, outputOf } from "../../programs.ts";
-import { eventually, type Running } from "../../e2e/harness.ts";
+import { eventually, type RunningProcess } from "../../e2e/harness.ts";
 
-/** By the directories of their sources: the last library that Maven fetches, and options of the machine. */
+/** For each source directory, the last library that Maven downloads and the JVM options. */
 const PROGRAMS = {
   java: { library: "kafka-tools-4.4.0.jar", options: ["-Xmx256m"] },
   flink: {
@@ -15,56 +17,57 @@ const PROGRAMS = {
   spring: { library: "spring-kafka-4.2.0.jar", options: ["-Xmx256m"] },
 } as const;
 
-/** Only where a source has changed: programs of other tests may be loading the classes. */
-async function compile(javac: string, sources: string, place: string): Promise<void> {
+/** Compiles only if a source has changed, because other tests may be loading the classes. */
+async function compile(javac: string, sources: string, directory: string): Promise<void> {
   const files = [...Deno.readDirSync(sources)].map(({ name }) => join(sources, name))
     .filter((path) => path.endsWith(".java")).sort();
   const text = files.map((path) => Deno.readTextFileSync(path)).join("");
-  const compiled = join(place, "classes", "sources.txt");
+  const compiled = join(directory, "classes", "sources.txt");
   if (existsSync(compiled) && Deno.readTextFileSync(compiled) === text) return;
-  await outputOf([javac, "-cp", `${place}/*`, "-d", `${place}/classes`, ...files]);
+  await outputOf([javac, "-cp", `${directory}/*`, "-d", `${directory}/classes`, ...files]);
   Deno.writeTextFileSync(compiled, text);
 }
 
 /**
- * What starts a class of these programs; null, after a line that says what is missing, where this machine
- * cannot. Fetches the libraries once.
+ * Returns the command that runs a class of these programs, downloading the libraries if needed. If
+ * this machine cannot run them, prints what is missing and returns null.
  */
 export async function findJavaPrograms(
   name: keyof typeof PROGRAMS = "java",
 ): Promise<readonly string[] | null> {
   const { library, options } = PROGRAMS[name];
   const sources = join(import.meta.dirname!, name);
-  const place = join(import.meta.dirname!, "../../../dist", `kafka-${name}`);
+  const directory = join(import.meta.dirname!, "../../../dist", `kafka-${name}`);
   const java = findProgram("java");
   const javac = findProgram("javac");
   if (java === null || javac === null) return null;
-  // Test files run side by side: none may find a library or a class that is half written.
-  Deno.mkdirSync(place, { recursive: true });
-  using lock = Deno.openSync(join(place, "lock"), { create: true, write: true });
+  // Test files run in parallel, and the lock keeps them from seeing a partly written library or
+  // class.
+  Deno.mkdirSync(directory, { recursive: true });
+  using lock = Deno.openSync(join(directory, "lock"), { create: true, write: true });
   await lock.lock(true);
-  if (!existsSync(join(place, library))) {
+  if (!existsSync(join(directory, library))) {
     const mvn = findProgram("mvn");
     if (mvn === null) return null;
-    const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${place}`];
+    const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${directory}`];
     if (!(await execute([mvn, "-q", "-B", "-f", join(sources, "pom.xml"), ...goal])).success) {
       console.log(`not installed: ${library}, and Maven does not find it`);
       return null;
     }
   }
-  await compile(javac, sources, place);
-  // Small heaps and quick starts: several of these run beside a cluster.
-  const machine = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", ...options];
-  return [java, ...machine, "-cp", `${place}/classes:${place}/*`];
+  await compile(javac, sources, directory);
+  // Use small heaps and fast startup, because several JVMs run next to a cluster.
+  const jvmOptions = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", ...options];
+  return [java, ...jvmOptions, "-cp", `${directory}/classes:${directory}/*`];
 }
 
-/** A Java program takes its time to start on a busy machine. */
+/** The time limit for the start of a Java program, which is slow on a busy machine. */
 export const START_MS = 240_000;
 
-/** Asks `WordCount` for the word `a` until it prints such a line. */
-export function answerOf(program: Running, wanted: RegExp): Promise<string> {
-  return eventually(`${wanted} on standard output`, async () => {
+/** Queries `WordCount` for the word `a` until it prints a matching line. */
+export function waitForCount(program: RunningProcess, expected: RegExp): Promise<string> {
+  return eventually(`${expected} on standard output`, async () => {
     await program.write("get a\n");
-    return program.lines("stdout").find((line) => wanted.test(line));
+    return program.lines("stdout").find((line) => expected.test(line));
   }, START_MS);
 }

@@ -1,4 +1,7 @@
-/** A Kafka client for tests, on kafkajs; returns the lines that the others print. */
+/**
+ * This module implements the test client with kafkajs. It returns the same lines that the other
+ * clients print.
+ */
 
 // @ts-types="kafkajs/types/index.d.ts"
 import kafkajs, { type Admin, type Kafka, type KafkaConfig } from "kafkajs/index.js";
@@ -7,12 +10,12 @@ import { type Connection, type KafkaClient, KEYS } from "./client.ts";
 
 const { CompressionTypes, logLevel } = kafkajs;
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP };
-/** Topics, among the kinds of things that have settings. */
+/** Kafka's resource type for the configuration of a topic. */
 const TOPIC = 2;
 
-/** `more`: settings beside the brokers, whose addresses have commas between them. */
+/** Returns a kafkajs instance. `servers` is comma-separated, and `more` holds further settings. */
 export function kafkaOf(servers: string, more: Partial<KafkaConfig> = {}): Kafka {
-  // By default a connection has one second, with its handshake.
+  // The default timeout allows only one second for connecting, including the handshake.
   const common = { clientId: "test", logLevel: logLevel.NOTHING, connectionTimeout: 30_000 };
   return new kafkajs.Kafka({ ...common, brokers: servers.split(","), ...more });
 }

@@ -1,4 +1,7 @@
-/** A member of a group on kafkajs; prints `PARTITION OFFSET` for each message of topic `t`. */
+/**
+ * This program joins a consumer group with kafkajs and prints `PARTITION OFFSET` for each message
+ * of topic `t`.
+ */
 
 import { kafkaOf } from "./kafkajs_client.ts";
 

@@ -1,4 +1,4 @@
-"""A Kafka client for tests, on kafka-python; each act prints one line for what it did."""
+"""This script is a test client that uses kafka-python. Each action prints its result."""
 
 import json
 import sys
@@ -9,14 +9,14 @@ from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTo
 
 
 def codecs(_):
-    """Prints the ways of compressing for which this machine has the packages."""
+    """Prints the compression codecs whose packages are installed."""
     present = {"gzip": codec.has_gzip, "snappy": codec.has_snappy, "lz4": codec.has_lz4}
     print(json.dumps(["none"] + [name for name, has in present.items() if has()]))
 
 
 def settings(connection):
-    """What a connection, as the test describes it, is in this client's words."""
-    # By default it gives up when its first answer takes two seconds.
+    """Converts the test's description of a connection into this client's settings."""
+    # By default, the client fails if its first response takes two seconds.
     common = {"bootstrap_servers": connection["servers"].split(","),
               "api_version_auto_timeout_ms": 60000}
     login = connection["login"]
@@ -28,7 +28,7 @@ def settings(connection):
 
 
 def produce(connection, topic, compression, first, count, pause_ms):
-    """Sends `line N` under key `N % 100`; this client knows no idempotence."""
+    """Sends `line N` under key `N % 100`. This client is not idempotent."""
     producer = KafkaProducer(**settings(connection), acks="all",
                              compression_type=None if compression == "none" else compression,
                              linger_ms=5, batch_size=65536, retries=100,
@@ -44,7 +44,7 @@ def produce(connection, topic, compression, first, count, pause_ms):
 
 
 def since(connection, topic, time_ms):
-    """Prints the values of all messages from a time on."""
+    """Prints the values of all messages from a given time onwards."""
     consumer = KafkaConsumer(**settings(connection))
     places = [TopicPartition(topic, number) for number in consumer.partitions_for_topic(topic)]
     ends = consumer.end_offsets(places)
@@ -61,7 +61,7 @@ def since(connection, topic, time_ms):
 
 
 def administer(connection, topic):
-    """Makes, changes and deletes a topic; prints what is seen of it after each step."""
+    """Creates, alters and deletes a topic, and prints its state after each step."""
     admin = KafkaAdminClient(**settings(connection))
     seen = []
 

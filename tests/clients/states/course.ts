@@ -1,8 +1,11 @@
-/** A student and a teacher grade submissions; the simulator and a history fail in the same view. */
+/**
+ * This module captures the pages on which a student and a teacher grade submissions, and the
+ * failure view of the simulator and of a history.
+ */
 
 import { join } from "@std/path";
 import type { Harness } from "../../e2e/harness.ts";
-import { MISSPELT, solution, VOTES_TWICE } from "../../tools/grade/solution.ts";
+import { MISSPELT, solution, VOTES_TWICE } from "../../course/grade/solution.ts";
 import { failingSeed, staleReadPage } from "../failure_pages.ts";
 import type { Camera } from "./camera.ts";
 

@@ -1,7 +1,7 @@
-/** A student takes every lesson: each question before it is answered, and the end. */
+/** This module captures every lesson as a student sees it, before each answer and at the end. */
 
 import { join } from "@std/path";
-import { LESSONS } from "../../../lib/tools/lab/engine/lessons.ts";
+import { LESSONS } from "../../../lib/course/lab/engine/lessons.ts";
 import type { Harness } from "../../e2e/harness.ts";
 import type { Camera } from "./camera.ts";
 

@@ -1,16 +1,21 @@
-/** An operator's bad night: a group falls behind, brokers die and hang, disks fill and rot. */
+/**
+ * This module captures the dashboard during incidents. A consumer group falls behind, brokers crash
+ * and hang, and disks fill up and become corrupt.
+ */
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
 import type { Page } from "playwright-core";
-import { SmallDisk } from "../../../lib/tools/chaos/small_disk.ts";
+import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
 import type { Camera } from "./camera.ts";
 
-const saying = (words: string) => `.headline h2:has-text("${words}")`;
+const headlineWith = (words: string) => `.headline h2:has-text("${words}")`;
 
-/** Orders keep coming, and the only member of the group `billing` hangs. */
+/**
+ * Starts a cluster that keeps receiving orders while the only member of the group `billing` hangs.
+ */
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
@@ -24,8 +29,8 @@ async function busyCluster(harness: Harness): Promise<QueueCluster> {
     }
   };
   feed().catch(() => {});
-  // Brokers count a lag from a group's first commit on.
-  await cluster.done(["consume", "orders", "--group", "billing", "--follow", "--max", "20"]);
+  // Brokers report a group's lag only after its first commit.
+  await cluster.runOk(["consume", "orders", "--group", "billing", "--follow", "--max", "20"]);
   const words = ["--group", "billing", "--follow", "--session-timeout", "5m"];
   const billing = cluster.start("consume", "orders", ...words);
   await billing.line("stdout", /order/);
@@ -47,8 +52,8 @@ export async function operator(harness: Harness, camera: Camera): Promise<void> 
   const found = "section:has-text('Messages with a key')";
   await camera.shoot(page, "operator-04-key", `${found} pre`, found);
   await go("");
-  // A group counts as behind after a minute.
-  await page.waitForSelector(saying("falls further behind"), { timeout: 120_000 });
+  // A group is reported as falling behind after one minute.
+  await page.waitForSelector(headlineWith("falling further behind"), { timeout: 120_000 });
   await camera.shoot(page, "operator-05-behind", ".headline");
   await outage(cluster, camera, page, go);
   await go("history");
@@ -74,15 +79,17 @@ async function outage(
 ): Promise<void> {
   const [, second, third] = cluster.brokers;
   await second.process.kill();
-  await camera.shoot(page, "operator-06-one-down", saying("Broker b2"));
+  await camera.shoot(page, "operator-06-one-down", headlineWith("Broker b2"));
   await third.process.kill();
   const killedMs = nowMs();
   const since = () => `${Math.round(nowMs() - killedMs)} ms after the second kill`;
   await Promise.all([
-    page.waitForSelector(saying("Writes have stopped")).then(() => console.log(`page: ${since()}`)),
+    page.waitForSelector(headlineWith("Writes have stopped")).then(() =>
+      console.log(`page: ${since()}`)
+    ),
     cluster.run(["explain"]).then(({ stdout }) => console.log(`explain: ${since()}\n${stdout}`)),
   ]);
-  await camera.shoot(page, "operator-07-two-down", saying("Writes have stopped"));
+  await camera.shoot(page, "operator-07-two-down", headlineWith("Writes have stopped"));
   await go("servers/b2");
   await camera.shoot(page, "operator-08-broker", "h2:has-text('Its partitions')");
   await go("operations");
@@ -97,8 +104,8 @@ async function outage(
   second.process.signal("SIGCONT");
 }
 
-/** Flips the first bytes of the logs that hold the messages. */
-function rot(directory: string): void {
+/** Corrupts the first bytes of the logs that hold the messages. */
+function corruptLogs(directory: string): void {
   const holdsLines = (path: string) => Deno.readTextFileSync(path).includes("line 100");
   for (const { path } of walkSync(join(directory, "groups"), { includeDirs: false })) {
     if (!holdsLines(path)) continue;
@@ -119,13 +126,13 @@ export async function disks(harness: Harness, camera: Camera): Promise<void> {
   await cluster.ready();
   await cluster.createTopic("orders", 1);
   const lines = numberedLines(0, 50_000).join("\n");
-  await cluster.done(["produce", "orders"], lines);
+  await cluster.runOk(["produce", "orders"], lines);
   const page = await camera.open(`http://${cluster.managers[0].http}/`);
   disk.fill();
   await cluster.run(["produce", "orders"], lines);
   await camera.shoot(page, "disks-1-full", ".server.full");
   await second.process.terminate();
-  rot(join(cluster.data, "b2"));
+  corruptLogs(join(cluster.data, "b2"));
   cluster.restart(second);
   await camera.shoot(page, "disks-2-full-and-rotten", ".headline:has-text('damaged')");
   console.log((await cluster.run(["explain"])).stdout);

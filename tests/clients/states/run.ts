@@ -1,6 +1,7 @@
 /**
- * `deno task states [PART...]`: goes through what an operator, a student and a teacher see, in Chromium,
- * and puts a picture of each state into dist/states. It ends with 1 where a page had an error.
+ * This script (`deno task states [PART...]`) opens in Chromium the pages that an operator, a
+ * student and a teacher see, and saves a screenshot of each state in dist/states. It exits with
+ * status 1 if a page had an error.
  */
 
 import { join } from "@std/path";
@@ -33,7 +34,7 @@ for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PARTS)) {
   await withHarness(async (harness) => {
     await using browser = await launch(path);
     const camera = new Camera(browser, FOLDER);
-    await PARTS[name](harness, camera).catch((thrown) => camera.giveUp(name, thrown));
+    await PARTS[name](harness, camera).catch((thrown) => camera.recordFailure(name, thrown));
     for (const fault of new Set(camera.faults)) console.error(fault);
     faults += camera.faults.length;
   });

@@ -1,10 +1,12 @@
+/** These tests check the simulated network of the embedded Raft module. */
+
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Network } from "../../../lib/consensus/embedded/mod.ts";
-import { play, type World } from "../../scenarios/world.ts";
+import { play, type World } from "../../../lib/course/scenarios/world.ts";
 
-/** Declares a test of a network on virtual time with an echo at `s`. */
+/** Declares a test with a network on virtual time and an echo server named `s`. */
 function test(name: string, run: (on: { world: World; network: Network }) => Promise<void>): void {
   const scenario = (world: World) => {
     const network = new Network({ clock: world.clock, random: world.random.fork() });
@@ -16,7 +18,7 @@ function test(name: string, run: (on: { world: World; network: Network }) => Pro
 
 const PING = utf8("ping");
 
-/** Outcomes of calls made at the same time, with the time that each took. */
+/** Makes concurrent calls and returns their results and durations. */
 async function callMany(world: World, network: Network, count: number) {
   const end = network.end("c", "s");
   const startMs = world.nowMs;
@@ -48,7 +50,7 @@ test("an unreliable network delays requests by 0 to 26 ms and loses a tenth each
   assertEquals(Math.max(...delays), 26);
 });
 
-test("with long reordering two answers of three wait for 200 to 2,200 ms", async ({ world, network }) => {
+test("with long reordering, two in three responses are delayed by 200 to 2,200 ms", async ({ world, network }) => {
   network.longReordering = true;
   const results = await callMany(world, network, 9000);
   const late = results.filter(({ tookMs }) => tookMs > 0).map(({ tookMs }) => tookMs);
@@ -57,7 +59,7 @@ test("with long reordering two answers of three wait for 200 to 2,200 ms", async
   assert(results.every(({ answered }) => answered));
 });
 
-test("a cut end fails its calls after a while, one way only", async ({ world, network }) => {
+test("a disabled link fails its calls after a delay, in one direction only", async ({ world, network }) => {
   network.enable("c", "s", false);
   for (const [longDelays, boundMs] of [[false, 100], [true, 7000]] as const) {
     network.longDelays = longDelays;
@@ -71,7 +73,7 @@ test("a cut end fails its calls after a while, one way only", async ({ world, ne
   assert((await network.end("c", "s").call(PING)) !== null);
 });
 
-test("answers of a server that was replaced or cut off meanwhile are lost", async ({ world, network }) => {
+test("responses are lost if the server was replaced or disconnected in the meantime", async ({ world, network }) => {
   const slowly = async (request: Uint8Array) => {
     await world.sleep(50);
     return request;

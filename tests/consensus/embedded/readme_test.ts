@@ -1,4 +1,4 @@
-/** The README's program as a project of its own, outside of this one. */
+/** This test runs the README's program as a separate project outside the repository. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";

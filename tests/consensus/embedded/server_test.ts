@@ -1,3 +1,5 @@
+/** These tests check the embedded Raft server through its public interface. */
+
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -10,16 +12,16 @@ import {
   type RaftServer,
 } from "../../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../../lib/consensus/embedded/wire.ts";
-import { play, type World } from "../../scenarios/world.ts";
+import { play, type World } from "../../../lib/course/scenarios/world.ts";
 import { throwsWith } from "../../refusals.ts";
 
-/** Three servers by hand: the test sees every message and writes every callback. */
+/** Three servers whose messages and callbacks the test controls. */
 class Trio {
   readonly network: Network;
   readonly persisters = [0, 1, 2].map(() => new MemoryPersister());
   readonly servers: RaftServer[] = [];
   readonly applied: string[][] = [[], [], []];
-  /** Called after each message, with the server's position. */
+  /** Called after each applied message, with the server's index. */
   onApply: (id: number, message: ApplyMessage) => void = () => {};
   wrapPeer: (peer: Peer) => Peer = (peer) => peer;
 
@@ -58,7 +60,7 @@ class Trio {
     return find();
   }
 
-  async everywhere(lines: readonly string[]): Promise<void> {
+  async waitUntilApplied(lines: readonly string[]): Promise<void> {
     await this.until(() => this.applied.every((own) => own.length >= lines.length));
     for (const own of this.applied) assertEquals(own, lines);
   }
@@ -70,12 +72,12 @@ function test(name: string, run: (trio: Trio) => Promise<unknown>): void {
   Deno.test(name, async () => void await play(scenario, 1, false));
 }
 
-/** The same where all three run, and one leads. */
-function ledTest(name: string, run: (led: { trio: Trio; leader: number }) => unknown): void {
+/** Declares a test in which all three servers are running and one is the leader. */
+function testWithLeader(name: string, run: (led: { trio: Trio; leader: number }) => unknown): void {
   test(name, async (trio) => await run({ trio, leader: await trio.startAll().leader() }));
 }
 
-test("commands alone are numbered: no leader's no-op takes a number", async (trio) => {
+test("only commands are numbered, not the no-ops of leaders", async (trio) => {
   trio.startAll();
   const lines: string[] = [];
   for (let round = 1; round <= 4; round += 1) {
@@ -83,7 +85,7 @@ test("commands alone are numbered: no leader's no-op takes a number", async (tri
     const { index, isLeader } = trio.servers[leader].start(utf8(`c${round}`));
     assertEquals([index, isLeader], [round, true]);
     lines.push(`${round} command c${round}`);
-    await trio.everywhere(lines);
+    await trio.waitUntilApplied(lines);
     const kept = trio.applied[leader];
     trio.start(leader);
     await trio.until(() => trio.applied[leader].length === kept.length);
@@ -92,11 +94,11 @@ test("commands alone are numbered: no leader's no-op takes a number", async (tri
   assert(positions >= 8, "each of the four leaders appended a no-op");
 });
 
-ledTest(
+testWithLeader(
   "commands started in one turn get consecutive numbers and travel in one call each way",
   async ({ trio, leader }) => {
     trio.servers[leader].start(utf8("first"));
-    await trio.everywhere(["1 command first"]);
+    await trio.waitUntilApplied(["1 command first"]);
     const before = trio.network.calls;
     const indexes = Array.from({ length: 50 }, () => trio.servers[leader].start(utf8("x")).index);
     assertEquals(indexes, Array.from({ length: 50 }, (_, at) => at + 2));
@@ -114,15 +116,15 @@ test("a service may start commands and take snapshots while it applies", async (
   const leader = await trio.startAll().leader();
   trio.servers[leader].start(utf8("after 0"));
   const lines = Array.from({ length: 20 }, (_, at) => `${at + 1} command after ${at}`);
-  await trio.everywhere(lines);
+  await trio.waitUntilApplied(lines);
   for (const persister of trio.persisters) {
     assertEquals(textOf(persister.readSnapshot()), "up to 20");
     assertEquals(decodeState(persister.readState()).log.entries.length, 0);
   }
 });
 
-test("a service may go on changing the bytes that it gave and was given", async (trio) => {
-  // Each service keeps one byte, the sum of all commands, and never another array.
+test("a service may modify the bytes that it passed in or received", async (trio) => {
+  // Each service keeps the sum of all commands in one byte, and never allocates another array.
   const sums: Uint8Array[] = [0, 1, 2].map(() => new Uint8Array(1));
   trio.onApply = (id, message) => {
     if (message.kind === "snapshot") sums[id] = message.snapshot;
@@ -151,8 +153,8 @@ test("a service may go on changing the bytes that it gave and was given", async 
   assertEquals(sums.map(([sum]) => sum), [45, 45, 45]);
 });
 
-ledTest(
-  "a new life applies the snapshot first, then the commands after it",
+testWithLeader(
+  "a restarted server applies the snapshot first, then the commands after it",
   async ({ trio, leader }) => {
     for (const text of ["a", "b", "c", "d"]) trio.servers[leader].start(utf8(text));
     await trio.until(() => trio.applied.every((own) => own.length === 4));
@@ -165,8 +167,8 @@ ledTest(
   },
 );
 
-ledTest(
-  "a server that missed what is compacted gets the snapshot, and counts on from there",
+testWithLeader(
+  "a server that missed compacted entries gets the snapshot and continues from there",
   async ({ trio, leader }) => {
     const late = (leader + 1) % 3;
     const cut = (enabled: boolean) => {
@@ -189,7 +191,7 @@ ledTest(
   },
 );
 
-test("a snapshot that takes long is not sent again and again", async (trio) => {
+test("a slow snapshot transfer is not restarted repeatedly", async (trio) => {
   const { clock } = trio.world;
   let sent = 0;
   trio.wrapPeer = (peer) => ({
@@ -221,10 +223,10 @@ test("calls that arrive twice change nothing", async (trio) => {
   });
   const leader = await trio.startAll().leader();
   for (const text of ["a", "b", "c"]) trio.servers[leader].start(utf8(text));
-  await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
+  await trio.waitUntilApplied(["1 command a", "2 command b", "3 command c"]);
 });
 
-test("a server alone leads at once, and agrees with itself", async ({ world }) => {
+test("a single server becomes leader at once and commits alone", async ({ world }) => {
   const { clock, random } = world;
   const applied: string[] = [];
   const apply = (message: ApplyMessage) => {
@@ -247,12 +249,12 @@ test("a service that kills its server while it applies gets nothing more", async
   assertEquals(trio.applied[leader], ["1 command a"]);
 });
 
-test("a server whose disk fails once ends, and returns with what it had stored", async (trio) => {
-  // The service around the server catches what a call throws, and goes on.
+test("a server whose disk fails once stops, and restarts with what it had stored", async (trio) => {
+  // The surrounding service catches errors from calls and continues.
   trio.wrapPeer = (peer) => ({ call: (request) => peer.call(request).catch(() => null) });
   const leader = await trio.startAll().leader();
   trio.servers[leader].start(utf8("a"));
-  await trio.everywhere(["1 command a"]);
+  await trio.waitUntilApplied(["1 command a"]);
   const id = (leader + 1) % 3;
   const persister = trio.persisters[id];
   persister.append = persister.replace = () => {
@@ -267,17 +269,20 @@ test("a server whose disk fails once ends, and returns with what it had stored",
   }
   throwsWith("shutting_down", () => trio.servers[id].handle(utf8("x")));
   trio.start(id);
-  await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
+  await trio.waitUntilApplied(["1 command a", "2 command b", "3 command c"]);
 });
 
-ledTest("a follower takes no command and says so", async ({ trio, leader }) => {
-  const { term } = trio.servers[leader].getState();
-  const follower = trio.servers[(leader + 1) % 3];
-  await trio.until(() => follower.getState().term === term);
-  assertEquals(follower.start(utf8("x")), { index: 0, term, isLeader: false });
-});
+testWithLeader(
+  "a follower refuses commands and reports that it is not the leader",
+  async ({ trio, leader }) => {
+    const { term } = trio.servers[leader].getState();
+    const follower = trio.servers[(leader + 1) % 3];
+    await trio.until(() => follower.getState().term === term);
+    assertEquals(follower.start(utf8("x")), { index: 0, term, isLeader: false });
+  },
+);
 
-ledTest("a killed server takes, answers and writes nothing", async ({ trio, leader }) => {
+testWithLeader("a killed server accepts, answers and writes nothing", async ({ trio, leader }) => {
   const server = trio.servers[leader];
   server.kill();
   const { stateBytes } = trio.persisters[leader];
@@ -288,7 +293,7 @@ ledTest("a killed server takes, answers and writes nothing", async ({ trio, lead
   assertEquals(trio.persisters[leader].stateBytes, stateBytes);
 });
 
-ledTest("what a service may not do is refused", ({ trio, leader }) => {
+testWithLeader("invalid calls by the service are refused", ({ trio, leader }) => {
   throwsWith("invalid_argument", () => trio.servers[leader].snapshot(1, utf8("too early")));
   const whole = new Uint8Array(limits.wholeSnapshotBytes + 1);
   throwsWith("storage_full", () => trio.servers[leader].snapshot(0, whole));
@@ -300,11 +305,11 @@ ledTest("what a service may not do is refused", ({ trio, leader }) => {
   throwsWith("overloaded", () => trio.servers[leader].start(large));
 });
 
-ledTest(
-  "a persistent state whose last record was cut short in a crash is as if it was never written",
+testWithLeader(
+  "a last record that a crash truncated is ignored",
   async ({ trio, leader }) => {
     trio.servers[leader].start(utf8("a"));
-    await trio.everywhere(["1 command a"]);
+    await trio.waitUntilApplied(["1 command a"]);
     trio.servers[leader].start(utf8("b"));
     await trio.until(() => trio.applied[leader].length === 2);
     const bytes = trio.persisters[leader].readState();
@@ -318,7 +323,7 @@ ledTest(
   },
 );
 
-test("what is written after an append that a crash cut short is found at the next start", async (trio) => {
+test("data written after a truncated append is found at the next start", async (trio) => {
   trio.startAll();
   const unfinished = encodeRecord(null, { term: 1, vote: "0", commit: 0 }, []);
   const lines: string[] = [];
@@ -329,13 +334,13 @@ test("what is written after an append that a crash cut short is found at the nex
     const leader = await trio.leader();
     const { index } = trio.servers[leader].start(utf8("x"));
     lines.push(`${index} command x`);
-    await trio.everywhere(lines);
+    await trio.waitUntilApplied(lines);
     trio.start(0);
-    await trio.everywhere(lines);
+    await trio.waitUntilApplied(lines);
   }
 });
 
-ledTest(
+testWithLeader(
   "the persistent state stays in proportion to the log however often it is written",
   async ({ trio, leader }) => {
     trio.onApply = (id, { index }) => {

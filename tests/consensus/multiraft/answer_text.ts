@@ -1,4 +1,4 @@
-/** Answers of the tests' machines, which are bytes of a text. */
+/** This module decodes the responses of the test state machines, which are UTF-8 text. */
 
 import { textOf } from "../../../lib/base/bytes.ts";
 import { binary } from "../../../lib/base/codec.ts";

@@ -1,14 +1,17 @@
-/** Checkpoints of a single replica: when they are taken, in slices, and what a crash leaves. */
+/**
+ * These tests check when a single replica takes checkpoints, how it writes them in slices, and what
+ * a crash leaves behind.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { Register, TestCluster, withLeader } from "./cluster.ts";
-import { arriving, garbleSnapshots, SEGMENT_BYTES } from "./late_follower.ts";
+import { garbleSnapshots, isReceivingSnapshot, SEGMENT_BYTES } from "./late_follower.ts";
 import { before } from "../storage/hooks.ts";
 
-/** Keeps every command; its state comes in parts of one command each. */
+/** A state machine that keeps every command. Its snapshot has one part per command. */
 class Journal extends Register implements StateMachine {
   private commands: Uint8Array[] = [];
 
@@ -36,7 +39,7 @@ class Journal extends Register implements StateMachine {
   }
 }
 
-/** One node; as a rule its checkpoints are written part by part. */
+/** Starts one node. By default each slice of its checkpoints is one part. */
 async function journaling(
   compaction: "previous" | "manual",
   sliceBytes = 101,
@@ -49,7 +52,7 @@ async function journaling(
   return cluster;
 }
 
-/** Command number `at`, of about 100 bytes. */
+/** Returns command number `at`, which has about 100 bytes. */
 function line(at: number): string {
   return `${at} `.padEnd(100, "x");
 }
@@ -63,7 +66,7 @@ function linesOf(cluster: TestCluster): string[] {
   return (cluster.machine(cluster.nodes[0]) as Journal).lines;
 }
 
-/** Writes on from command `from` until `isDone`; returns the number of the next one. */
+/** Writes commands from number `from` until `isDone` holds. Returns the next command's number. */
 async function writeUntil(cluster: TestCluster, isDone: () => boolean, from = 0): Promise<number> {
   let at = from;
   while (!isDone()) await write(cluster, at, at += 1);
@@ -71,7 +74,7 @@ async function writeUntil(cluster: TestCluster, isDone: () => boolean, from = 0)
 }
 
 function isWriting(cluster: TestCluster): boolean {
-  return arriving(cluster.nodes[0]);
+  return isReceivingSnapshot(cluster.nodes[0]);
 }
 
 function stored(cluster: TestCluster): { index: number; bytes: number }[] {
@@ -82,18 +85,18 @@ function stored(cluster: TestCluster): { index: number; bytes: number }[] {
   });
 }
 
-Deno.test("commands go on while a checkpoint is written, and do not show in it", async () => {
+Deno.test("commands continue while a checkpoint is written and are not included in it", async () => {
   const cluster = await journaling("previous");
   const begunAt = await writeUntil(cluster, () => isWriting(cluster));
   const at = await writeUntil(cluster, () => !isWriting(cluster), begunAt);
   assert(at > begunAt + 5, `${at - begunAt} commands were applied meanwhile`);
   const [{ index, bytes }] = stored(cluster);
-  // Entry 1 is the leader's own; a state of n commands has 101 n bytes.
+  // Entry 1 is the leader's no-op. A state of n commands has 101 n bytes.
   assertEquals(bytes, (index - 1) * 101);
   assert(index <= begunAt + 1, "it is the state at which it was begun");
 });
 
-Deno.test("a crash at any moment of a checkpoint leaves the state that was there", async () => {
+Deno.test("a crash at any moment of a checkpoint preserves the state", async () => {
   const moments = { unfinished: 0, stored: 0 };
   for (let forMs = 0; forMs < 60; forMs += 2.7) {
     const cluster = await journaling("previous");
@@ -107,7 +110,7 @@ Deno.test("a crash at any moment of a checkpoint leaves the state that was there
   assert(moments.unfinished > 5 && moments.stored > 5, JSON.stringify(moments));
 });
 
-Deno.test("checkpoints are as far apart as the state is large", async () => {
+Deno.test("the distance between checkpoints grows with the size of the state", async () => {
   const cluster = await journaling("previous", 100_000);
   const sizes: number[] = [];
   const { store } = cluster.replica(cluster.nodes[0]);
@@ -116,12 +119,12 @@ Deno.test("checkpoints are as far apart as the state is large", async () => {
   const [written, log] = [sizes.length, 600 * 140];
   const state = sizes.reduce((sum, bytes) => sum + bytes, 0);
   assert(written >= 4, `${written} checkpoints`);
-  // Each is preceded by a log of half the size of the one before it.
+  // Each checkpoint follows a log of half the previous checkpoint's size.
   assert(state < 2 * log + 600 * 101, `${state} bytes of state for ${log} bytes of log`);
   assert(written < log / SEGMENT_BYTES / 2, `${written} checkpoints for ${log} bytes of log`);
 });
 
-Deno.test("checkpoints that stay as long as their log take a fraction of its space", async () => {
+Deno.test("checkpoints that are kept as long as their log take a fraction of its space", async () => {
   const cluster = await journaling("manual", 100_000);
   await write(cluster, 0, 1_200);
   await cluster.until("none is under way", () => !isWriting(cluster));
@@ -133,7 +136,7 @@ Deno.test("checkpoints that stay as long as their log take a fraction of its spa
   assert(bytes - newest <= log / 8, `${bytes} bytes of checkpoints for ${log} bytes of log`);
 });
 
-Deno.test("a checkpoint that does not read back as written is dropped, and nothing before it goes", async () => {
+Deno.test("a checkpoint that does not read back as written is discarded, and older files are kept", async () => {
   const cluster = await journaling("previous");
   const [node] = cluster.nodes;
   const { store } = cluster.replica(node);
@@ -148,7 +151,7 @@ Deno.test("a checkpoint that does not read back as written is dropped, and nothi
   assertEquals(linesOf(cluster), [...Array(600).keys()].map(line));
 });
 
-Deno.test("a state that a trim has noted is needed before the note is durable", async () => {
+Deno.test("a checkpoint that a trim has recorded as the base is required even before the record is durable", async () => {
   const cluster = await journaling("manual", 100_000);
   await writeUntil(cluster, () => stored(cluster).length >= 2);
   const { checkpoints } = cluster.replica(cluster.nodes[0]);
@@ -159,11 +162,11 @@ Deno.test("a state that a trim has noted is needed before the note is durable", 
   const rotted = () => {
     throw new TrilogError("corrupt", "Cannot read the snapshot: it has rotted");
   };
-  assertThrows(() => checkpoints.unlessRotted(base, rotted), TrilogError, "rotted");
+  assertThrows(() => checkpoints.unlessCorrupt(base, rotted), TrilogError, "rotted");
   assertEquals(checkpoints.list(), [older, base]);
 });
 
-Deno.test("a trim that is asked for during another one follows it, though nothing else is written", async () => {
+Deno.test("a trim requested during another trim runs afterwards, even without further writes", async () => {
   const { cluster, leader } = await withLeader(1, {
     segmentBytes: SEGMENT_BYTES,
     compaction: "manual",
@@ -178,7 +181,7 @@ Deno.test("a trim that is asked for during another one follows it, though nothin
   assertEquals(replica.store.firstIndex(), third.last.index + 1);
 });
 
-Deno.test("a snapshot that waits to be adopted stays when an earlier one is adopted", async () => {
+Deno.test("a snapshot that waits to be adopted is kept when an earlier one is adopted", async () => {
   const cluster = await journaling("previous");
   const { store, checkpoints, machine, raft: { membership } } = cluster.replica(cluster.nodes[0]);
   const received = [100, 200].map((index) => {
@@ -190,12 +193,12 @@ Deno.test("a snapshot that waits to be adopted stays when an earlier one is adop
   });
   for (const meta of received) {
     store.adoptSnapshot(meta, { term: 9, vote: null, commit: 200 });
-    checkpoints.adopted(meta, machine);
+    checkpoints.onSnapshotAdopted(meta, machine);
   }
   assertEquals([store.snapshots().length, linesOf(cluster)], [1, [line(200)]]);
 });
 
-Deno.test("a state that its machine refuses is made from an older one and the log", async () => {
+Deno.test("a state whose checkpoint the state machine refuses is rebuilt from an older checkpoint and the log", async () => {
   let refusals = 0;
   class Careful extends Journal {
     override restoreParts(parts: Iterable<Uint8Array>): void {

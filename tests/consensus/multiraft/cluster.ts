@@ -1,4 +1,7 @@
-/** A few hosts on virtual time, network and disks, with a register as their machine. */
+/**
+ * This module runs a few hosts on virtual time, network and disks, with a register as their state
+ * machine.
+ */
 
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { levelOf } from "../../../lib/base/levels.ts";
@@ -12,20 +15,20 @@ import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ApplyContext, StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import type { ReplicaObserver } from "../../../lib/consensus/multiraft/replica_types.ts";
 import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
-import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimDisk } from "../../../lib/tools/sim/disk.ts";
-import { SimNetwork } from "../../../lib/tools/sim/network.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
+import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimNetwork } from "../../../lib/verify/sim/network.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { VirtualTime } from "../../virtual_time.ts";
 import { before } from "../storage/hooks.ts";
 
 export const TIMING = { heartbeatMs: 50, electionTimeoutMs: 300 };
 
-/** Remembers how many commands it applied, and the last one. */
+/** A state machine that stores the number of applied commands and the last command. */
 export class Register implements StateMachine {
   applied = 0;
-  /** Of the commands that this replica applied. */
+  /** The feature level of each command that this replica applied. */
   readonly levels: number[] = [];
   value: Uint8Array = new Uint8Array(0);
   apply(command: Uint8Array, context: Partial<ApplyContext> = {}): Uint8Array {
@@ -51,7 +54,7 @@ export interface Node {
   readonly id: string;
   readonly address: string;
   clock: SimClock;
-  /** Frames that it sent to peers. */
+  /** The number of frames that the node sent to peers. */
   framesSent: number;
   readonly disk: SimDisk;
   process: SimProcess;
@@ -59,11 +62,11 @@ export interface Node {
   fatal: unknown;
 }
 
-type OfHosts = "observer" | "quiesceAfterMs" | "lease" | "raft";
-type OfLogs = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
-type Settings = Partial<Pick<TestCluster, OfHosts | OfLogs>>;
+type HostSettingKeys = "observer" | "quiesceAfterMs" | "lease" | "raft";
+type LogSettingKeys = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
+type Settings = Partial<Pick<TestCluster, HostSettingKeys | LogSettingKeys>>;
 
-/** A cluster of one group that has elected its leader. */
+/** Starts a cluster with one group and waits until it has a leader. */
 export async function withLeader(size = 3, settings: Settings = {}, seed = 1) {
   const cluster = new TestCluster(size, ["g"], seed, settings);
   const leader = await cluster.elected();
@@ -75,18 +78,18 @@ export class TestCluster extends VirtualTime {
   readonly network: SimNetwork;
   readonly nodes: Node[] = [];
   readonly membership: Membership;
-  /** Leases of every group, set before the nodes are started; none by default. */
+  /** The lease settings of every group. By default there are no leases. */
   readonly lease: Parameters<typeof raftOptions>[1];
   readonly newMachine: () => StateMachine = () => new Register();
   readonly sliceBytes: number | undefined;
-  /** Watches the replicas of a node. */
+  /** Creates an observer for a node's replicas. */
   observer: ((node: Node) => ReplicaObserver) | undefined;
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
   compaction: Compaction = "previous";
-  /** Settings of the cores that are not those of production. */
+  /** Overrides of the production Raft settings. */
   readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
-  /** How far the wall clocks of nodes are ahead when they start; 0 where it is not given. */
+  /** How far each node's wall clock is ahead at startup. The default is 0. */
   readonly wallOffsetMs = new Map<string, number>();
 
   constructor(
@@ -108,7 +111,7 @@ export class TestCluster extends VirtualTime {
     for (const id of ids) this.add(id);
   }
 
-  /** Starts a node that none of the groups has as a member yet, with an empty membership. */
+  /** Starts a node with an empty membership that is not yet a member of any group. */
   add(id: string, address = `${id}:1`): Node {
     const process = new SimProcess(this.scheduler, id);
     const disk = new SimDisk(process, this.random.fork());
@@ -167,13 +170,13 @@ export class TestCluster extends VirtualTime {
     this.start(node);
   }
 
-  /** Kills these nodes, and starts them again. */
+  /** Kills these nodes and restarts them. */
   reboot(nodes: readonly Node[], kind: "kill" | "power" = "kill"): void {
     for (const node of nodes) this.kill(node, kind);
     for (const node of nodes) this.restart(node);
   }
 
-  /** Cuts a node off from the others, both ways. */
+  /** Partitions a node from the others in both directions. */
   isolate(node: Node, from: readonly Node[] = this.others(node)): void {
     for (const { id } of from) {
       this.network.cut(node.id, id);
@@ -185,7 +188,7 @@ export class TestCluster extends VirtualTime {
     return this.nodes.filter((node) => !known.includes(node));
   }
 
-  /** Proposes a text at a node, and waits until it is applied there. */
+  /** Proposes a text at a node and waits until it is applied there. */
   put(node: Node, text: string, group = "g") {
     return this.settle(this.replica(node, group).propose(utf8(text)));
   }
@@ -209,7 +212,7 @@ export class TestCluster extends VirtualTime {
       )[0];
   }
 
-  /** Throws what has ended a node meanwhile. */
+  /** Advances the time, and rethrows any fatal error of a node. */
   override async runTo(atMs: number, done?: () => boolean): Promise<boolean> {
     const isDone = await super.runTo(atMs, done);
     for (const node of this.nodes) if (node.fatal !== null) throw node.fatal;
@@ -224,31 +227,31 @@ export class TestCluster extends VirtualTime {
     return this.leader(group)!;
   }
 
-  /** Waits until another node than `former` leads a group. */
+  /** Waits until a node other than `former` leads a group. */
   async successor(former: Node, group = "g", withinMs?: number): Promise<Node> {
     const leads = (node: Node) => node !== former && this.replica(node, group)?.isLeader;
     await this.until(`${group} has another leader`, () => this.running.some(leads), withinMs);
     return this.running.find(leads)!;
   }
 
-  /** Whether something holds for every replica of every running node. */
+  /** Whether a condition holds for every replica of every running node. */
   every(holds: (replica: Replica) => boolean): boolean {
     return this.running.every(({ host }) => host.replicas().every(holds));
   }
 
-  rested(): Promise<void> {
+  untilQuiescent(): Promise<void> {
     return this.until("all groups rest", () => this.every(({ quiescent }) => quiescent));
   }
 
-  /** Reboots all nodes, and waits until they have a leader and are level. */
+  /** Reboots all nodes and waits until they have a leader and have caught up. */
   async recover(kind: "kill" | "power" = "kill"): Promise<void> {
     this.reboot(this.nodes, kind);
     await this.elected();
-    await this.level();
+    await this.untilCaughtUp();
   }
 
   /** Waits until every running node has applied the same index. */
-  async level(group = "g"): Promise<void> {
+  async untilCaughtUp(group = "g"): Promise<void> {
     await this.until("all have applied the same", () => {
       const leader = this.leader(group);
       if (leader === undefined) return false;

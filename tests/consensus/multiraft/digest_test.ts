@@ -1,4 +1,7 @@
-/** Heartbeat coalescing of two processes that do not agree on which groups are quiescent: both sides must wake. */
+/**
+ * These tests check that two processes wake their shared groups if they disagree about which are
+ * quiescent.
+ */
 
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
@@ -6,7 +9,7 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import type { Random } from "../../../lib/base/prng.ts";
 import { HeartbeatCoalescer } from "../../../lib/consensus/multiraft/heartbeat_coalescing.ts";
 import {
-  beatCodec,
+  coalescedHeartbeatCodec,
   FrameKind,
   PROCESS_GROUP,
   quiesceCodec,
@@ -19,21 +22,21 @@ interface Frame {
   readonly content: Packable;
 }
 
-/** A process with replicas that have nothing to do. */
+/** A process with idle replicas. */
 class Side {
   readonly sent: Frame[] = [];
-  readonly beats: HeartbeatCoalescer;
+  readonly coalescer: HeartbeatCoalescer;
   private readonly replicas = new Map<string, Replica>();
 
   constructor(readonly self: string, private readonly leads: boolean) {
-    this.beats = new HeartbeatCoalescer(self, {
+    this.coalescer = new HeartbeatCoalescer(self, {
       logger: silentLogger,
       random: { next: () => 0 } as Random,
-      crowdMs: () => 0,
-      silentMs: () => 0,
-      settled: () => {},
-      countAwake: () => 0,
-      isGone: () => false,
+      loadExtensionMs: () => 0,
+      msSinceLastContact: () => 0,
+      onFollowersCaughtUp: () => {},
+      countActive: () => 0,
+      isDown: () => false,
       nowMs: () => 10_000,
       send: (_to, group, body) => {
         const [kind, content] = body as [number, Packable];
@@ -42,7 +45,7 @@ class Side {
       replica: (group) => this.replicas.get(group),
       activate: () => {},
       deactivate: () => {},
-    }, { beatMs: 50, timeoutMs: 300, quiesceAfterMs: 200 });
+    }, { intervalMs: 50, timeoutMs: 300, quiesceAfterMs: 200 });
     for (const group of ["g1", "g2"]) this.replicas.set(group, this.replica(group));
   }
 
@@ -53,12 +56,12 @@ class Side {
       term: 3,
       lastIndex: 7,
       isIdle: true,
-      levelMembers: () => ["b"],
+      caughtUpMembers: () => ["b"],
       membership: { nodes: { a: {}, b: {} } },
     };
     const store = { mark: () => {} };
     const times = { lastActiveMs: 0, awakeSinceMs: 0 };
-    const others = { step: () => {}, divergence: { sendEnd: () => {} } };
+    const others = { step: () => {}, divergence: { sendLogEndChecksum: () => {} } };
     return { group, raft, store, quiescent: false, ...times, ...others } as unknown as Replica;
   }
 
@@ -70,7 +73,7 @@ class Side {
     return [...this.replicas.keys()].filter((group) => this.get(group).quiescent);
   }
 
-  /** The frames of a kind that were sent since the last call. */
+  /** Returns the frames of one kind that were sent since the last call. */
   take(kind: number): Frame[] {
     const taken = this.sent.filter((frame) => frame.kind === kind);
     this.sent.length = 0;
@@ -78,31 +81,35 @@ class Side {
   }
 }
 
-/** `a` leads two quiescent groups, and `b` heard of the rest of `agreed`; then one beat is sent. */
-function beating(agreed: readonly string[]): { a: Side; b: Side; beat: Packable } {
+/**
+ * Makes `a` quiesce two groups, delivers the requests for `agreed` to `b`, and sends one coalesced
+ * heartbeat.
+ */
+function afterOneHeartbeat(agreed: readonly string[]): { a: Side; b: Side; heartbeat: Packable } {
   const [a, b] = [new Side("a", true), new Side("b", false)];
-  for (const group of ["g1", "g2"]) a.beats.tryQuiesce(a.get(group), 10_000);
+  for (const group of ["g1", "g2"]) a.coalescer.tryQuiesce(a.get(group), 10_000);
   for (const { group, content } of a.take(FrameKind.quiesce)) {
     if (!agreed.includes(group)) continue;
-    b.beats.onQuiesce("a", b.get(group), quiesceCodec.decode(content, "rest"), 10_000);
+    b.coalescer.onQuiesce("a", b.get(group), quiesceCodec.decode(content, "rest"), 10_000);
   }
-  a.beats.tick(10_000);
+  a.coalescer.tick(10_000);
   const [{ group, content }] = a.take(FrameKind.beat);
   assertEquals([group, a.quiescent, b.quiescent], [PROCESS_GROUP, ["g1", "g2"], agreed]);
-  return { a, b, beat: content };
+  return { a, b, heartbeat: content };
 }
 
 Deno.test("processes that agree on what is quiescent wake nothing", () => {
-  const { a, b, beat } = beating(["g1", "g2"]);
-  b.beats.onBeat("a", beatCodec.decode(beat, "beat"), 10_001);
+  const { a, b, heartbeat } = afterOneHeartbeat(["g1", "g2"]);
+  b.coalescer.onHeartbeat("a", coalescedHeartbeatCodec.decode(heartbeat, "beat"), 10_001);
   const [{ content }] = b.take(FrameKind.beatReply);
-  a.beats.onBeatReply("b", beatCodec.decode(content, "reply"), 10_002);
+  a.coalescer.onHeartbeatReply("b", coalescedHeartbeatCodec.decode(content, "reply"), 10_002);
   assertEquals([a.quiescent, b.quiescent], [["g1", "g2"], ["g1", "g2"]]);
 });
 
-Deno.test("a follower whose leader goes on to hold other quiescent groups wakes what they share", () => {
-  const { b, beat } = beating(["g1"]);
-  const hear = (nowMs: number) => b.beats.onBeat("a", beatCodec.decode(beat, "beat"), nowMs);
+Deno.test("a follower wakes the shared groups if its leader's digest keeps differing", () => {
+  const { b, heartbeat } = afterOneHeartbeat(["g1"]);
+  const hear = (nowMs: number) =>
+    b.coalescer.onHeartbeat("a", coalescedHeartbeatCodec.decode(heartbeat, "beat"), nowMs);
   hear(10_001);
   hear(10_051);
   assertEquals(b.quiescent, ["g1"], "it may be about to hear of a change");
@@ -110,22 +117,22 @@ Deno.test("a follower whose leader goes on to hold other quiescent groups wakes 
   assertEquals([b.quiescent, b.take(FrameKind.wake).map(({ group }) => group)], [[], ["g1"]]);
 });
 
-Deno.test("a leader whose follower goes on to hold fewer quiescent groups wakes what they share", () => {
-  const { a, b, beat } = beating(["g1"]);
-  b.beats.onBeat("a", beatCodec.decode(beat, "beat"), 10_001);
+Deno.test("a leader wakes the shared groups if its follower keeps reporting fewer quiescent groups", () => {
+  const { a, b, heartbeat } = afterOneHeartbeat(["g1"]);
+  b.coalescer.onHeartbeat("a", coalescedHeartbeatCodec.decode(heartbeat, "beat"), 10_001);
   const [{ content }] = b.take(FrameKind.beatReply);
   const hear = (nowMs: number) =>
-    a.beats.onBeatReply("b", beatCodec.decode(content, "reply"), nowMs);
+    a.coalescer.onHeartbeatReply("b", coalescedHeartbeatCodec.decode(content, "reply"), nowMs);
   hear(10_002);
   assertEquals(a.quiescent, ["g1", "g2"]);
   hear(10_102);
   assertEquals(a.quiescent, []);
 });
 
-Deno.test("a follower whose log is another than its leader's does not rest, and wakes the leader", () => {
+Deno.test("a follower whose log differs from its leader's does not quiesce, and wakes the leader", () => {
   const b = new Side("b", false);
-  b.beats.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 6 }, 10_000);
+  b.coalescer.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 6 }, 10_000);
   assertEquals([b.quiescent, b.take(FrameKind.wake).map(({ group }) => group)], [[], ["g1"]]);
-  b.beats.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 7 }, 10_000);
+  b.coalescer.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 7 }, 10_000);
   assertEquals(b.quiescent, ["g1"]);
 });

@@ -1,4 +1,7 @@
-/** A replica whose state is not that of the others stops, by name, and answers no client before. */
+/**
+ * These tests check that a replica whose state differs from the others' stops with a clear error
+ * and answers no client first.
+ */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -8,7 +11,7 @@ import type { StateMachine } from "../../../lib/consensus/multiraft/state_machin
 import { type Node, type TestCluster, withLeader } from "./cluster.ts";
 import { before } from "../storage/hooks.ts";
 
-/** Adds up the lengths of its commands. */
+/** A state machine that adds up the lengths of its commands. */
 class Adder implements StateMachine {
   sum = 0;
   apply(command: Uint8Array): number {
@@ -34,14 +37,14 @@ function adder(cluster: TestCluster, node: Node): Adder {
 }
 
 const newMachine = () => new Adder();
-/** Some commands fill a segment. */
+/** Settings with which a few commands fill a segment. */
 const SHORT = { newMachine, segmentBytes: 1_000 };
 
-/** Replicas that are level after so many commands. */
+/** Returns a cluster whose replicas have all applied the given number of commands. */
 async function newCluster(commands = 0, size = 3, quiesceAfterMs = 1_000) {
   const made = await withLeader(size, { newMachine, quiesceAfterMs });
   if (commands > 0) await put(made.cluster, made.leader, commands);
-  await made.cluster.level();
+  await made.cluster.untilCaughtUp();
   return made;
 }
 
@@ -51,17 +54,17 @@ function propose(cluster: TestCluster, node: Node, bytes = 1) {
 
 async function put(cluster: TestCluster, node: Node, count = 1): Promise<unknown> {
   const proposals = Array.from({ length: count }, () => propose(cluster, node));
-  return (await cluster.settle(Promise.all(proposals))).at(-1)!.answer;
+  return (await cluster.settle(Promise.all(proposals))).at(-1)!.response;
 }
 
-/** The state of `wrong` diverges, and the leader applies one more command. */
+/** Corrupts the state of `wrong` and has the leader apply one more command. */
 async function diverge(cluster: TestCluster, wrong: Node): Promise<void> {
   adder(cluster, wrong).sum += 1;
   await put(cluster, cluster.leader()!);
 }
 
-function inDoubt(cluster: TestCluster, leader: Node): Promise<void> {
-  return cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
+function untilUnconfirmed(cluster: TestCluster, leader: Node): Promise<void> {
+  return cluster.until("they disagree", () => cluster.replica(leader).divergence.isUnconfirmed);
 }
 
 function trimmedBeyond(cluster: TestCluster, index: number): Promise<void> {
@@ -69,7 +72,7 @@ function trimmedBeyond(cluster: TestCluster, index: number): Promise<void> {
   return cluster.until("all logs begin further on", isTrimmed);
 }
 
-/** Waits until a node has ended with `diverged`, and gives the message. */
+/** Waits until a node has failed with `diverged` and returns the message. */
 async function stopped(cluster: TestCluster, node: Node, withinMs = 3_000): Promise<string> {
   const untilMs = cluster.nowMs + withinMs;
   await cluster.scheduler.runUntil(untilMs, () => node.fatal !== null);
@@ -86,19 +89,19 @@ Deno.test("a follower whose state has diverged stops and names the replicas that
   await diverge(cluster, wrong);
   const message = await stopped(cluster, wrong);
   const names = [leader.id, right.id].sort().join(", ");
-  const state = `the state here after entry 3 is not that of ${names}, which agree`;
-  assertEquals(message, `Cannot go on with g: ${state}`);
+  const state = `the local state after entry 3 differs from that of ${names}, which agree`;
+  assertEquals(message, `Cannot continue serving g: ${state}`);
   assertEquals(await put(cluster, leader), 3);
 });
 
-Deno.test("a leader whose state has diverged stops, and the others go on with the right one", async () => {
+Deno.test("a leader whose state has diverged stops, and the others continue with the correct state", async () => {
   const { cluster, leader } = await newCluster(1);
   await diverge(cluster, leader);
   await stopped(cluster, leader);
   assertEquals(await put(cluster, await cluster.elected()), 3);
 });
 
-Deno.test("a busy group compares while it works, not only at its end", async () => {
+Deno.test("a busy group compares checksums continuously, not only at the end of its log", async () => {
   const { cluster, leader, others: [wrong] } = await newCluster();
   adder(cluster, wrong).sum += 1;
   let busy = true;
@@ -118,7 +121,7 @@ Deno.test("a replica that diverged as a follower answers no client when it is el
   await cluster.until("it leads", () => cluster.replica(wrong).isLeader);
   const answers: unknown[] = [];
   const replica = cluster.replica(wrong);
-  replica.propose(new Uint8Array(1)).then(({ answer }) => answers.push(answer), () => {});
+  replica.propose(new Uint8Array(1)).then(({ response }) => answers.push(response), () => {});
   replica.readBarrier().then((index) => answers.push(index), () => {});
   await stopped(cluster, wrong);
   assertEquals(answers, []);
@@ -126,13 +129,13 @@ Deno.test("a replica that diverged as a follower answers no client when it is el
   assert(next === leader || next === sound);
 });
 
-Deno.test("a leader that one of two differs from answers no client until the third has decided", async () => {
+Deno.test("a leader that differs from one of two followers answers no client until the third replica decides", async () => {
   const { cluster, leader, others: [wrong, third] } = await newCluster(1);
   cluster.kill(third);
   await diverge(cluster, wrong);
   await cluster.run(2_000);
   let answer: unknown = null;
-  propose(cluster, leader).then((applied) => answer = applied.answer);
+  propose(cluster, leader).then((applied) => answer = applied.response);
   await cluster.run(2_000);
   assertEquals(answer, null);
   cluster.restart(third);
@@ -141,7 +144,7 @@ Deno.test("a leader that one of two differs from answers no client until the thi
   assertEquals(answer, 3);
 });
 
-Deno.test("a leader that is deposed gives no answer that it held back", async () => {
+Deno.test("a deposed leader sends none of the responses that it held back", async () => {
   const { cluster, leader, others: [other, third] } = await newCluster(1);
   cluster.kill(third);
   const replica = cluster.replica(leader);
@@ -158,34 +161,40 @@ Deno.test("a leader that is deposed gives no answer that it held back", async ()
   await refused;
 });
 
-Deno.test("a new leader shows nothing of its state before that is confirmed", async () => {
+Deno.test("a new leader does not expose its state before it is confirmed", async () => {
   const { cluster, leader, others: [wrong] } = await newCluster();
-  await cluster.until("its state is confirmed", () => cluster.replica(leader).divergence.mayShow);
+  await cluster.until(
+    "its state is confirmed",
+    () => cluster.replica(leader).divergence.mayExposeState,
+  );
   adder(cluster, wrong).sum += 1;
   cluster.replica(leader).transferLeadership(wrong.id);
   let shown = false;
   await cluster.scheduler.runUntil(cluster.nowMs + 3_000, () => {
-    shown ||= wrong.fatal === null && cluster.replica(wrong).divergence.mayShow;
+    shown ||= wrong.fatal === null && cluster.replica(wrong).divergence.mayExposeState;
     return wrong.fatal !== null;
   });
   await stopped(cluster, wrong);
   assertEquals(shown, false);
 });
 
-Deno.test("where no majority agrees the leader stops and says so", async () => {
+Deno.test("if no majority agrees, the leader stops and reports that", async () => {
   const { cluster, leader, others: [other] } = await newCluster(0, 2);
   adder(cluster, other).sum += 1;
   propose(cluster, leader).catch(() => {});
   const message = await stopped(cluster, leader);
-  assert(message.endsWith(`is not that of ${other.id}, and no majority agrees on one`), message);
+  assert(
+    message.endsWith(`differs from that of ${other.id}, and no majority agrees on one`),
+    message,
+  );
 });
 
-Deno.test("what was answered before the state was in doubt is not taken back, the rest is refused", async () => {
+Deno.test("responses sent before a dispute stand, and the remaining requests are refused", async () => {
   const { cluster, leader } = await newCluster();
   await cluster.run(3_000);
   for (const node of cluster.nodes) if (node !== leader) adder(cluster, node).sum += 1;
   assertEquals(await put(cluster, leader), 1);
-  const isNoticed = () => leader.fatal !== null || cluster.replica(leader).divergence.inDoubt;
+  const isNoticed = () => leader.fatal !== null || cluster.replica(leader).divergence.isUnconfirmed;
   await cluster.scheduler.runUntil(cluster.nowMs + 3_000, isNoticed);
   const held = propose(cluster, leader);
   const refused = assertRejects(() => held, TrilogError);
@@ -194,24 +203,24 @@ Deno.test("what was answered before the state was in doubt is not taken back, th
   await refused;
 });
 
-Deno.test("replicas that restart, or restore a snapshot, agree with those that went on", async () => {
+Deno.test("replicas that restart or restore a snapshot agree with those that kept running", async () => {
   const { cluster, others: [behind] } = await newCluster();
   cluster.segmentBytes = 2_048;
   cluster.kill(behind);
   cluster.reboot(cluster.running);
   await put(cluster, await cluster.elected(), 600);
   cluster.restart(behind);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   for (const node of cluster.nodes) {
     cluster.reboot([node]);
-    await cluster.level();
+    await cluster.untilCaughtUp();
     await put(cluster, await cluster.elected(), 10);
   }
   await cluster.run(3_000);
   assertEquals(cluster.running.length, 3);
 });
 
-Deno.test("when silent voters cannot decide, most of those that answered do", () => {
+Deno.test("if voters do not respond, the majority of the responding voters decides", () => {
   const voters = ["a", "b", "c", "d", "e"];
   const membership = { voters, outgoing: [], learners: ["f"], learnersNext: [], nodes: {} };
   const verdict = (own: string, all: Record<string, number>, isLate: boolean) =>
@@ -226,16 +235,16 @@ Deno.test("when silent voters cannot decide, most of those that answered do", ()
 
 Deno.test("a quiescent group sends no checksums", async () => {
   const { cluster } = await newCluster(1);
-  await cluster.rested();
+  await cluster.untilQuiescent();
   let sums = 0;
   for (const node of cluster.nodes) {
-    before(cluster.replica(node).divergence, "take", () => sums += 1);
+    before(cluster.replica(node).divergence, "onChecksum", () => sums += 1);
   }
   await cluster.run(30_000);
   assertEquals(sums, 0);
 });
 
-Deno.test("a follower with another state does not rest before a quorum has answered it", async () => {
+Deno.test("a follower with a different state does not quiesce before a quorum has responded", async () => {
   const { cluster, others: [wrong, right] } = await newCluster(0, 3, 200);
   cluster.network.cut(right.id, wrong.id);
   await diverge(cluster, wrong);
@@ -245,7 +254,7 @@ Deno.test("a follower with another state does not rest before a quorum has answe
   await stopped(cluster, wrong);
 });
 
-Deno.test("a follower that comes back with another state is found before its group rests", async () => {
+Deno.test("a follower that returns with a different state is detected before its group quiesces", async () => {
   const { cluster, others: [wrong] } = await newCluster(1);
   await cluster.run(3_000);
   cluster.reboot([wrong]);
@@ -254,28 +263,28 @@ Deno.test("a follower that comes back with another state is found before its gro
   await stopped(cluster, wrong);
 });
 
-/** Nodes of another release do not know the question. */
-function silence(cluster: TestCluster, nodes: readonly Node[]): void {
-  for (const node of nodes) cluster.replica(node).divergence.take = () => {};
+/** Makes nodes ignore checksum queries, as older releases do. */
+function ignoreChecksums(cluster: TestCluster, nodes: readonly Node[]): void {
+  for (const node of nodes) cluster.replica(node).divergence.onChecksum = () => {};
 }
 
-Deno.test("a leader that no member confirms answers after a second, however quiet its group is", async () => {
+Deno.test("a leader that no member confirms answers after a second, even in an idle group", async () => {
   const { cluster, leader, others: [next, other] } = await newCluster(0, 3, 200);
   await cluster.run(1_000);
-  silence(cluster, [leader, other]);
+  ignoreChecksums(cluster, [leader, other]);
   cluster.replica(leader).transferLeadership(next.id);
   await cluster.until("it leads", () => cluster.replica(next).isLeader);
   await cluster.settle(cluster.replica(next).readBarrier(), 1_500);
   await cluster.until("it rests", () => cluster.replica(next).quiescent);
 });
 
-Deno.test("a dispute ends when the member that differs is gone and no other knows the question", async () => {
+Deno.test("a dispute ends when the differing member is gone and the others ignore checksum queries", async () => {
   const { cluster, leader, others: [wrong, silent] } = await newCluster();
-  silence(cluster, [silent]);
+  ignoreChecksums(cluster, [silent]);
   await diverge(cluster, wrong);
-  await inDoubt(cluster, leader);
+  await untilUnconfirmed(cluster, leader);
   cluster.kill(wrong);
-  // Each answer that the leader holds back is of another entry, whose state it sums up.
+  // Each held response belongs to a different entry, for which the leader computes a checksum.
   const held: Promise<unknown>[] = [];
   for (let round = 0; round < 60; round += 1) {
     held.push(propose(cluster, leader));
@@ -284,37 +293,37 @@ Deno.test("a dispute ends when the member that differs is gone and no other know
   assertEquals((await cluster.settle(Promise.all(held))).length, 60);
 });
 
-/** The third of three replicas is away while the log of the others grows and begins further on. */
+/** Keeps the third of three replicas down while the others extend and trim their logs. */
 async function withOneBehind() {
   const { cluster, leader, others } = await withLeader(3, SHORT);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   cluster.kill(others[1]);
   await putLong(cluster, leader);
   await trimmedBeyond(cluster, 10);
   return { cluster, leader, others };
 }
 
-/** 100 commands of 50 bytes: several segments. */
+/** Writes 100 commands of 50 bytes, which fill several segments. */
 async function putLong(cluster: TestCluster, node: Node): Promise<void> {
   for (let count = 0; count < 100; count += 1) await cluster.settle(propose(cluster, node, 50));
 }
 
 for (const leads of ["right", "wrong"] as const) {
-  Deno.test(`the third of three decides behind the log of the others: a ${leads} leader`, async () => {
+  Deno.test(`the third replica decides even if it is behind the start of the others' logs: a ${leads} leader`, async () => {
     const { cluster, leader, others: [other, behind] } = await withOneBehind();
     const [right, wrong] = leads === "right" ? [leader, other] : [other, leader];
     adder(cluster, wrong).sum += 1;
     propose(cluster, leader).catch(() => {});
-    await inDoubt(cluster, leader);
+    await untilUnconfirmed(cluster, leader);
     cluster.restart(behind);
     await stopped(cluster, wrong, 10_000);
-    await cluster.level();
+    await cluster.untilCaughtUp();
     assertEquals([right, behind].map((node) => adder(cluster, node).sum), [5_001, 5_001]);
     assertEquals(await put(cluster, await cluster.elected()), 5_002);
   });
 }
 
-Deno.test("no log begins behind a state that others contradict", async () => {
+Deno.test("no log is trimmed to a state that others contradict", async () => {
   const { cluster, leader, others: [wrong, behind] } = await withOneBehind();
   const begins = (node: Node) => cluster.replica(node).store.firstIndex();
   adder(cluster, wrong).sum += 1;
@@ -329,17 +338,17 @@ Deno.test("no log begins behind a state that others contradict", async () => {
   cluster.restart(behind);
   await stopped(cluster, wrong, 10_000);
   await cluster.settle(Promise.all(held));
-  // A trim that met the sending of a state comes with the next checkpoint.
+  // A trim that was blocked by a snapshot transfer happens with the next checkpoint.
   await putLong(cluster, leader);
   await cluster.until("its log begins further on", () => begins(leader) > last + 1);
 });
 
-Deno.test("a trim goes up to the last confirmed state, and on when members answer again", async () => {
+Deno.test("a trim stops at the last confirmed state and continues when members respond again", async () => {
   const { cluster, leader, others } = await withLeader(3, { ...SHORT, compaction: "manual" });
   const replica = cluster.replica(leader);
   const trim = async () => {
     await putLong(cluster, leader);
-    await cluster.level();
+    await cluster.untilCaughtUp();
     const base = replica.checkpoints.list().at(-1)!;
     replica.trimTo(base);
     await cluster.run(2_000);
@@ -347,15 +356,18 @@ Deno.test("a trim goes up to the last confirmed state, and on when members answe
   };
   const [first, wanted] = await trim();
   assertEquals(first, wanted);
-  const answers = others.map((node) => cluster.replica(node).divergence.take);
-  silence(cluster, others);
+  const answers = others.map((node) => cluster.replica(node).divergence.onChecksum);
+  ignoreChecksums(cluster, others);
   const [still, later] = await trim();
   assert(first <= still && still < later, `the log begins after ${still}, before ${later}`);
-  others.forEach((node, at) => cluster.replica(node).divergence.take = answers[at]);
+  others.forEach((node, at) => cluster.replica(node).divergence.onChecksum = answers[at]);
   await cluster.until("it goes on", () => replica.store.firstIndex() - 1 === later);
 });
 
-/** So many followers run out of room in a burst of commands, and are to make room by a trim. */
+/**
+ * Fills the disks of some followers with a burst of commands, so that they must free space by
+ * trimming.
+ */
 async function trimsWhenFull(followers: number, commandBytes: number): Promise<void> {
   const settings = { newMachine, segmentBytes: 5 * commandBytes, compaction: "manual" } as const;
   const { cluster, leader, others } = await withLeader(3, settings);
@@ -376,14 +388,14 @@ async function trimsWhenFull(followers: number, commandBytes: number): Promise<v
 Deno.test("two followers with full disks have their states confirmed, though nothing commits", () =>
   trimsWhenFull(2, 1_000));
 
-Deno.test("a follower with a full disk has its state confirmed by members that went on", () =>
+Deno.test("a follower with a full disk has its state confirmed by members that are further ahead", () =>
   trimsWhenFull(1, 200_000));
 
-Deno.test("a trim that waited when the process ended is asked about again with the next one", async () => {
+Deno.test("after a restart, the next trim asks again for the confirmation that was pending", async () => {
   const { cluster, leader } = await withLeader(3, SHORT);
-  silence(cluster, cluster.nodes);
+  ignoreChecksums(cluster, cluster.nodes);
   await putLong(cluster, leader);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   for (const node of cluster.nodes) {
     assertEquals(cluster.replica(node).store.firstIndex(), 1);
     cluster.reboot([node]);
@@ -398,23 +410,23 @@ Deno.test("a trim of each of five replicas waits for a quorum that has the state
   await trimmedBeyond(cluster, 10);
 });
 
-Deno.test("two replicas that differ wait for the third however long it is away", async () => {
+Deno.test("two replicas that differ wait for the third however long it is down", async () => {
   const { cluster, leader, others: [wrong, third] } = await newCluster();
   cluster.kill(third);
   await diverge(cluster, wrong);
-  await inDoubt(cluster, leader);
+  await untilUnconfirmed(cluster, leader);
   const held = propose(cluster, leader);
   await cluster.run(60_000);
   cluster.restart(third);
   await stopped(cluster, wrong);
-  assertEquals((await cluster.settle(held)).answer, 2);
+  assertEquals((await cluster.settle(held)).response, 2);
 });
 
-Deno.test("a leader that was stopped hears what the others have answered before it judges itself", async () => {
+Deno.test("a paused leader reads the others' responses before it decides a dispute", async () => {
   const { cluster, leader, others: [wrong, late] } = await newCluster();
   late.process.pause();
   await diverge(cluster, wrong);
-  await inDoubt(cluster, leader);
+  await untilUnconfirmed(cluster, leader);
   leader.process.pause();
   await cluster.run(100);
   late.process.resume();

@@ -1,4 +1,4 @@
-/** The bodies of messages that a host sends. */
+/** These tests check when a host reuses the body of an outgoing message. */
 
 import { assertEquals, assertStrictEquals } from "@std/assert";
 import { MessageBodies } from "../../../lib/consensus/multiraft/frames.ts";
@@ -20,7 +20,7 @@ const request: AppendRequest = {
   leaseMs: 0,
 };
 
-Deno.test("followers that are level get one body, which is encoded once", () => {
+Deno.test("followers that are caught up share one body, which is encoded once", () => {
   const bodies = new MessageBodies();
   const body = bodies.bodyOf("g", request);
   assertEquals(body, messageToWire(request));

@@ -1,6 +1,10 @@
+/**
+ * These tests check that quiescent groups cost nothing, and still react to commands and failures.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { perfectLink } from "../../../lib/tools/sim/network.ts";
+import { perfectLink } from "../../../lib/verify/sim/network.ts";
 import { TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
@@ -9,21 +13,22 @@ const GROUPS = Array.from({ length: 20 }, (_, at) => `g${at}`);
 async function quietCluster(seed = 1, quiesceAfterMs = 1_000): Promise<TestCluster> {
   const cluster = new TestCluster(3, GROUPS, seed, { quiesceAfterMs });
   for (const group of GROUPS) await cluster.put(await cluster.elected(group), "first", group);
-  await cluster.rested();
+  await cluster.untilQuiescent();
   return cluster;
 }
 
-Deno.test("quiescent groups cost a beat per pair of processes and nothing per group", async () => {
+Deno.test("quiescent groups cost one coalesced heartbeat per pair of processes and nothing per group", async () => {
   const cluster = await quietCluster();
   const stepsBefore = cluster.scheduler.steps;
   await cluster.run(10_000);
   assert(cluster.every((replica) => replica.quiescent), "all still rest");
   const perSecond = (cluster.scheduler.steps - stepsBefore) / 10;
-  // Three tickers of 10 a second, and at most six directions of 10 beats with replies.
+  // There are three tickers with 10 ticks per second, and at most six directions with 10 heartbeats
+  // and replies each.
   assert(perSecond < 200, `${perSecond} events a second`);
 });
 
-Deno.test("no term begins while groups rest", async () => {
+Deno.test("no new term begins while groups are quiescent", async () => {
   const cluster = await quietCluster();
   const terms = () =>
     cluster.nodes.map((node) => GROUPS.map((group) => cluster.replica(node, group).raft.term));
@@ -39,11 +44,11 @@ Deno.test("a command wakes its group and no other", async () => {
   for (const group of GROUPS.filter((name) => name !== "g3")) {
     assert(cluster.nodes.every((node) => cluster.replica(node, group).quiescent), group);
   }
-  await cluster.level("g3");
+  await cluster.untilCaughtUp("g3");
   assertEquals(cluster.machine(leader, "g3").applied, 2);
 });
 
-Deno.test("when a process dies the groups that rested under it elect new leaders", async () => {
+Deno.test("when a process dies, the quiescent groups that it led elect new leaders", async () => {
   for (const silently of [false, true]) {
     const cluster = await quietCluster(silently ? 2 : 3);
     const victim = cluster.leader("g0")!;
@@ -56,7 +61,7 @@ Deno.test("when a process dies the groups that rested under it elect new leaders
   }
 });
 
-Deno.test("a leader cut off while its groups rest steps down in all of them", async () => {
+Deno.test("a partitioned leader steps down in all its quiescent groups", async () => {
   const cluster = await quietCluster();
   const victim = cluster.leader("g0")!;
   cluster.isolate(victim);
@@ -70,11 +75,11 @@ Deno.test("a restarted follower of a quiescent group finds its leader again", as
   cluster.kill(follower);
   await cluster.run(1_000);
   cluster.restart(follower);
-  await cluster.rested();
+  await cluster.untilQuiescent();
   assertEquals(textOf(cluster.machine(follower, "g0").value), "first");
 });
 
-Deno.test("with lost, repeated and reordered frames quiescent groups stay available", async () => {
+Deno.test("quiescent groups stay available despite lost, duplicated and reordered frames", async () => {
   for (let seed = 1; seed <= 5; seed += 1) {
     const cluster = await quietCluster(seed);
     const link = { loss: 0.2, replay: 0.1, replayDelayMs: 50, reorder: true };
@@ -82,7 +87,7 @@ Deno.test("with lost, repeated and reordered frames quiescent groups stay availa
     await cluster.run(5_000);
     cluster.network.setOptions(perfectLink);
     for (const group of GROUPS) await cluster.put(await cluster.elected(group), "second", group);
-    await cluster.rested();
+    await cluster.untilQuiescent();
     assert(cluster.every(({ machine }) => answerText(machine.query(utf8(""))) === "second"));
   }
 });
@@ -93,7 +98,7 @@ Deno.test("a leader whose follower has no replica any more wakes its other group
   const led = GROUPS.filter((group) => cluster.leader(group) === leader);
   assert(led.length > 1);
   const [follower] = cluster.others(leader);
-  // The group ends there for good, and the leader is not notified.
+  // The replica is closed as if its group had ended, so the leader is not notified.
   follower.host.close("g0", true);
   const other = cluster.replica(leader, led[1]);
   const wakings = new Set([other.awakeSinceMs]);
@@ -106,7 +111,7 @@ Deno.test("a leader whose follower has no replica any more wakes its other group
   assertEquals(cluster.replica(leader, "g0").quiescent, false);
 });
 
-Deno.test("a leader that has woken rests again only on answers since then", async () => {
+Deno.test("a leader that has woken quiesces again only after new responses", async () => {
   const cluster = await quietCluster(1, 50);
   const leader = cluster.leader("g0")!;
   const replica = cluster.replica(leader, "g0");

@@ -1,9 +1,14 @@
+/**
+ * These tests check replication through the host: commands, reads, failover, snapshots, full disks
+ * and invalid frames.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
-import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { TestCluster, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
@@ -11,9 +16,9 @@ import { before, refuseSyncs } from "../storage/hooks.ts";
 
 Deno.test("a command proposed at the leader is applied on every replica, once", async () => {
   const { cluster, leader } = await withLeader();
-  assertEquals(answerText((await cluster.put(leader, "a")).answer), "1");
-  assertEquals(answerText((await cluster.put(leader, "b")).answer), "2");
-  await cluster.level();
+  assertEquals(answerText((await cluster.put(leader, "a")).response), "1");
+  assertEquals(answerText((await cluster.put(leader, "b")).response), "2");
+  await cluster.untilCaughtUp();
   for (const node of cluster.nodes) {
     assertEquals(textOf(cluster.machine(node).value), "b");
     assertEquals(cluster.machine(node).applied, 2);
@@ -36,17 +41,17 @@ Deno.test("a replica that has applied an entry is not processed again for that",
 
 Deno.test("a follower refuses a command and names the leader's address", async () => {
   const { cluster, leader } = await withLeader();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const refused = cluster.replica(cluster.others(leader)[0]).propose(utf8("x"));
   const error = await rejectsWith("not_leader", () => cluster.settle(refused));
   assertEquals(error.leader, `${leader.id}:1`);
 });
 
-Deno.test("a command of a leader that is deposed within the turn in which it was elected has an end", async () => {
+Deno.test("a command is settled even if its leader is elected and deposed within one event-loop turn", async () => {
   const { cluster, leader, others: [node, third] } = await withLeader();
-  await cluster.level();
-  // With it the node would campaign again soon.
-  cluster.network.announcesEnds = false;
+  await cluster.untilCaughtUp();
+  // With these notifications the node would soon campaign again.
+  cluster.network.peersNoticeExits = false;
   cluster.kill(leader);
   cluster.kill(third);
   const replica = cluster.replica(node);
@@ -104,15 +109,15 @@ Deno.test("after kill -9 of everything at once nothing acknowledged is missing",
   }
 });
 
-Deno.test("a leader cut off answers what it had accepted with an unknown outcome", async () => {
+Deno.test("a partitioned leader reports an unknown outcome for the commands that it had accepted", async () => {
   const { cluster, leader } = await withLeader();
   cluster.isolate(leader);
   const doomed = cluster.replica(leader).propose(utf8("doomed"));
   await rejectsWith("outcome_unknown", () => cluster.settle(doomed));
-  const { answer } = await cluster.put(await cluster.successor(leader), "kept");
-  assertEquals(answerText(answer), "1");
+  const { response } = await cluster.put(await cluster.successor(leader), "kept");
+  assertEquals(answerText(response), "1");
   cluster.network.heal();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(textOf(cluster.machine(leader).value), "kept");
 });
 
@@ -132,7 +137,7 @@ Deno.test("a follower that missed little catches up from the log", async () => {
   cluster.kill(late);
   for (let at = 0; at < 50; at += 1) await cluster.put(leader, `${at}`);
   cluster.restart(late);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 50);
   assertEquals(cluster.replica(late).store.recovered.snapshot, null);
 });
@@ -144,15 +149,15 @@ Deno.test("a follower that missed more than the log holds is sent a snapshot", a
   for (let at = 0; at < 100; at += 1) await cluster.put(leader, big + at);
   assert(cluster.replica(leader).store.firstIndex() > 50, "the log was trimmed");
   cluster.restart(late);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 100);
   assert(cluster.replica(late).store.firstIndex() > 1, "it started from the snapshot");
   cluster.reboot([late], "power");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 100);
 });
 
-Deno.test("a snapshot transfer survives loss and goes on where it stopped", async () => {
+Deno.test("a snapshot transfer survives lost frames and resumes where it stopped", async () => {
   const { cluster, leader, others: [late] } = await withLeader(3, {}, 3);
   cluster.kill(late);
   const big = "y".repeat(900_000);
@@ -178,29 +183,29 @@ Deno.test("a new node becomes a learner, catches up and votes after a joint chan
   await cluster.until("it votes", () => raft.membership.voters.includes("n4"));
 });
 
-Deno.test("handing leadership over leaves no gap", async () => {
+Deno.test("a leadership transfer causes no gap in availability", async () => {
   const { cluster, leader } = await withLeader();
   await cluster.put(leader, "a");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const [first, next] = cluster.others(leader).map(({ id }) => id);
-  assertEquals(handOverLeaderships(leader.host.replicas(), () => false), []);
-  const begun = handOverLeaderships(leader.host.replicas(), (id) => id !== first);
+  assertEquals(transferLeaderships(leader.host.replicas(), () => false), []);
+  const begun = transferLeaderships(leader.host.replicas(), (id) => id !== first);
   assertEquals(begun.map(({ to }) => to), [next], "a voter that is gone gets none");
   const startMs = cluster.nowMs;
   await cluster.successor(leader);
   assert(cluster.nowMs - startMs < 100);
 });
 
-Deno.test("no leadership is handed to a process that hangs while another voter answers", async () => {
+Deno.test("leadership is not transferred to a hung process while another voter responds", async () => {
   const { cluster, leader, others } = await withLeader();
   await cluster.put(leader, "a");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   for (const hung of others) {
     cluster.network.cut(hung.id, leader.id);
     await cluster.run(200);
     const status = cluster.replica(leader).status();
     const replica = { isLeader: true, status: () => status, transferLeadership() {} };
-    const [begun] = handOverLeaderships([replica], () => true);
+    const [begun] = transferLeaderships([replica], () => true);
     assert(begun.to !== hung.id, `${hung.id} hangs`);
     cluster.network.heal();
     await cluster.run(200);
@@ -219,30 +224,30 @@ Deno.test("a full disk refuses commands, serves reads, and resumes by itself", a
   await cluster.settle(stuck.catch(() => null));
   const next = await cluster.elected();
   await cluster.put(next, "after");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(textOf(cluster.machine(cluster.others(next)[0]).value), "after");
 });
 
-Deno.test("where entries wait for room at a majority a leader comes with the room", async () => {
+Deno.test("if a majority has full disks, a leader is elected once space is freed", async () => {
   const { cluster, leader, others } = await withLeader();
   await cluster.put(leader, "a");
   for (const { disk } of others) disk.fill(0);
   cluster.replica(leader).propose(utf8("z".repeat(3_000))).catch(() => {});
   await cluster.until("both wait", () => others.every((node) => cluster.replica(node).diskFull));
   cluster.kill(leader);
-  // Long enough for the terms to use up what is reserved for them.
+  // This is long enough for new terms to use up the space that is reserved for them.
   await cluster.run(300_000);
   assertEquals(cluster.leader(), undefined);
   for (const { disk } of others) disk.setCapacity(null);
   await cluster.until("there is a leader", () => cluster.leader() !== undefined, 2_000);
   await cluster.put(cluster.leader()!, "after");
-  await cluster.level();
+  await cluster.untilCaughtUp();
 });
 
-Deno.test("a follower whose disk stays full needs no more memory from hour to hour", async () => {
+Deno.test("the memory use of a follower whose disk stays full does not grow", async () => {
   const { cluster, leader, others: [full] } = await withLeader();
   await cluster.put(leader, "a");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   full.disk.fill(0);
   await cluster.put(leader, "z".repeat(3_000));
   await cluster.run(60_000);
@@ -253,10 +258,10 @@ Deno.test("a follower whose disk stays full needs no more memory from hour to ho
   const { length } = raft.core.durability.unsynced;
   assert(length < 10, `${length} syncs are waited for`);
   full.disk.setCapacity(null);
-  await cluster.level();
+  await cluster.untilCaughtUp();
 });
 
-Deno.test("a sync that finds its file in use, and no descriptor, follows in the background", async () => {
+Deno.test("a blocking sync falls back to the background if its file is in use and no descriptor is free", async () => {
   const cluster = new TestCluster(1);
   const [node] = cluster.nodes;
   const shortage = refuseSyncs(node.disk);
@@ -267,7 +272,7 @@ Deno.test("a sync that finds its file in use, and no descriptor, follows in the 
   assert(shortage.refused > 0, "it was tried");
 });
 
-Deno.test("a host whose disk has failed says so once, and then every group can be closed", async () => {
+Deno.test("a host reports a failed disk once, and every group can still be closed", async () => {
   const cluster = new TestCluster(1, ["g", "h"]);
   const [node] = cluster.nodes;
   await cluster.elected("g");
@@ -285,7 +290,7 @@ Deno.test("a host whose disk has failed says so once, and then every group can b
   assertEquals([...node.host.replicas()], []);
 });
 
-Deno.test("a frame for a group that is not here reaches no other group", async () => {
+Deno.test("a frame for an unknown group reaches no other group", async () => {
   const cluster = new TestCluster(1, ["g", "h"]);
   for (const group of cluster.groups) await cluster.elected(group);
   const [node] = cluster.nodes;
@@ -296,10 +301,10 @@ Deno.test("a frame for a group that is not here reaches no other group", async (
   const message = { kind: "heartbeat_request", from: "n2", to: node.id, term, ...rest } as const;
   node.host.frame("n2", "nowhere", messageToWire(message));
   await cluster.run(100);
-  assertEquals([terms(), node.host.refused.unknownGroup], [former, 1]);
+  assertEquals([terms(), node.host.droppedFrames.unknownGroup], [former, 1]);
 });
 
-Deno.test("a request for rest of a group that is not here is answered: its replica is gone", async () => {
+Deno.test("a request to quiesce an unknown group is answered with gone", async () => {
   const cluster = new TestCluster(2);
   await cluster.elected();
   const [node, other] = cluster.nodes;
@@ -313,7 +318,7 @@ Deno.test("a request for rest of a group that is not here is answered: its repli
   assertEquals(gone, [`nowhere at ${node.id}`]);
 });
 
-Deno.test("attack: one message of an absurd term, after which no node could ever lead again", async () => {
+Deno.test("attack: one message with an absurd term prevents any node from ever leading again", async () => {
   const { cluster, leader, others: [other] } = await withLeader();
   await cluster.put(leader, "a");
   const { raft } = cluster.replica(leader);
@@ -324,6 +329,6 @@ Deno.test("attack: one message of an absurd term, after which no node could ever
     leader.host.frame(other.id, "g", messageToWire({ ...request, term: absurd }));
     assertEquals([raft.term, raft.role], [term, "leader"]);
   }
-  assertEquals(leader.host.refused.malformed, 2);
+  assertEquals(leader.host.droppedFrames.malformed, 2);
   await cluster.put(leader, "b");
 });

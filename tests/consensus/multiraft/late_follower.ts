@@ -1,4 +1,7 @@
-/** Clusters with small segments, in which a follower lacks more than the logs of the others hold. */
+/**
+ * This module builds clusters with small segments, in which a follower is behind the start of the
+ * others' logs.
+ */
 
 import { assert } from "@std/assert";
 import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
@@ -12,12 +15,12 @@ export function smallSegments(size: number) {
   return withLeader(size, { segmentBytes: SEGMENT_BYTES });
 }
 
-/** Puts the commands with the numbers in [from, to), of which a segment holds a few. */
+/** Writes the commands numbered [from, to). A few of them fill a segment. */
 export async function putBig(cluster: TestCluster, node: Node, from: number, to: number) {
   for (let at = from; at < to; at += 1) await cluster.put(node, BIG + at);
 }
 
-/** A cluster whose node `late` lacks more than the others' logs hold. */
+/** Returns a cluster whose node `late` is behind the start of the others' logs. */
 export async function withLateFollower() {
   const { cluster, leader, others: [late] } = await smallSegments(3);
   cluster.kill(late);
@@ -28,12 +31,15 @@ export async function withLateFollower() {
   return { cluster, leader, late };
 }
 
-/** Gives `prepare` each snapshot file that a node begins to write. The result ends that. */
+/**
+ * Calls `prepare` with each snapshot file that a node creates. Returns a function that removes the
+ * hook.
+ */
 export function onSnapshotFile({ disk }: Node, prepare: (file: DiskFile) => void): () => void {
   return onOpened(disk, ".snapshot.", (file, _, mode) => mode === "create" && prepare(file));
 }
 
-/** The disk gives back other bytes of new snapshots than it took, from position `from` on. */
+/** Makes reads of new snapshot files return wrong bytes from position `from` on. */
 export function garbleSnapshots(node: Node, from: number) {
   const end = onSnapshotFile(node, (file) => {
     const readAt = file.readAt.bind(file);
@@ -48,7 +54,7 @@ export function garbleSnapshots(node: Node, from: number) {
   return garbled;
 }
 
-/** The file of a snapshot that a node is being sent. */
-export function arriving(node: Node): boolean {
+/** Whether a node has a partially received snapshot file. */
+export function isReceivingSnapshot(node: Node): boolean {
   return node.disk.list("g0").some((name) => name.includes(".snapshot."));
 }

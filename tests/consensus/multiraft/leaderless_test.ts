@@ -1,3 +1,8 @@
+/**
+ * These tests check that a quiescent group never stays without a leader when replicas close or
+ * frames are lost.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
@@ -5,7 +10,7 @@ import { type Node, TestCluster, withLeader } from "./cluster.ts";
 
 const GROUPS = ["g0", "g1", "g2"];
 
-/** Three quiescent groups; the node at position `at` leads group `g<at>` and no other. */
+/** Returns three quiescent groups. The node at index `at` leads only group `g<at>`. */
 async function oneGroupEach(seed = 1): Promise<TestCluster> {
   const cluster = new TestCluster(3, GROUPS, seed);
   for (const [at, group] of GROUPS.entries()) {
@@ -15,7 +20,7 @@ async function oneGroupEach(seed = 1): Promise<TestCluster> {
     if (leader !== wanted) cluster.replica(leader, group).transferLeadership(wanted.id);
     await cluster.until(`${wanted.id} leads ${group}`, () => leads(cluster, wanted, group));
   }
-  await cluster.rested();
+  await cluster.untilQuiescent();
   return cluster;
 }
 
@@ -23,8 +28,8 @@ function leads(cluster: TestCluster, node: Node, group: string): boolean {
   return cluster.replica(node, group)?.isLeader === true;
 }
 
-/** Closes a replica at a moment at which no frame leaves its process. */
-async function closeInSilence(cluster: TestCluster, node: Node, group: string): Promise<void> {
+/** Closes a replica while all outgoing frames of its process are dropped. */
+async function closeUnannounced(cluster: TestCluster, node: Node, group: string): Promise<void> {
   const others = cluster.others(node);
   for (const { id } of others) cluster.network.cut(node.id, id);
   node.host.close(group);
@@ -40,7 +45,7 @@ function othersKeptTheirLeaders(cluster: TestCluster): void {
   for (const at of [1, 2]) assert(leads(cluster, cluster.nodes[at], GROUPS[at]), GROUPS[at]);
 }
 
-Deno.test("followers of a quiescent group hear at once that their leader's replica is closed", async () => {
+Deno.test("followers of a quiescent group are notified at once when their leader's replica is closed", async () => {
   const cluster = await oneGroupEach();
   const [former] = cluster.nodes;
   const terms = cluster.nodes.map((node) => cluster.replica(node, "g1").raft.term);
@@ -52,7 +57,7 @@ Deno.test("followers of a quiescent group hear at once that their leader's repli
   assertEquals(cluster.nodes.map((node) => cluster.replica(node, "g1").raft.term), terms);
 });
 
-Deno.test("a group that ends on one node after the other elects no leader meanwhile", async () => {
+Deno.test("a group that is deleted on one node after another elects no leader meanwhile", async () => {
   const cluster = await oneGroupEach();
   const [former, ...others] = cluster.nodes;
   former.host.close("g0", true);
@@ -65,7 +70,7 @@ Deno.test("a group that ends on one node after the other elects no leader meanwh
   othersKeptTheirLeaders(cluster);
 });
 
-Deno.test("a quiescent leader's process that returns before it is missed leaves no group asleep", async () => {
+Deno.test("a quiescent leader's process that restarts within a timeout leaves no group without a leader", async () => {
   const cluster = await oneGroupEach();
   const [former] = cluster.nodes;
   cluster.kill(former);
@@ -76,43 +81,43 @@ Deno.test("a quiescent leader's process that returns before it is missed leaves 
     const leader = await cluster.elected(group);
     await cluster.settle(cluster.replica(leader, group).propose(utf8("second")), 3_000);
   }
-  await cluster.rested();
+  await cluster.untilQuiescent();
 });
 
-Deno.test("followers notice missing beats while other frames of the process arrive", async () => {
+Deno.test("followers notice missing coalesced heartbeats while other frames of the process arrive", async () => {
   for (let seed = 1; seed <= 5; seed += 1) {
     const cluster = await oneGroupEach(seed);
     const [former] = cluster.nodes;
-    await closeInSilence(cluster, former, "g0");
+    await closeUnannounced(cluster, former, "g0");
     await electsAnother(cluster, former);
     othersKeptTheirLeaders(cluster);
   }
 });
 
-Deno.test("followers notice that a beat no longer names one of several groups", async () => {
+Deno.test("followers notice that the digest no longer includes one of several groups", async () => {
   const cluster = await oneGroupEach();
   const [former, second] = cluster.nodes;
   cluster.replica(second, "g1").transferLeadership(former.id);
   await cluster.until("one node leads two groups", () => leads(cluster, former, "g1"));
-  await cluster.rested();
-  await closeInSilence(cluster, former, "g0");
+  await cluster.untilQuiescent();
+  await closeUnannounced(cluster, former, "g0");
   await electsAnother(cluster, former);
   assert(leads(cluster, former, "g1"), "the other group keeps its leader");
 });
 
-Deno.test("a leader's replica that is closed just after it woke leaves no follower asleep", async () => {
+Deno.test("a leader's replica that is closed just after it woke leaves no follower quiescent", async () => {
   const cluster = await oneGroupEach();
   const [former] = cluster.nodes;
   cluster.replica(former, "g0").readBarrier().catch(() => {});
-  await closeInSilence(cluster, former, "g0");
+  await closeUnannounced(cluster, former, "g0");
   await electsAnother(cluster, former);
 });
 
-Deno.test("a group does not rest on a follower whose replica is gone, and wakes no others", async () => {
+Deno.test("a group does not quiesce with a follower whose replica is gone, and wakes no other groups", async () => {
   for (const silently of [false, true]) {
     const cluster = await oneGroupEach();
     const [leader, follower] = cluster.nodes;
-    if (silently) await closeInSilence(cluster, follower, "g0");
+    if (silently) await closeUnannounced(cluster, follower, "g0");
     else follower.host.close("g0");
     await cluster.until("its leader wakes", () => !cluster.replica(leader, "g0").quiescent, 1_000);
     await cluster.run(1_000);
@@ -125,18 +130,18 @@ Deno.test("a group does not rest on a follower whose replica is gone, and wakes 
   }
 });
 
-Deno.test("a process without the group answers a request for rest", async () => {
+Deno.test("a process without the group responds to a request to quiesce", async () => {
   const cluster = await oneGroupEach();
   const [leader, follower] = cluster.nodes;
   await cluster.put(leader, "second", "g0");
-  await cluster.level("g0");
-  await closeInSilence(cluster, follower, "g0");
+  await cluster.untilCaughtUp("g0");
+  await closeUnannounced(cluster, follower, "g0");
   await cluster.run(3_000);
   assert(!cluster.replica(leader, "g0").quiescent, "the leader stays awake");
   assert(cluster.every(({ group, quiescent }) => group === "g0" || quiescent), "the others rest");
 });
 
-Deno.test("members rest again under a new leader after a quiescent leader was removed", async () => {
+Deno.test("members quiesce again under a new leader after a quiescent leader was removed", async () => {
   const cluster = await oneGroupEach();
   const [former, ...others] = cluster.nodes;
   const { nodes } = cluster.membership;
@@ -148,7 +153,7 @@ Deno.test("members rest again under a new leader after a quiescent leader was re
   await cluster.until("those that stayed rest", rest);
 });
 
-Deno.test("a request for rest that one follower misses leaves the group with a leader", async () => {
+Deno.test("a request to quiesce that one follower misses leaves the group with a leader", async () => {
   for (let seed = 1; seed <= 5; seed += 1) {
     const cluster = await oneGroupEach(seed);
     const [leader, follower] = cluster.nodes;
@@ -158,19 +163,19 @@ Deno.test("a request for rest that one follower misses leaves the group with a l
     cluster.network.cut(leader.id, follower.id);
     await cluster.run(60);
     cluster.network.heal();
-    await cluster.rested();
+    await cluster.untilQuiescent();
     assert(leads(cluster, leader, "g0"), "the leader stays");
     await cluster.put(leader, "third", "g0");
   }
 });
 
-Deno.test("a leader that asks a process without the replica to be quiescent learns that it is gone", async () => {
+Deno.test("a leader that sends quiesce to a process without the replica is notified that it is gone", async () => {
   const { cluster, leader, others: [follower] } = await withLeader();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const stateOf = () =>
     cluster.replica(leader).status().progress.find(({ id }) => id === follower.id)!.state;
   assertEquals(stateOf(), "replicate");
-  // As with a lost announcement.
+  // This has the same effect as a lost `gone` frame.
   follower.host.close("g", true);
   const { term, last } = cluster.replica(leader).status();
   const rest = quiesceCodec.encode({ term, lastIndex: last.index });

@@ -1,3 +1,7 @@
+/**
+ * These tests check that reads under a leader lease need no messages and never return stale values.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -10,14 +14,14 @@ import { answerText } from "./answer_text.ts";
 const LEASE = { leaseMs: 200, clockErrorRatio: 0.01 };
 const NOTHING = new Uint8Array(0);
 
-/** A cluster with leases whose register holds `value`. */
+/** Returns a cluster with leases whose register holds `value`. */
 async function leased(value: string, size = 3, seed = 1) {
   const made = await withLeader(size, { lease: LEASE }, seed);
   await made.cluster.put(made.leader, value);
   return made;
 }
 
-/** The service of a node's process as it is now. */
+/** Returns a service for the node's current process. */
 function serviceOf(cluster: TestCluster, node: Node): GroupService {
   return new GroupService({
     clock: node.clock,
@@ -29,14 +33,14 @@ function serviceOf(cluster: TestCluster, node: Node): GroupService {
   });
 }
 
-/** The registers' machines answer any question with their value. */
+/** Reads a node's register, which answers every query with its value. */
 async function read(cluster: TestCluster, node: Node, deadlineMs = 4_000): Promise<string> {
   const answer = serviceOf(cluster, node).query(NOTHING, false, deadlineMs);
   return answerText(await cluster.settle(answer));
 }
 
 async function electedBut(cluster: TestCluster, old: Node): Promise<Node> {
-  const found = () => cluster.others(old).find((node) => cluster.replica(node).mayAnswerAlone);
+  const found = () => cluster.others(old).find((node) => cluster.replica(node).mayReadLocally);
   await cluster.until("another leader may answer alone", () => found() !== undefined);
   return found()!;
 }
@@ -51,7 +55,7 @@ Deno.test("a read under a lease costs no message and no time", async () => {
     assertEquals(answerText(await cluster.settle(service.query(NOTHING))), "blue");
   }
   assertEquals({ sent: sent(), nowMs: cluster.nowMs }, before);
-  // Heartbeats go on as they would without a single read.
+  // Heartbeats continue at the same rate as without reads.
   await cluster.run(1_000);
   const idle = sent() - before.sent;
   for (let at = 0; at < 1_000; at += 1) {
@@ -64,7 +68,7 @@ Deno.test("a read under a lease costs no message and no time", async () => {
 
 Deno.test("a follower names the leader and answers nothing", async () => {
   const { cluster, leader } = await leased("blue");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   for (const node of cluster.others(leader)) {
     const service = serviceOf(cluster, node);
     const error = await assertRejects(() => cluster.settle(service.query(NOTHING)), TrilogError);
@@ -74,13 +78,13 @@ Deno.test("a follower names the leader and answers nothing", async () => {
   }
 });
 
-Deno.test("a leader that is cut off answers until its lease is over, then says unavailable", async () => {
+Deno.test("a partitioned leader answers until its lease expires, and then reports unavailable", async () => {
   const { cluster, leader } = await leased("blue");
   await cluster.run(500);
   cluster.isolate(leader);
   const cutMs = cluster.nowMs;
   assertEquals(await read(cluster, leader), "blue");
-  await cluster.until("the lease is over", () => !cluster.replica(leader).mayAnswerAlone);
+  await cluster.until("the lease is over", () => !cluster.replica(leader).mayReadLocally);
   assert(cluster.nowMs - cutMs <= LEASE.leaseMs, "the lease counts from the sending");
   await rejectsWith("unavailable", () => read(cluster, leader, 100));
   await cluster.until("it steps down", () => !cluster.replica(leader).isLeader);
@@ -98,7 +102,7 @@ Deno.test("a leader paused for twice the timeout never answers with an old value
     await cluster.run(Math.max(0, 2 * TIMING.electionTimeoutMs + pausedMs - cluster.nowMs));
     assert(cluster.replica(old).isLeader, "it does not know better yet");
     old.process.resume();
-    // The very first thing that it does after the pause is to answer this read.
+    // This read is the first thing that the node handles after the pause.
     const answer = await cluster.settle(
       service.query(NOTHING).then(answerText, (error) => error.code),
     );
@@ -114,18 +118,18 @@ Deno.test("a jump of the wall clock neither lengthens nor shortens a lease", asy
     assertEquals(await read(cluster, leader), "old");
     cluster.isolate(leader);
     const next = await electedBut(cluster, leader);
-    assert(!cluster.replica(leader).mayAnswerAlone);
+    assert(!cluster.replica(leader).mayReadLocally);
     await cluster.put(next, "new");
     await rejectsWith("unavailable", () => read(cluster, leader, 100));
   }
 });
 
-Deno.test("nothing is committed anywhere while an old leader may still answer alone", async () => {
+Deno.test("nothing is committed anywhere while an old leader may still serve local reads", async () => {
   for (let seed = 1; seed <= 10; seed += 1) {
     const { cluster, leader: old } = await leased("old", 5, seed);
     await cluster.run(100);
     cluster.isolate(old);
-    // The others hear of it at once, so that their election comes before the lease is over.
+    // The others are notified at once, so that they elect a leader before the lease expires.
     for (const node of cluster.others(old)) {
       cluster.replica(node).step({ kind: "peer_unreachable", peer: old.id });
     }
@@ -134,11 +138,11 @@ Deno.test("nothing is committed anywhere while an old leader may still answer al
     await cluster.until("the others' leader answers", () => {
       const committed = cluster.nodes.map((node) => cluster.replica(node).raft.commitIndex);
       const leads = cluster.nodes.some((node) => node !== old && cluster.replica(node).isLeader);
-      if (cluster.replica(old).mayAnswerAlone) {
+      if (cluster.replica(old).mayReadLocally) {
         assertEquals(Math.max(...committed), known, `seed ${seed}`);
         if (leads) waited += 1;
       }
-      return cluster.nodes.some((node) => node !== old && cluster.replica(node).mayAnswerAlone);
+      return cluster.nodes.some((node) => node !== old && cluster.replica(node).mayReadLocally);
     });
     assert(waited > 0, `seed ${seed}: the new leader had to wait`);
   }
@@ -153,21 +157,21 @@ Deno.test("after a restart a node waits for the longest lease that it may have f
   assert(cluster.nowMs - startedMs >= LEASE.leaseMs);
 });
 
-Deno.test("a leader without a lease asks a quorum, and answers nothing where none hears it", async () => {
+Deno.test("a leader without a lease asks a quorum, and answers nothing if it reaches none", async () => {
   const { cluster, leader } = await withLeader();
   await cluster.put(leader, "old");
-  assertEquals(cluster.replica(leader).mayAnswerAlone, false);
+  assertEquals(cluster.replica(leader).mayReadLocally, false);
   assertEquals(await read(cluster, leader), "old");
   cluster.isolate(leader);
   await rejectsWith("unavailable", () => read(cluster, leader, 100));
 });
 
-Deno.test("what is committed and not yet applied keeps the leader from answering", async () => {
+Deno.test("committed entries that are not applied yet prevent a local read", async () => {
   const { cluster, leader } = await leased("old");
   const replica = cluster.replica(leader);
   const writing = replica.propose(utf8("new"));
   await cluster.until("it is committed", () => replica.raft.commitIndex > replica.appliedIndex);
-  assertEquals(replica.mayAnswerAlone, false);
+  assertEquals(replica.mayReadLocally, false);
   assertEquals(await read(cluster, leader), "new");
   await cluster.settle(writing);
 });

@@ -1,16 +1,21 @@
+/**
+ * These tests check how feature levels are encoded in records and memberships and passed to state
+ * machines.
+ */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { record, since, whole } from "../../../lib/base/codec.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../../lib/base/levels.ts";
 import {
-  atLevel,
   decodeMembership,
   encodeMembership,
   enterMembership,
   leaveMembership,
+  withLevel,
 } from "../../../lib/consensus/raft/membership.ts";
 import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts";
-import { LATER_TERMS } from "../../../lib/consensus/storage/first_terms.ts";
+import { UPGRADE_TERM_OFFSET } from "../../../lib/consensus/storage/first_terms.ts";
 import { Register } from "./cluster.ts";
 import { throwsWith } from "../../refusals.ts";
 import { before } from "../storage/hooks.ts";
@@ -24,7 +29,7 @@ const thing = record<{ size: number; limit: number; age: number }>({
   age: since(3, whole, 0),
 });
 
-Deno.test("a field does not exist before its level, and the older form is used where it will do", () => {
+Deno.test("a field does not exist below its feature level, and the older format is used if it suffices", () => {
   assertEquals(thing.encode({ size: 1, limit: 0, age: 0 }), [1]);
   assertEquals(thing.encode({ size: 1, limit: 0, age: 5 }), [1, 0, 5]);
   assertEquals(thing.encode({ size: 1, limit: 4, age: 5 }, 2), [1, 4]);
@@ -34,17 +39,17 @@ Deno.test("a field does not exist before its level, and the older form is used w
   assertThrows(() => thing.decode([1, 4], "thing", 1), TrilogError, refusal);
 });
 
-Deno.test("a membership of the first level has the form of the first releases", () => {
-  assertEquals(atLevel(membership, 1), membership);
+Deno.test("a membership of feature level 1 has the format of the first releases", () => {
+  assertEquals(withLevel(membership, 1), membership);
   assertEquals(decodeMembership(encodeMembership(membership)), membership);
 });
 
-Deno.test("what a newer trilog wrote is refused as such, whatever follows the level", () => {
-  const newer = encodeMembership(atLevel(membership, HIGHEST_LEVEL + 1));
+Deno.test("data from a newer trilog is refused as such, whatever follows its feature level", () => {
+  const newer = encodeMembership(withLevel(membership, HIGHEST_LEVEL + 1));
   throwsWith("unsupported_version", () => decodeMembership(newer), "a newer trilog wrote it");
 });
 
-Deno.test("a level is kept by changes of members, and never lowered", () => {
+Deno.test("membership changes keep the feature level and never lower it", () => {
   const raised = enterMembership(membership, { ...membership, level: 3 });
   assertEquals(raised, { ...membership, level: 3 });
   const joint = enterMembership(raised, { voters: ["a"], learners: [], nodes: membership.nodes });
@@ -53,25 +58,28 @@ Deno.test("a level is kept by changes of members, and never lowered", () => {
   assertEquals(levelOf(enterMembership(raised, { ...membership, level: 2 })), 3);
 });
 
-Deno.test("a machine gets the level that is in force where an entry lies", () => {
+Deno.test("a state machine gets the feature level that is in effect at each entry", () => {
   const machine = new Register();
-  const meta = { last: { index: 7, term: 1 }, timeMs: 0, membership: atLevel(membership, 2) };
+  const meta = { last: { index: 7, term: 1 }, timeMs: 0, membership: withLevel(membership, 2) };
   const state = new AppliedState(machine, meta);
-  state.take(command(8, 1), 1);
-  state.take(change(9, 1, membership), 1);
-  state.take(command(10, 1), 1);
+  state.apply(command(8, 1), 1);
+  state.apply(change(9, 1, membership), 1);
+  state.apply(command(10, 1), 1);
   assertEquals(machine.levels, [2, 1]);
 });
 
-Deno.test("a machine learns which entries the first release wrote", () => {
+Deno.test("a state machine is informed which entries the first release wrote", () => {
   const found: unknown[] = [];
   const machine = new Register();
   before(machine, "apply", (_, context) => found.push(context?.isOfFirstRelease));
   const state = new AppliedState(machine, { last: { index: 0, term: 0 }, timeMs: 0, membership });
   for (
-    const [term, present] of [[3, 3], [3, LATER_TERMS + 3], [LATER_TERMS + 4, LATER_TERMS + 4]]
+    const [term, present] of [[3, 3], [3, UPGRADE_TERM_OFFSET + 3], [
+      UPGRADE_TERM_OFFSET + 4,
+      UPGRADE_TERM_OFFSET + 4,
+    ]]
   ) {
-    state.take(command(state.index + 1, term), present);
+    state.apply(command(state.index + 1, term), present);
   }
   assertEquals(found, [false, true, false]);
 });

@@ -1,8 +1,10 @@
+/** These tests check the rate at which the logs of active groups are marked. */
+
 import { assertEquals } from "@std/assert";
 import { LogMarks } from "../../../lib/consensus/multiraft/log_marks.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 
-Deno.test("each active log is marked in turn, at most a hundred a second", () => {
+Deno.test("active logs are marked one after another, at most a hundred per second", () => {
   const marked = new Map<number, number>();
   const replicas = Array.from({ length: 250 }, (_, number) => {
     const mark = () => marked.set(number, (marked.get(number) ?? 0) + 1);
@@ -16,7 +18,7 @@ Deno.test("each active log is marked in turn, at most a hundred a second", () =>
     marks.tick(nowMs);
     const after = [...marked.values()].reduce((sum, count) => sum + count, 0);
     most = Math.max(most, after - before);
-    // One that became quiescent has marked its log itself.
+    // A replica that became quiescent has marked its own log.
     if (nowMs === 0) active.delete(replicas[249]);
   }
   assertEquals(most, 1);

@@ -1,3 +1,5 @@
+/** These tests check the description of the voters that a leaderless group is missing. */
+
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { withLeader } from "./cluster.ts";
 

@@ -1,6 +1,8 @@
+/** These tests check which messages a re-created replica ignores. */
+
 import { assertEquals } from "@std/assert";
 import type { Input, LogId, Message } from "../../../lib/consensus/raft/types.ts";
-import { isBelowFence, isHiddenBy } from "../../../lib/consensus/multiraft/rejoin_fence.ts";
+import { isBelowFence, isFencedInput } from "../../../lib/consensus/multiraft/rejoin_fence.ts";
 
 const FENCE: LogId = { index: 40, term: 5 };
 const NONE: LogId = { index: 0, term: 0 };
@@ -21,7 +23,7 @@ function granted(term: number, preVote: boolean): Message {
   return { kind: "vote_response", from: "a", to: "b", term, ...rest };
 }
 
-Deno.test("a replica created again does not hear leaders from before its removal", () => {
+Deno.test("a re-created replica ignores leaders from before its removal", () => {
   assertEquals([4, 5, 6].map((term) => isBelowFence(FENCE, append(term), NONE)), [
     true,
     false,
@@ -29,7 +31,7 @@ Deno.test("a replica created again does not hear leaders from before its removal
   ]);
 });
 
-Deno.test("a replica created again votes for no candidate whose log ends before its removal", () => {
+Deno.test("a re-created replica votes for no candidate whose log ends before its removal", () => {
   for (const preVote of [false, true]) {
     const judged = [[39, 5], [400, 4], [40, 5], [41, 5], [7, 6]].map(([index, term]) =>
       isBelowFence(FENCE, vote(9, index, term, preVote), NONE)
@@ -38,7 +40,7 @@ Deno.test("a replica created again votes for no candidate whose log ends before 
   }
 });
 
-Deno.test("a replica created again does not lead before its log holds its removal", () => {
+Deno.test("a re-created replica does not lead before its log contains its removal", () => {
   for (const preVote of [false, true]) {
     const judged = [[0, 0], [39, 5], [400, 4], [40, 5], [7, 6]].map(([index, term]) =>
       isBelowFence(FENCE, granted(9, preVote), { index, term })
@@ -47,16 +49,16 @@ Deno.test("a replica created again does not lead before its log holds its remova
   }
 });
 
-Deno.test("a replica created again counts the votes of replicas that have heard no leader yet", () => {
+Deno.test("a re-created replica counts the votes of replicas that have had no leader yet", () => {
   assertEquals(isBelowFence(FENCE, granted(0, true), { index: 41, term: 5 }), false);
 });
 
-Deno.test("messages from below the fence are hidden from a replica created again, and from no other", () => {
+Deno.test("only a re-created replica ignores messages from below the fence", () => {
   const inputs: Input[] = [vote(9, 39, 5), granted(9, false), append(4)].map((message) => ({
     kind: "message",
     message,
   }));
-  assertEquals(inputs.map((input) => isHiddenBy(FENCE, input, NONE)), [true, true, true]);
-  assertEquals(inputs.map((input) => isHiddenBy(undefined, input, NONE)), [false, false, false]);
-  assertEquals(isHiddenBy(FENCE, { kind: "tick" }, NONE), false);
+  assertEquals(inputs.map((input) => isFencedInput(FENCE, input, NONE)), [true, true, true]);
+  assertEquals(inputs.map((input) => isFencedInput(undefined, input, NONE)), [false, false, false]);
+  assertEquals(isFencedInput(FENCE, { kind: "tick" }, NONE), false);
 });

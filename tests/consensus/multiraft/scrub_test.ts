@@ -1,9 +1,9 @@
-/** The order in which scrubbing reads the logs of a process. */
+/** These tests check the order in which scrubbing reads the logs of a process. */
 
 import { assertEquals } from "@std/assert";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ReplicaContext } from "../../../lib/consensus/multiraft/replica_context.ts";
-import { SCRUB, Scrub } from "../../../lib/consensus/multiraft/scrub.ts";
+import { DEFAULT_SCRUB_OPTIONS, Scrubber } from "../../../lib/consensus/multiraft/scrub.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
@@ -20,7 +20,7 @@ Deno.test("a log that grows faster than it is scrubbed does not starve the other
     replicaOf("quiet", () => 2),
   ]);
   const context = { clock } as unknown as ReplicaContext<Replica>;
-  new Scrub(context, groups, SCRUB, () => false).stepIn();
+  new Scrubber(context, groups, DEFAULT_SCRUB_OPTIONS, () => false).scheduleStep();
   await clock.settle(sleep(clock, 2_000));
   assertEquals(reads, ["busy 1", "busy 2", "quiet 1"]);
 });

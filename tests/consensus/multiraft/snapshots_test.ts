@@ -1,4 +1,7 @@
-/** Snapshots and checkpoints of replicas: what counts after a crash, rot, and full disks. */
+/**
+ * These tests check that snapshots and checkpoints stay consistent after crashes, corruption and
+ * full disks.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
@@ -6,9 +9,9 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { parseSnapshotName } from "../../../lib/consensus/storage/layout.ts";
 import { type Node, Register, withLeader } from "./cluster.ts";
 import {
-  arriving,
   BIG,
   garbleSnapshots,
+  isReceivingSnapshot,
   onSnapshotFile,
   putBig,
   SEGMENT_BYTES,
@@ -17,7 +20,7 @@ import {
 } from "./late_follower.ts";
 import { before, refuseOpens } from "../storage/hooks.ts";
 
-/** Runs `act` right after a file whose name ends so got its name durably. */
+/** Runs `act` right after a file with this suffix has durably received its name. */
 function afterStored(node: Node, ending: string, act: () => void): void {
   const { disk } = node;
   const syncDirectory = disk.syncDirectory.bind(disk);
@@ -39,10 +42,10 @@ function snapshotsOf(node: Node): string[] {
 Deno.test("a snapshot stored but not adopted at a crash makes no entry of the old log committed", async () => {
   const { cluster, leader: deposed } = await smallSegments(3);
   await cluster.put(deposed, "before");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const { term, commitIndex: committed } = cluster.replica(deposed).raft;
   cluster.isolate(deposed);
-  // An uncommitted tail, longer than what the others will commit.
+  // This uncommitted tail is longer than what the others will commit.
   for (let at = 0; at < 200; at += 1) {
     cluster.replica(deposed).propose(utf8(`lost ${at}`)).catch(() => {});
   }
@@ -68,33 +71,33 @@ Deno.test("a snapshot stored but not adopted at a crash makes no entry of the ol
   assert(replica.raft.commitIndex <= committed, `committed up to ${replica.raft.commitIndex}`);
   assert(replica.store.snapshots().every(({ last }) => last.term === term), "it is removed");
   cluster.network.heal();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(deposed).applied, 61);
 });
 
-Deno.test("a replica falls back on an older checkpoint or the log when a newer one has rotted", async () => {
+Deno.test("a replica falls back on an older checkpoint or the log if a newer checkpoint is corrupt", async () => {
   const { cluster, leader: node } = await smallSegments(1);
   await putBig(cluster, node, 0, 60);
   assertEquals(cluster.replica(node).checkpoints.list().length, 2);
   cluster.kill(node, "power");
   const newest = `g0/${snapshotsOf(node).at(-1)}`;
-  node.disk.rot(newest, 200, 0xff);
+  node.disk.corrupt(newest, 200, 0xff);
   cluster.restart(node);
   await cluster.elected();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(node).applied, 60);
   assert(!node.disk.exists(newest), "the rotted checkpoint is removed");
   await putBig(cluster, node, 0, 20);
   assertEquals(cluster.replica(node).checkpoints.list().length, 2);
 });
 
-/** Whether the first block of it is written. */
+/** Whether the first block of an incoming snapshot is written. */
 function arrivingBlock(node: Node): boolean {
   const name = node.disk.list("g0").find((name) => name.includes(".snapshot."));
   return name !== undefined && node.disk.open(`g0/${name}`, "read").size() > 64 * 1024;
 }
 
-/** What is done on `late`'s disk when a snapshot reaches a certain point there. */
+/** Hooks that fill the disk of `late` at each stage of receiving a snapshot. */
 const windows: Record<string, (late: Node, full: () => void) => void> = {
   "begins": (late, full) => {
     before(late.disk, "open", (path, mode) => {
@@ -109,10 +112,10 @@ const windows: Record<string, (late: Node, full: () => void) => void> = {
   "is adopted": (late, full) => afterStored(late, ".snapshot", full),
 };
 
-/** A write of the second chunk. */
+/** The number of a write that belongs to the second chunk. */
 const LATE_WRITE = 6;
 
-/** The late follower is sent a snapshot, and its disk is full from that window on. */
+/** Sends the late follower a snapshot, and fills its disk at the given stage. */
 async function fullWhen(window: string) {
   const { cluster, late } = await withLateFollower();
   cluster.restart(late);
@@ -128,64 +131,64 @@ async function fullWhen(window: string) {
 }
 
 for (const window of Object.keys(windows)) {
-  Deno.test(`a disk that is full when a snapshot ${window} delays it and ends nothing`, async () => {
+  Deno.test(`a disk that is full when a snapshot ${window} only delays the snapshot`, async () => {
     const { cluster, late } = await fullWhen(window);
-    // Virtual time passes with votes, commands and transfers; `run` throws what is fatal.
+    // Votes, commands and transfers continue meanwhile. `run` rethrows any fatal error.
     await cluster.run(5_000);
     const leader = await cluster.elected();
     await cluster.put(leader, "meanwhile");
     assert(cluster.machine(late).applied < 60, "there is no room for the snapshot");
     late.disk.setCapacity(null);
-    await cluster.level();
+    await cluster.untilCaughtUp();
     assertEquals(cluster.machine(late).applied, 61);
-    await cluster.until("nothing of an aborted transfer is left", () => !arriving(late));
+    await cluster.until("nothing of an aborted transfer is left", () => !isReceivingSnapshot(late));
     cluster.reboot([late], "power");
-    await cluster.level();
+    await cluster.untilCaughtUp();
     assertEquals(cluster.machine(late).applied, 61);
   });
 }
 
-Deno.test("checkpoints before an adopted snapshot go with the log that they were of", async () => {
+Deno.test("checkpoints before an adopted snapshot are deleted with their log", async () => {
   const { cluster, leader, others: [late] } = await smallSegments(3);
   await putBig(cluster, leader, 0, 30);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const stored = () => late.disk.list("g0").flatMap((name) => parseSnapshotName(name)?.index ?? []);
   await cluster.until("it has checkpoints", () => stored().length > 0);
   cluster.kill(late);
   const older = stored();
   await putBig(cluster, leader, 0, 40);
   cluster.restart(late);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const base = cluster.replica(late).store.firstIndex() - 1;
   assert(base > Math.max(...older), "a snapshot was adopted");
   assertEquals(stored().filter((index) => index < base), []);
 });
 
-Deno.test("a snapshot that found no room is not begun again for three seconds", async () => {
+Deno.test("a snapshot that did not fit on the disk is not restarted for three seconds", async () => {
   const { cluster, late, full } = await fullWhen("begins");
   await cluster.run(2_500);
   assertEquals(full.reached, 1);
   await cluster.until("it begins again", () => full.reached > 1);
   late.disk.setCapacity(null);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 60);
 });
 
-Deno.test("a crash while a snapshot arrives leaves nothing of it, and it comes again", async () => {
+Deno.test("a crash while a snapshot arrives leaves no partial file, and the snapshot is sent again", async () => {
   const { cluster, late } = await withLateFollower();
   for (const kind of ["kill", "power"] as const) {
     cluster.restart(late);
-    await cluster.until("a part is there", () => arriving(late));
+    await cluster.until("a part is there", () => isReceivingSnapshot(late));
     cluster.kill(late, kind);
   }
   cluster.restart(late);
-  assert(!arriving(late), "the opening removes the part");
+  assert(!isReceivingSnapshot(late), "the opening removes the part");
   assertEquals(cluster.machine(late).applied, 0);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 60);
 });
 
-Deno.test("a snapshot that arrives and does not read back as written is dropped, and comes again", async () => {
+Deno.test("a received snapshot that does not read back as written is discarded and sent again", async () => {
   const { cluster, late } = await withLateFollower();
   cluster.restart(late);
   const garbled = garbleSnapshots(late, 0);
@@ -193,15 +196,15 @@ Deno.test("a snapshot that arrives and does not read back as written is dropped,
   await cluster.run(2_000);
   assertEquals([cluster.machine(late).applied, snapshotsOf(late)], [0, []]);
   garbled.end();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 60);
 });
 
-Deno.test("a trim that the disk has no room to note drops nothing, and a later one does", async () => {
+Deno.test("a trim that cannot be recorded on a full disk deletes nothing, and a later trim succeeds", async () => {
   const { cluster, leader: node } = await smallSegments(1);
   const { store } = cluster.replica(node);
   let refused = 0;
-  const makeRoom = before(store, "noteBase", () => {
+  const makeRoom = before(store, "recordBase", () => {
     refused += 1;
     throw new TrilogError("disk_full", "Cannot note the log's base: the disk is full");
   });
@@ -218,47 +221,47 @@ Deno.test("a trim that the disk has no room to note drops nothing, and a later o
 Deno.test("a replica adopts a snapshot though no descriptor is left to remove its older ones", async () => {
   const { cluster, leader, others: [late] } = await smallSegments(3);
   await putBig(cluster, leader, 0, 30);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assert(cluster.replica(late).store.snapshots().length > 0, "it has checkpoints");
   cluster.isolate(late);
   await putBig(cluster, leader, 30, 90);
   const shortage = refuseOpens(late.disk, "write", ".snapshot.tmp");
   cluster.network.heal();
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assert(shortage.refused > 0, "a removal was tried");
   shortage.isOn = false;
   cluster.reboot([late]);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 90);
 });
 
-Deno.test("the log behind a snapshot stays while a follower is sent it, and goes afterwards", async () => {
+Deno.test("the log after a snapshot is kept during its transfer and trimmed afterwards", async () => {
   const { cluster, leader, late } = await withLateFollower();
   const { store } = cluster.replica(leader);
-  await cluster.until("no trim is under way", () => !arriving(leader));
+  await cluster.until("no trim is under way", () => !isReceivingSnapshot(leader));
   let slow = true;
   onSnapshotFile(late, (file) => {
     const sync = file.sync.bind(file);
-    // The follower's disk takes its time: the transfer cannot end.
+    // The follower's disk is stalled, so the transfer cannot finish.
     file.sync = async () => {
       while (slow) await new Promise<void>((resolve) => late.clock.after(10, resolve));
       await sync();
     };
   });
   cluster.restart(late);
-  await cluster.until("the snapshot arrives", () => arriving(late));
+  await cluster.until("the snapshot arrives", () => isReceivingSnapshot(late));
   const first = store.firstIndex();
   for (let at = 0; at < 6; at += 1) await cluster.put(leader, "z".repeat(600_000));
   await cluster.run(1_000);
   assertEquals(store.firstIndex(), first);
   slow = false;
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(cluster.machine(late).applied, 66);
   for (let at = 0; at < 6; at += 1) await cluster.put(leader, "z".repeat(600_000));
   await cluster.until("the log is trimmed", () => store.firstIndex() > first);
 });
 
-/** A register that writes its state with as many zeros in front as its node's number. */
+/** A register whose snapshot starts with as many zeros as its node's number. */
 class PaddedRegister extends Register {
   constructor(private readonly zeros: number) {
     super();
@@ -284,20 +287,20 @@ Deno.test("a snapshot that one leader began to send is not completed with the by
   cluster.kill(first);
   await cluster.until("a snapshot is adopted", () => cluster.machine(late).applied > 0);
   assertEquals(cluster.machine(late).value.length, 600_000);
-  await cluster.level();
+  await cluster.untilCaughtUp();
 });
 
-Deno.test("a snapshot that has rotted while it waited for room ends its replica in order", async () => {
+Deno.test("a snapshot that was corrupted while it waited for space fails its replica cleanly", async () => {
   const { cluster, late } = await fullWhen("is adopted");
   await cluster.run(1_000);
   assert(cluster.replica(late).diskFull, "the adoption waits");
-  late.disk.rot(`g0/${snapshotsOf(late).at(-1)}`, 70_000, 0xff);
+  late.disk.corrupt(`g0/${snapshotsOf(late).at(-1)}`, 70_000, 0xff);
   late.disk.setCapacity(null);
   await cluster.scheduler.runUntil(cluster.nowMs + 1_000);
   assertEquals((late.fatal as TrilogError).code, "corrupt");
 });
 
-Deno.test("a replica that is closed in the moment its checkpoint is stored ends nothing else", async () => {
+Deno.test("closing a replica just as its checkpoint is stored affects nothing else", async () => {
   const { cluster, leader: node } = await smallSegments(1);
   let closed = false;
   let stored = 0;

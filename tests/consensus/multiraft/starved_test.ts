@@ -1,7 +1,12 @@
+/**
+ * These tests check that processes that are short of CPU time keep their leaders and still replace
+ * hung ones.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { type Node, TestCluster, withLeader } from "./cluster.ts";
 
-/** Has nodes run for `onMs` and be stopped for `offMs`, again and again until `untilMs`. */
+/** Alternately runs nodes for `onMs` and pauses them for `offMs`, until `untilMs`. */
 function starve(
   cluster: TestCluster,
   nodes: readonly Node[],
@@ -47,7 +52,7 @@ Deno.test("quiescent groups stay quiescent while their processes are starved", a
   const groups = Array.from({ length: 20 }, (_, at) => `g${at}`);
   const cluster = new TestCluster(3, groups, 6);
   for (const group of groups) await cluster.elected(group);
-  await cluster.rested();
+  await cluster.untilQuiescent();
   const terms = () => groups.map((group) => cluster.replica(cluster.nodes[0], group).raft.term);
   const before = terms();
   starve(cluster, cluster.nodes, [40, 360], cluster.nowMs + 20_000);
@@ -74,7 +79,7 @@ Deno.test("while all are starved a hung leader is still replaced within the boun
   leader.process.pause();
   const sinceMs = cluster.nowMs;
   await cluster.successor(leader, "g", 30_000);
-  // Four election timeouts of running time, of which they get four tenths, and the votes.
+  // The bound is four election timeouts at 40 % running time, plus the time for the votes.
   const tookMs = cluster.nowMs - sinceMs;
   assert(tookMs < 4 * 300 / 0.4 + 1_000, `${tookMs} ms`);
 });

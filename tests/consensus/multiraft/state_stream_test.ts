@@ -1,3 +1,5 @@
+/** These tests check the stream format of state machine snapshots. */
+
 import { assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { pack, type Packable } from "../../../lib/base/msgpack.ts";
@@ -20,16 +22,16 @@ Deno.test("a stream is read back from parts of any size, and another one may fol
     assertEquals(reader.version, 2);
     assertEquals([...reader.list()], VALUES.slice(0, 4));
     assertEquals(reader.next(), "rest");
-    const next = new StateReader(reader.rest());
+    const next = new StateReader(reader.remainingParts());
     assertEquals([next.version, next.next()], [7, "inner"]);
   }
 });
 
-Deno.test("a state that is no stream is handed on as it is", () => {
+Deno.test("a state that is not a stream is passed on unchanged", () => {
   for (const bytes of [pack([1, [2]]), new Uint8Array(0), new Uint8Array([9])]) {
     for (const size of [1, 100]) {
       const reader = new StateReader(cut(bytes, size));
-      assertEquals([reader.version, concatBytes([...reader.rest()])], [null, bytes]);
+      assertEquals([reader.version, concatBytes([...reader.remainingParts()])], [null, bytes]);
     }
   }
 });

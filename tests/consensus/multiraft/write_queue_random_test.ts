@@ -1,8 +1,8 @@
 /**
- * The write queue against a model, at random: a core that appends, replaces, commits and adopts
- * snapshots, and a disk that is full now and then. A crash may come at any moment, so after each
- * write the log must hold nothing that wrongly counts as committed, and no message may have left
- * before what it promises. At last the log is that of the core.
+ * This randomized test checks the write queue against a model. A model core appends, overwrites,
+ * commits and adopts snapshots, and the disk is sometimes full. A crash may come at any moment, so
+ * after each write no entry may wrongly count as committed, and no message may have been sent
+ * before its data is durable. At the end the log must equal the core's.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -20,11 +20,11 @@ import type {
   Term,
 } from "../../../lib/consensus/raft/types.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { commands, founders } from "../storage/fixtures.ts";
+import { commands, initialMembership } from "../storage/fixtures.ts";
 
 const NO_STATE: HardState = { term: 0, vote: null, commit: 0 };
 
-/** Terms of the entries behind a snapshot. */
+/** A log that stores only the terms of the entries after a snapshot. */
 class ModelLog {
   base: LogId = { index: 0, term: 0 };
   terms: Term[] = [];
@@ -53,12 +53,12 @@ class ModelLog {
   }
 }
 
-/** The log on a disk that may have no room for entries, or for nothing at all. */
+/** A log on a disk that may have space only for hard states, or for nothing. */
 class ModelDisk extends ModelLog {
   room: "all" | "hard states" | "none" = "all";
   hardState = NO_STATE;
 
-  /** `onWritten`: called after each write, since a crash may come before the next one. */
+  /** `onWritten` is called after each write, because a crash may come before the next. */
   constructor(private readonly onWritten: (disk: ModelDisk) => void) {
     super();
   }
@@ -87,11 +87,11 @@ class ModelDisk extends ModelLog {
   }
 }
 
-/** What a core has, and the Readys that it gives out. */
+/** A model of a Raft core that produces Readys. */
 class ModelCore extends ModelLog {
   term = 1;
   commit: Index = 0;
-  /** The term of each committed entry; 0 where only a snapshot holds it. */
+  /** The term of each committed entry, or 0 if only a snapshot contains it. */
   readonly committed: Term[] = [0];
   private durable: Index = 0;
   private unsynced: { readonly sequence: number; last: Index }[] = [];
@@ -126,7 +126,7 @@ class ModelCore extends ModelLog {
     this.unsynced = this.unsynced.filter((ready) => ready.sequence > sequence);
   }
 
-  /** New entries at the end, or in the place of some that are not committed. */
+  /** Appends new entries, possibly overwriting uncommitted ones. */
   private extend(): Entry[] {
     const replaces = this.random.chance(0.4) && this.last > this.commit;
     const from = replaces
@@ -156,10 +156,10 @@ class ModelCore extends ModelLog {
     const last = { index, term: own ?? this.term };
     this.committed[index] = last.term;
     this.adopt(last);
-    return { last, timeMs: 0, membership: founders };
+    return { last, timeMs: 0, membership: initialMembership };
   }
 
-  /** What a sync under way writes behind `last` counts no more. */
+  /** Stops counting entries after `last` as durable, even if a sync in flight covers them. */
   private cut(last: Index): void {
     this.durable = Math.min(this.durable, last);
     for (const ready of this.unsynced) ready.last = Math.min(ready.last, last);
@@ -187,7 +187,7 @@ function checkPromises(messages: readonly Message[], disk: ModelDisk): void {
   }
 }
 
-Deno.test("a random core and a disk that is full now and then end with the same log", () => {
+Deno.test("a random core and a disk that is sometimes full end with the same log", () => {
   for (let seed = 1; seed <= 2_000; seed += 1) {
     const random = new Prng(seed);
     const core = new ModelCore(random);
@@ -198,7 +198,7 @@ Deno.test("a random core and a disk that is full now and then end with the same 
         disk.room = (["all", "hard states", "none"] as const)[random.below(3)];
       }
       if (random.chance(0.3)) queue.retry();
-      queue.take(core.next());
+      queue.enqueue(core.next());
       if (!queue.wantsSync || random.chance(0.5)) continue;
       const { messages, sequence } = queue.startSync();
       queue.finishSync();

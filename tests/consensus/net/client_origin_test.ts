@@ -1,8 +1,11 @@
-/** Which address a server announces to a Kafka client, by the connection on which the client asks. */
+/**
+ * These tests check which address a server announces to a Kafka client, depending on the client's
+ * connection.
+ */
 
 import { assertEquals } from "@std/assert";
 import { announcedAddress, originOf } from "../../../lib/consensus/net/client_origin.ts";
-import { gatewaysIn } from "../../../lib/tools/launch/deno_gateways.ts";
+import { gatewaysIn } from "../../../lib/cli/server/deno_gateways.ts";
 
 const MAPPED = { address: "s1:9001", publicAddress: "example.test:19001" };
 const LOOPBACK = "127.0.0.1:5000";

@@ -1,3 +1,5 @@
+/** These tests check the limits on the number of clients and on the memory that they hold. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -5,21 +7,21 @@ import { type Client, Clients } from "../../../lib/consensus/net/clients.ts";
 
 class FakeClient implements Client {
   dropped: TrilogError | null = null;
-  heardAt = 0;
+  lastActivityAt = 0;
   isIdle = true;
 
   constructor(
     private readonly clients: Clients,
-    public heldBytes = 0,
+    public bufferedBytes = 0,
     readonly network = "10.0.0.1",
   ) {
-    this.heardAt = clients.now++;
+    this.lastActivityAt = clients.logicalTime++;
     clients.add(this);
   }
 
   drop(reason: TrilogError): void {
     this.dropped = reason;
-    this.heldBytes = 0;
+    this.bufferedBytes = 0;
     this.clients.delete(this);
   }
 }
@@ -27,7 +29,7 @@ class FakeClient implements Client {
 Deno.test("attack: idle clients keep others out", () => {
   const clients = new Clients(3);
   const [first, second, third] = [1, 2, 3].map(() => new FakeClient(clients));
-  first.heardAt = clients.now++;
+  first.lastActivityAt = clients.logicalTime++;
   second.isIdle = false;
   const fourth = new FakeClient(clients);
   assertEquals([first.dropped, second.dropped, third.dropped?.code], [null, null, "overloaded"]);
@@ -52,16 +54,16 @@ Deno.test("attack: busy clients of one address keep those of others out", () => 
   assertEquals([other.dropped, another.dropped, clients.count], [null, null, 4]);
 });
 
-Deno.test("attack: unfinished frames and unread answers fill the memory", () => {
+Deno.test("attack: incomplete frames and unread responses fill the memory", () => {
   const clients = new Clients(4_096);
   const frame = limits.clientFrameBytes;
   const modest = Array.from({ length: 100 }, () => new FakeClient(clients, 1_000));
   const greedy: FakeClient[] = [];
-  const held = () => greedy.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
+  const held = () => greedy.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0);
   let most = 0;
   for (let at = 0; at < 1_000; at += 1) {
     greedy.push(new FakeClient(clients, frame));
-    clients.grown(frame);
+    clients.onBuffersGrown(frame);
     most = Math.max(most, held());
   }
   assertEquals(most <= limits.clientsBufferBytes * 17 / 16, true);
@@ -75,11 +77,11 @@ Deno.test("clients are not dropped for the memory of those that were dropped bef
   const [greedy, modest] = [half * 2, half].map((bytes) => new FakeClient(clients, bytes));
   // The handler of another protocol may take a while to end.
   greedy.drop = (reason) => greedy.dropped = reason;
-  clients.grown(half);
+  clients.onBuffersGrown(half);
   assertEquals([greedy.dropped?.code, modest.dropped], ["overloaded", null]);
-  modest.heldBytes += half / 2;
-  greedy.heldBytes = half;
-  clients.grown(half / 2);
+  modest.bufferedBytes += half / 2;
+  greedy.bufferedBytes = half;
+  clients.onBuffersGrown(half / 2);
   assertEquals(modest.dropped, null);
 });
 
@@ -88,9 +90,9 @@ Deno.test("thousands of clients that come one after the other and send much keep
   const all: FakeClient[] = [];
   while (all.length < limits.connections) {
     const client = new FakeClient(clients);
-    // Each keeps the chunk that it had when it sent last.
-    client.heldBytes = Math.min(256 * 1024, clients.chunkBytes);
-    clients.grown(client.heldBytes);
+    // Each client keeps the read buffer that it had when it last sent data.
+    client.bufferedBytes = Math.min(256 * 1024, clients.chunkBytes);
+    clients.onBuffersGrown(client.bufferedBytes);
     all.push(client);
   }
   assertEquals(all.filter(({ dropped }) => dropped !== null).length, 0);

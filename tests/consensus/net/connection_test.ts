@@ -1,5 +1,10 @@
+/**
+ * These tests check how a connection batches, reads and closes, using a socket that the test
+ * controls.
+ */
+
 import { assert, assertEquals } from "@std/assert";
-import { InvariantError } from "../../../lib/base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -11,7 +16,7 @@ import { decodeFrames, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../refusals.ts";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 
-/** A socket whose reads and writes end when the test says so. */
+/** A socket whose reads and writes finish only when the test completes them. */
 class FakeSocket implements Socket {
   readonly remote = "";
   readonly encrypted = false;
@@ -41,18 +46,18 @@ class FakeSocket implements Socket {
 
   unref(): void {}
 
-  /** The system takes up to `most` bytes of the write under way. */
-  async takeWrite(most: number = Infinity): Promise<void> {
+  /** Completes the pending write with up to `maxBytes` bytes. */
+  async takeWrite(maxBytes: number = Infinity): Promise<void> {
     const { bytes, resolve } = this.pendingWrite!;
     this.pendingWrite = null;
-    const count = Math.min(most, bytes.length);
+    const count = Math.min(maxBytes, bytes.length);
     this.written.push(bytes.slice(0, count));
     resolve(count);
     await settle();
   }
 
-  /** Bytes that the reader offers to take. */
-  get room(): number {
+  /** The size of the pending read's buffer. */
+  get readCapacity(): number {
     return this.pendingRead!.into.length;
   }
 
@@ -77,7 +82,7 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
 }
 
-/** Turns of the event loop and timers happen when the test says so. */
+/** A clock whose event-loop turns and timers run only when the test triggers them. */
 class ManualClock implements Clock {
   private turns: (() => void)[] = [];
   readonly timers: (() => void)[] = [];
@@ -100,7 +105,7 @@ class ManualClock implements Clock {
 function setup(
   onFrame?: (value: Packable) => void | Promise<void>,
   farewell = "bye",
-  grown = (_bytes: number): unknown => null,
+  onBuffersGrown = (_bytes: number): unknown => null,
 ) {
   const socket = new FakeSocket();
   const clock = new ManualClock();
@@ -110,15 +115,15 @@ function setup(
     socket,
     clock,
     counters: newCounters(),
-    grown,
+    onBuffersGrown,
     sink: {
       frame: (payload) => {
         const value = unpack(payload);
         frames.push(value);
         return onFrame?.(value);
       },
-      farewell: (reason) => [farewell, reason.code],
-      closed: (reason) => ends.push(reason.code),
+      closeFrame: (reason) => [farewell, reason.code],
+      connectionClosedError: (reason) => ends.push(reason.code),
     },
   });
   connection.start();
@@ -160,7 +165,7 @@ Deno.test("frames of one turn share a write; those sent during a write wait for 
   assertEquals(connection.queuedBytes, 0);
 });
 
-Deno.test("a short write goes on where it stopped", async () => {
+Deno.test("a partial write continues where it stopped", async () => {
   const { connection, socket, clock } = setup();
   connection.send("some text");
   await clock.turn();
@@ -172,7 +177,7 @@ Deno.test("a short write goes on where it stopped", async () => {
   assertEquals(socket.frames(), ["some text"]);
 });
 
-Deno.test("attack: many clients that each leave one long answer unread fill the memory", async () => {
+Deno.test("attack: many clients that each leave one long response unread fill the memory", async () => {
   let held = 0;
   const { connection, socket } = setup(undefined, "bye", (bytes) => held += bytes);
   connection.send(new Uint8Array(3_000));
@@ -211,22 +216,22 @@ Deno.test("a wait for the queue to drain ends when it has, or with the connectio
   assertEquals(woken, ["at once", "below 50", "at the end"]);
 });
 
-Deno.test("a frame that never reached the socket is known not to have left", async () => {
+Deno.test("a frame that never reached the socket is known to be unsent", async () => {
   const { connection, clock } = setup();
   connection.send("first");
   await clock.turn();
   const second = connection.sentPosition;
   connection.send("second");
   connection.abort(REASON);
-  assertEquals(connection.handedOverPosition, second);
+  assertEquals(connection.flushedPosition, second);
   assertEquals(connection.send("third"), false);
 });
 
-Deno.test("a close sends what is queued and a farewell, then half-closes and listens", async () => {
+Deno.test("a close sends the queued frames and a close frame, then half-closes and keeps reading", async () => {
   const { connection, socket, ends } = setup();
   connection.send("queued");
   connection.close(REASON);
-  assertEquals(connection.handedOverPosition, connection.sentPosition);
+  assertEquals(connection.flushedPosition, connection.sentPosition);
   assertEquals(ends, ["shutting_down"]);
   await socket.takeWrite();
   assertEquals(socket.frames(), ["queued", ["bye", "shutting_down"]]);
@@ -247,7 +252,7 @@ Deno.test("a closed connection does not wait long for the other side", async () 
   await connection.ended;
 });
 
-Deno.test("the end of the stream and a failed read close the connection without a word", async () => {
+Deno.test("the end of the stream or a failed read closes the connection without a close frame", async () => {
   const ended = setup();
   await ended.socket.arrive(null);
   assertEquals([ended.ends, ended.socket.events], [["connection_closed"], ["close"]]);
@@ -256,7 +261,7 @@ Deno.test("the end of the stream and a failed read close the connection without 
   assertEquals([failed.ends, failed.socket.events], [["connection_closed"], ["close"]]);
 });
 
-Deno.test("the other side gets a sink's refusal, and no later frame is taken", async () => {
+Deno.test("the other side gets a sink's refusal, and no later frame is handled", async () => {
   const { socket, frames, ends } = setup(() => {
     throw new TrilogError("malformed", "Cannot take it");
   });
@@ -266,7 +271,7 @@ Deno.test("the other side gets a sink's refusal, and no later frame is taken", a
   assertEquals(socket.frames(), [["bye", "malformed"]]);
 });
 
-Deno.test("a sink that is not ready holds back the frames behind", async () => {
+Deno.test("a sink that is not ready holds back later frames", async () => {
   const gate = Promise.withResolvers<void>();
   const { socket, frames } = setup((value) => value === 1 ? gate.promise : undefined);
   await socket.arrive(encodeFrames(1, 2, 3));
@@ -278,27 +283,27 @@ Deno.test("a sink that is not ready holds back the frames behind", async () => {
   assertEquals(frames, [1, 2, 3, 4]);
 });
 
-Deno.test("what was handed out stays as it is while more arrives, and chunks grow", async () => {
+Deno.test("delivered frames stay unchanged while more data arrives, and read buffers grow", async () => {
   const { connection, socket, frames } = setup();
   connection.admit(limits.peerFrameBytes, limits.peerFrameBytes, {
     frame: (payload) => void frames.push(unpack(payload)),
-    farewell: () => null,
-    closed: () => {},
+    closeFrame: () => null,
+    connectionClosedError: () => {},
   });
   const stream = encodeFrames(
     ...Array.from({ length: 4_000 }, (_, i) => new Uint8Array(500).fill(i)),
   );
   let largest = 0;
   for (let at = 0, read = 0; at < stream.length; read += 1) {
-    largest = Math.max(largest, socket.room);
-    // Every third read is short, the others fill what they are offered.
-    const count = read % 3 === 0 ? Math.min(700, socket.room) : socket.room;
+    largest = Math.max(largest, socket.readCapacity);
+    // Every third read is short, and the others fill their buffer.
+    const count = read % 3 === 0 ? Math.min(700, socket.readCapacity) : socket.readCapacity;
     await socket.arrive(stream.subarray(at, at + count));
     at += count;
   }
   assertEquals(frames.length, 4_000);
   frames.forEach((bytes, i) => assertEquals(bytes, new Uint8Array(500).fill(i)));
-  // A new chunk begins with what there is of an unfinished frame.
+  // A new chunk begins with the received part of an incomplete frame.
   const frameBytes = stream.length / 4_000;
   assert(largest > 256 * 1024 - frameBytes && largest <= 256 * 1024, `${largest} bytes`);
 });
@@ -311,7 +316,7 @@ Deno.test("frames above the limit are refused in both directions", async () => {
   assertEquals(ends, ["frame_too_large"]);
 });
 
-Deno.test("a farewell too long for a frame does not keep the connection open", async () => {
+Deno.test("a close frame that is too large does not keep the connection open", async () => {
   const { connection, socket, ends } = setup();
   connection.close(new TrilogError("internal", "Cannot", {}));
   await socket.takeWrite();
@@ -331,10 +336,10 @@ Deno.test("a broken invariant in the handler of a frame ends the process, not th
   };
   globalThis.addEventListener("unhandledrejection", listener);
   const { socket } = setup(() => {
-    throw new InvariantError("two leaders");
+    throw new AssertionError("two leaders");
   });
   await socket.arrive(encodeFrames(1));
   await new Promise((resolve) => setTimeout(resolve, 0));
   globalThis.removeEventListener("unhandledrejection", listener);
-  assertEquals(thrown.map(String), ["InvariantError: two leaders"]);
+  assertEquals(thrown.map(String), ["AssertionError: two leaders"]);
 });

@@ -1,3 +1,5 @@
+/** These tests check the encoding and decoding of frames. */
+
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode } from "@std/msgpack";
 import { releaseBuffer } from "../../../lib/base/buffer_pool.ts";
@@ -9,7 +11,7 @@ import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts"
 import { decodeFrames, drain, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../refusals.ts";
 
-Deno.test("a frame is its length in four bytes, highest first, and its MessagePack", () => {
+Deno.test("a frame is a 4-byte big-endian length followed by MessagePack", () => {
   assertEquals([...encodeFrames([0, "g", null])], [0, 0, 0, 5, 0x93, 0, 0xa1, 0x67, 0xc0]);
 });
 
@@ -30,7 +32,7 @@ Deno.test("frames come out the same however the stream is cut", () => {
       at += count;
     }
     assertEquals(seen, values);
-    assertEquals(decoder.heldBytes, 0);
+    assertEquals(decoder.bufferedBytes, 0);
     assertEquals(drain(decoder, encodeFrames("next")).map((bytes) => unpack(bytes)), ["next"]);
   }
 });
@@ -44,14 +46,14 @@ Deno.test("a frame within one buffer is a view of it, one that spans buffers is 
     ...drain(decoder, stream.subarray(20, end)),
   ];
   for (const payload of payloads) assertStrictEquals(payload.buffer, stream.buffer);
-  assert(decoder.heldBytes > 0);
+  assert(decoder.bufferedBytes > 0);
   const last = drain(decoder, stream.slice(end));
   assert(last[0].buffer !== stream.buffer);
   const values = [...payloads, ...last].map((bytes) => unpack(bytes));
   assertEquals(values, ["within", "in two chunks", "spanning"]);
 });
 
-Deno.test("an unfinished frame moves to a buffer that has room for all of it", () => {
+Deno.test("an incomplete frame moves to a buffer that can hold all of it", () => {
   const stream = encodeFrames("before", "moved");
   const decoder = new FrameDecoder(1_024);
   const end = stream.length - 2;
@@ -66,7 +68,7 @@ Deno.test("an unfinished frame moves to a buffer that has room for all of it", (
   assertEquals(decoder.moveTo(buffer), 0);
 });
 
-Deno.test("a claimed length is believed when an eighth of the frame is there", () => {
+Deno.test("a declared length is trusted once an eighth of the frame has arrived", () => {
   const decoder = new FrameDecoder(1_024);
   drain(decoder, new Uint8Array([0, 0, 0, 80, ...new Uint8Array(9)]));
   assertEquals(decoder.expectedBytes, 0);
@@ -98,7 +100,7 @@ Deno.test("a length above the limit is refused as soon as the header is there", 
   assertEquals(drain(new FrameDecoder(100), new Uint8Array([0, 0, 0, 100])), []);
 });
 
-Deno.test("a large claim takes no more memory than its bytes justify", () => {
+Deno.test("a large declared length takes no more memory than the received bytes justify", () => {
   const decoder = new FrameDecoder(2 ** 31);
   decoder.push(new Uint8Array([0x7f, 0xff, 0xff, 0xff, 1, 2, 3]));
   const before = Deno.memoryUsage().external;
@@ -111,7 +113,7 @@ Deno.test("an empty frame is a frame", () => {
   assertEquals(payloads.map((bytes) => bytes.length), [0, 1]);
 });
 
-Deno.test("the encoder joins frames, reports their bytes and refuses what has no room", () => {
+Deno.test("the encoder joins frames, reports their size and refuses frames that do not fit", () => {
   const encoder = new FrameEncoder(100);
   assertEquals(encoder.append("abc"), 8);
   assertEquals(encoder.append("abc", 15), 0);
@@ -122,7 +124,7 @@ Deno.test("the encoder joins frames, reports their bytes and refuses what has no
   assertEquals([encoder.bytes, taken.length], [0, 16]);
 });
 
-Deno.test("a buffer handed out is not written again until it is given back", () => {
+Deno.test("a buffer that was taken is not written again until it is released", () => {
   const encoder = new FrameEncoder(1_000_000);
   encoder.append("first");
   const first = encoder.take();
@@ -154,7 +156,7 @@ Deno.test("an independent decoder reads our frames", () => {
   assertEquals(payloads.map((bytes) => asNumbers(witnessDecode(bytes))), values);
 });
 
-/** The witness reads 64-bit integers as bigint. */
+/** Converts bigints to numbers, because the independent decoder reads 64-bit integers as bigint. */
 function asNumbers(value: unknown): unknown {
   if (typeof value === "bigint") return Number(value);
   if (Array.isArray(value)) return value.map(asNumbers);

@@ -1,3 +1,5 @@
+/** These tests check authentication and refusals on both sides of the handshake. */
+
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -7,11 +9,11 @@ import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { AcceptHandshake } from "../../../lib/consensus/net/accept_handshake.ts";
 import { formatAddress, parseAddress } from "../../../lib/consensus/net/address.ts";
 import type { UserDirectory } from "../../../lib/consensus/net/credentials.ts";
-import { type Answer, DialHandshake } from "../../../lib/consensus/net/dial_handshake.ts";
+import { DialHandshake, type HandshakeResult } from "../../../lib/consensus/net/dial_handshake.ts";
 import {
+  checkPeerRecord,
   clientPolicy,
   type HandshakePolicy,
-  judgeByRecord,
   type RemoteIdentity,
 } from "../../../lib/consensus/net/handshake.ts";
 import {
@@ -58,11 +60,11 @@ interface Setting {
   readonly acceptor?: HandshakePolicy;
   readonly admission?: Partial<Admission>;
   readonly to?: string | null;
-  /** Changes a payload on its way; `step` counts all payloads of the handshake from 0. */
+  /** Modifies a payload in transit. `step` numbers the handshake's payloads from 0. */
   readonly tamper?: (payload: Uint8Array, step: number) => Uint8Array;
 }
 
-interface Outcome extends Answer {
+interface Outcome extends HandshakeResult {
   readonly admitted: RemoteIdentity | null;
 }
 
@@ -74,8 +76,8 @@ function acceptorOf({ acceptor = policyOf(), admission }: Setting = {}): AcceptH
   );
 }
 
-/** A whole handshake, as connections perform it. */
-async function shake(dialler: HandshakePolicy, setting: Setting = {}): Promise<Outcome> {
+/** Performs a whole handshake, as a connection would. */
+async function performHandshake(dialler: HandshakePolicy, setting: Setting = {}): Promise<Outcome> {
   const { tamper = (payload) => payload } = setting;
   let steps = 0;
   const carry = (frame: Packable) => tamper(pack(frame), steps++);
@@ -86,27 +88,27 @@ async function shake(dialler: HandshakePolicy, setting: Setting = {}): Promise<O
   for (;;) {
     let reply: Packable;
     try {
-      const step = await accept.take(carry(next));
+      const step = await accept.receive(carry(next));
       if ("identity" in step) admitted = step.identity;
-      reply = "challenge" in step ? step.challenge : accept.answer(null);
+      reply = "challenge" in step ? step.challenge : accept.response(null);
     } catch (thrown) {
-      reply = accept.answer(thrown as TrilogError);
+      reply = accept.response(thrown as TrilogError);
     }
-    const step = await dial.take(carry(reply));
+    const step = await dial.receive(carry(reply));
     if (!("proof" in step)) return { ...step, admitted };
     next = step.proof;
   }
 }
 
-/** What the dialler is refused with, by either side; null: it is connected. */
+/** Returns the code of either side's refusal, or null if the handshake succeeds. */
 async function verdict(dialler: HandshakePolicy, setting?: Setting): Promise<string | null> {
-  return (await shake(dialler, setting)).refusal?.code ?? null;
+  return (await performHandshake(dialler, setting)).refusal?.code ?? null;
 }
 
 const peer = (changes: PolicyChanges = {}) => policyOf({ replicaId: "r2", ...changes });
 
 Deno.test("two servers of a cluster prove themselves to each other", async () => {
-  const { admitted, identity, refusal } = await shake(peer(), { to: "r1" });
+  const { admitted, identity, refusal } = await performHandshake(peer(), { to: "r1" });
   assertEquals(refusal, null);
   const proven = { role: "peer", principal: { kind: "peer" }, level: HIGHEST_LEVEL };
   const common = { clusterId: "c1", startCounter: 3, ...proven };
@@ -140,9 +142,11 @@ Deno.test("a peer proves that it has the cluster's token, not that of its client
   assertEquals(await verdict(client, { admission: { anonymous: true } }), "unauthorized");
 });
 
-Deno.test("a client is what it proves, and never a peer", async () => {
+Deno.test("a client gets the principal that it proves, and is never a peer", async () => {
   const principal = async (credential: Credential, admission: Partial<Admission> = {}) => {
-    const { admitted, refusal } = await shake(clientPolicy("me", credential), { admission });
+    const { admitted, refusal } = await performHandshake(clientPolicy("me", credential), {
+      admission,
+    });
     return refusal?.code ?? admitted?.principal;
   };
   const none = tokenCredential("");
@@ -169,11 +173,11 @@ Deno.test("a client is what it proves, and never a peer", async () => {
   );
 });
 
-Deno.test("a server that has not got the users yet refuses clients, but for now only", async () => {
+Deno.test("a server that has not received the users yet refuses clients only temporarily", async () => {
   const unready = { ready: false, required: true, find: () => null };
   const refusalOf = async (credential: Credential) => {
     const setting = { admission: { anonymous: true, users: unready } };
-    return (await shake(clientPolicy("me", credential), setting)).refusal;
+    return (await performHandshake(clientPolicy("me", credential), setting)).refusal;
   };
   for (const credential of [tokenCredential(""), userCredential("alice", "wonderland")]) {
     const refusal = await refusalOf(credential);
@@ -182,7 +186,7 @@ Deno.test("a server that has not got the users yet refuses clients, but for now 
   assertEquals(await refusalOf(tokenCredential("secret")), null);
 });
 
-Deno.test("a server that is cut off from newer users refuses no login for good", async () => {
+Deno.test("a server that is cut off from user updates refuses logins only temporarily", async () => {
   const setting = { admission: { users: { ...users, current: false } } };
   const login = (user: string, password: string) =>
     verdict(clientPolicy("me", userCredential(user, password)), setting);
@@ -201,7 +205,7 @@ Deno.test("a newer password may be tried at a server that is cut off for as long
   };
   const admission = admissionFor("secret", directory);
   const login = clientPolicy("me", userCredential("alice", "a newer one"));
-  const isRetryable = async () => (await shake(login, { admission })).refusal?.retryable;
+  const isRetryable = async () => (await performHandshake(login, { admission })).refusal?.retryable;
   for (let count = 0; count <= limits.loginAttempts; count += 1) {
     assertEquals(await isRetryable(), true, `attempt ${count}`);
   }
@@ -218,7 +222,7 @@ Deno.test("an unknown user is challenged like a known one", async () => {
   const challenge = async (name: string) => {
     const accept = acceptorOf();
     const dialler = clientPolicy("me", userCredential(name, "x"));
-    const step = await accept.take(pack(new DialHandshake(dialler, "there", null).hello()));
+    const step = await accept.receive(pack(new DialHandshake(dialler, "there", null).hello()));
     return ("challenge" in step ? step.challenge : null) as Packable[];
   };
   const [first, second, other, known] = await Promise.all(
@@ -233,10 +237,10 @@ Deno.test("an unknown user is challenged like a known one", async () => {
 Deno.test("a refusal ends no process unless its sender has proved itself", async () => {
   const superseded = new TrilogError("superseded", "Cannot admit r2");
   const acceptor = policyOf({ admitPeer: () => superseded });
-  const right = await shake(peer(), { acceptor });
+  const right = await performHandshake(peer(), { acceptor });
   assertEquals([right.refusal?.code, right.refusedByPeer], ["superseded", true]);
   const stranger = { keys: clusterKeys("guess") };
-  const wrong = await shake(peer(), { acceptor, admission: stranger });
+  const wrong = await performHandshake(peer(), { acceptor, admission: stranger });
   assertEquals([wrong.refusal?.code, wrong.refusedByPeer], ["unauthorized", false]);
 
   const forged = pack(["trilog", 4, ["superseded", "go away \u001b[2J", false, null], "", null, 0]);
@@ -244,13 +248,13 @@ Deno.test("a refusal ends no process unless its sender has proved itself", async
     const bare = pack([pack([["superseded", "go away \u001b[2J", false, null]]), null]);
     const tamper = (payload: Uint8Array, at: number) =>
       at !== step ? payload : at === 1 ? forged : bare;
-    const { refusal, refusedByPeer, identity } = await shake(peer(), { tamper });
+    const { refusal, refusedByPeer, identity } = await performHandshake(peer(), { tamper });
     assertEquals([refusal?.code, refusedByPeer, identity], ["bad_handshake", false, null]);
     assertEquals(refusal?.message, "Cannot connect to there: it refuses the handshake");
   }
 });
 
-Deno.test("every byte that both sides say is signed", async () => {
+Deno.test("every byte that either side sends is signed", async () => {
   let flipped = 0;
   for (let step = 0; step < 4; step += 1) {
     let length = 1;
@@ -260,7 +264,7 @@ Deno.test("every byte that both sides say is signed", async () => {
         length = payload.length;
         return payload.map((byte, index) => index === at ? byte ^ 1 : byte);
       };
-      const outcome = await shake(peer(), { tamper, to: "r1" }).catch((thrown) => {
+      const outcome = await performHandshake(peer(), { tamper, to: "r1" }).catch((thrown) => {
         assertEquals(["bad_handshake", "unsupported_version"].includes(thrown.code), true);
         return null;
       });
@@ -271,12 +275,12 @@ Deno.test("every byte that both sides say is signed", async () => {
   assertEquals(flipped > 100, true);
 });
 
-Deno.test("a proof counts once and in one direction", async () => {
+Deno.test("a proof is valid only once and in one direction", async () => {
   const payloads: Uint8Array[] = [];
-  await shake(peer(), { tamper: (payload) => (payloads.push(payload), payload) });
+  await performHandshake(peer(), { tamper: (payload) => (payloads.push(payload), payload) });
   const replayed = acceptorOf();
-  await replayed.take(payloads[0]);
-  const code = await replayed.take(payloads[2]).then(() => null, ({ code }) => code);
+  await replayed.receive(payloads[0]);
+  const code = await replayed.receive(payloads[2]).then(() => null, ({ code }) => code);
   assertEquals(code, "unauthorized", "another nonce");
   const mirror = (payload: Uint8Array, step: number) => step === 3 ? payloads.at(-1)! : payload;
   assertEquals(
@@ -323,14 +327,14 @@ const wrongHellos: readonly [string, Packable, string][] = [
 for (const [what, hello, code] of wrongHellos) {
   Deno.test(`a hello with or as ${what} is refused as ${code}`, async () => {
     const accept = acceptorOf();
-    const refusal = await accept.take(pack(hello)).then(() => null, (thrown) => thrown);
+    const refusal = await accept.receive(pack(hello)).then(() => null, (thrown) => thrown);
     assertEquals(refusal.code, code);
     const wire = [code, refusal.message, false, null];
-    assertEquals(unpack(pack(accept.answer(refusal))), ["trilog", 4, wire, "", null, 0]);
+    assertEquals(unpack(pack(accept.response(refusal))), ["trilog", 4, wire, "", null, 0]);
   });
 }
 
-Deno.test("a blank peer and a blank acceptor are left to the policy", async () => {
+Deno.test("the policy decides about peers and acceptors that have no cluster", async () => {
   const asked: RemoteIdentity[] = [];
   const refuse = new TrilogError("wrong_cluster", "Cannot admit b: it is blank");
   const strict = policyOf({
@@ -345,31 +349,31 @@ Deno.test("a blank peer and a blank acceptor are left to the policy", async () =
   assertEquals(asked.map((peer) => peer.replicaId), ["r2"]);
 });
 
-Deno.test("clients need no identity and are not judged as peers", async () => {
+Deno.test("clients need no identity and are not checked as peers", async () => {
   const acceptor = policyOf({ admitPeer: () => new TrilogError("superseded", "Cannot") });
   assertEquals(await verdict(clientPolicy("me", tokenCredential("secret")), { acceptor }), null);
 });
 
-Deno.test("a superseded or rolled-back identity is refused by what is remembered of it", async () => {
+Deno.test("a superseded or rolled-back identity is refused based on its stored record", async () => {
   const record = { superseded: false, highestStartCounter: 6 };
-  const rolledBack = policyOf({ admitPeer: (peer) => judgeByRecord(peer, record) });
+  const rolledBack = policyOf({ admitPeer: (peer) => checkPeerRecord(peer, record) });
   assertEquals(await verdict(peer({ startCounter: 5 }), { acceptor: rolledBack }), "rolled_back");
   assertEquals(await verdict(peer({ startCounter: 6 }), { acceptor: rolledBack }), null);
   const superseded = policyOf({
-    admitPeer: (peer) => Promise.resolve(judgeByRecord(peer, { ...record, superseded: true })),
+    admitPeer: (peer) => Promise.resolve(checkPeerRecord(peer, { ...record, superseded: true })),
   });
   assertEquals(await verdict(peer({ startCounter: 9 }), { acceptor: superseded }), "superseded");
 });
 
-Deno.test("the dialler learns which replica answers in place of the wanted one", async () => {
-  const { refusal, identity } = await shake(peer(), { to: "r7" });
+Deno.test("the dialler finds out which replica responds instead of the expected one", async () => {
+  const { refusal, identity } = await performHandshake(peer(), { to: "r7" });
   assertEquals([refusal?.code, identity?.replicaId], ["wrong_replica", "r1"]);
 });
 
 Deno.test("the dialler too refuses a superseded, rolled-back or foreign acceptor", async () => {
   const record = { superseded: false, highestStartCounter: 4 };
-  const strict = peer({ admitPeer: (peer) => judgeByRecord(peer, record) });
-  const { refusal, refusedByPeer } = await shake(strict);
+  const strict = peer({ admitPeer: (peer) => checkPeerRecord(peer, record) });
+  const { refusal, refusedByPeer } = await performHandshake(strict);
   assertEquals([refusal?.code, refusedByPeer], ["rolled_back", false]);
 });
 
@@ -380,7 +384,10 @@ interface FirstHello {
   readonly to?: string | null;
 }
 
-/** For a client of the first release: the code of its refusal, or who it is; and the last frame. */
+/**
+ * Performs the handshake of a first-release client. Returns the refusal code or the principal, and
+ * the last frame.
+ */
 async function firstHello(
   asked: FirstHello,
   admission: Partial<Admission> = {},
@@ -390,13 +397,13 @@ async function firstHello(
   const replica = role === 0 ? "r2" : null;
   const frame = ["trilog", 1, cluster, replica, "produce", role, 0, token, to];
   try {
-    const step = await accept.take(pack(frame));
+    const step = await accept.receive(pack(frame));
     if (!("identity" in step)) throw new Error("the first release knows no challenge");
     assertEquals(step.identity.isOfFirstRelease, true);
-    return [step.identity.principal.kind, accept.answer(null)];
+    return [step.identity.principal.kind, accept.response(null)];
   } catch (thrown) {
     if (!(thrown instanceof TrilogError)) throw thrown;
-    return [thrown.code, accept.answer(thrown)];
+    return [thrown.code, accept.response(thrown)];
   }
 }
 
@@ -407,7 +414,7 @@ Deno.test("a client of the first release is let in by the cluster's token, or wh
   assertEquals(await firstHello({ token: "" }, { anonymous: true }), ["anonymous", welcome]);
 });
 
-Deno.test("such a client is refused in its own form, and learns no more than it may", async () => {
+Deno.test("a first-release client is refused in its own format, without revealing the server's identity", async () => {
   const users = { ready: true, required: true, find: () => null };
   const refusals: [string, FirstHello, Partial<Admission>?][] = [
     ["unauthorized", { token: "guess" }],

@@ -1,4 +1,7 @@
-/** Nodes on 127.0.0.1 for the tests of `lib/consensus/net`, and raw sockets for what is not well-behaved. */
+/**
+ * This module provides nodes on 127.0.0.1 for the tests of `lib/consensus/net`, and raw sockets
+ * that can misbehave.
+ */
 
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -40,7 +43,7 @@ export async function until(condition: () => boolean, what: string): Promise<voi
   throw new Error(`waited in vain until ${what}`);
 }
 
-/** The machine's clock, but timers of `heldMs` run only when the test says so. */
+/** The system clock, except that timers of `heldMs` run only when the test triggers them. */
 export class HeldClock implements Clock {
   readonly monotonicMs = systemClock.monotonicMs;
   readonly wallMs = systemClock.wallMs;
@@ -66,7 +69,7 @@ export class HeldClock implements Clock {
   }
 }
 
-/** The machine's clock ahead at will; timers run as usual. */
+/** The system clock with an adjustable offset. Timers run normally. */
 export class ShiftedClock implements Clock {
   shiftMs = 0;
   readonly wallMs = systemClock.wallMs;
@@ -88,11 +91,11 @@ export interface NodeOptions {
   readonly clock?: Clock;
   readonly listen?: string;
   readonly sockets?: Sockets;
-  /** The highest level that it takes part in. */
+  /** The highest feature level that the node supports. */
   readonly level?: number;
 }
 
-/** What a peer says and proves. */
+/** Returns the handshake policy of a peer. */
 function peerPolicy(local: () => Partial<LocalIdentity>, token: string): HandshakePolicy {
   return {
     local: () => ({ clusterId: "c1", replicaId: "r2", name: "raw", startCounter: 1, ...local() }),
@@ -102,7 +105,7 @@ function peerPolicy(local: () => Partial<LocalIdentity>, token: string): Handsha
   };
 }
 
-/** What a server requires; without a token it is open. */
+/** Returns a server's admission rules. Without a token, anonymous clients are admitted. */
 export function admissionFor(
   token: string,
   users = noUsers,
@@ -112,7 +115,9 @@ export function admissionFor(
   return { keys: clusterKeys(token), anonymous: token === "", users, attempts };
 }
 
-/** One process's worth of network: a mux, its methods, its peers, and what they received. */
+/**
+ * The network side of one process: its port, methods and peers, and the frames that it received.
+ */
 export class TestNode implements PeerHandler {
   readonly id: string;
   clusterId: string | null;
@@ -124,7 +129,7 @@ export class TestNode implements PeerHandler {
   readonly address: string;
   readonly frames: { from: string; group: string; body: Packable }[] = [];
   readonly events: string[] = [];
-  /** Why dials of peers failed. */
+  /** The reasons of failed dials. */
   readonly failures: string[] = [];
   readonly refusals: string[] = [];
   readonly raws = new DisposableStack();
@@ -186,14 +191,14 @@ export class TestNode implements PeerHandler {
     this.events.push(`unreachable ${peer}`);
   }
 
-  /** A connection to this node that has sent these frames, and is closed with the test. */
+  /** Opens a connection to this node and sends these frames. It is closed with the test. */
   async raw(...frames: Packable[]): Promise<RawSocket> {
     const socket = this.raws.use(await RawSocket.connect(this.address));
     await socket.send(...frames);
     return socket;
   }
 
-  /** The same of a peer whose handshake was right. */
+  /** Opens a connection to this node as an authenticated peer. */
   async rawPeer(identity: Partial<LocalIdentity> = {}): Promise<RawSocket> {
     return this.raws.use(await RawSocket.asPeer(this.address, identity));
   }
@@ -204,7 +209,7 @@ export class TestNode implements PeerHandler {
     await until(() => this.events.includes(`connected ${peer}`), `${peer} is connected`);
   }
 
-  /** Sends a frame, and waits until `to` has exactly one more. */
+  /** Sends a frame and waits until `to` has received exactly one more. */
   async deliver(to: TestNode, body: Packable): Promise<void> {
     const count = to.frames.length + 1;
     this.peers.send(to.id, "g", body);
@@ -222,7 +227,7 @@ export class TestNode implements PeerHandler {
   }
 }
 
-/** A well-behaved client. */
+/** Returns a well-behaved client. */
 export function newClient(
   options: { policy?: HandshakePolicy; credential?: Credential; clock?: Clock; sockets?: Sockets } =
     {},
@@ -243,7 +248,7 @@ export function encodeFrames(...values: Packable[]): Uint8Array {
   return encoder.take();
 }
 
-/** The payloads that a decoder gives after one more chunk. */
+/** Pushes a chunk into a decoder and returns the complete payloads. */
 export function drain(decoder: FrameDecoder, chunk: Uint8Array): Uint8Array[] {
   const payloads: Uint8Array[] = [];
   decoder.push(chunk);
@@ -255,7 +260,7 @@ export function decodeFrames(bytes: Uint8Array): Packable[] {
   return drain(new FrameDecoder(Infinity), bytes).map((payload) => unpack(payload));
 }
 
-/** A socket without manners: writes any bytes, reads frames until the other side closes. */
+/** A socket that writes arbitrary bytes and reads frames until the other side closes. */
 export class RawSocket {
   private constructor(private readonly socket: Deno.TcpConn) {}
 
@@ -264,7 +269,7 @@ export class RawSocket {
     return new RawSocket(await Deno.connect({ hostname, port: Number(port) }));
   }
 
-  /** A peer's connection whose handshake was right, for any token and identity. */
+  /** Connects and completes a peer's handshake with the given token and identity. */
   static async asPeer(
     address: string,
     identity: Partial<LocalIdentity>,
@@ -273,29 +278,29 @@ export class RawSocket {
     const socket = await RawSocket.connect(address);
     const handshake = new DialHandshake(peerPolicy(() => identity, token), address, null);
     await socket.send(handshake.hello());
-    const step = await handshake.take(await socket.payload());
+    const step = await handshake.receive(await socket.payload());
     if (!("proof" in step)) throw step.refusal;
     await socket.send(step.proof);
-    const answer = await handshake.take(await socket.payload());
+    const answer = await handshake.receive(await socket.payload());
     if ("proof" in answer) throw new Error("a second challenge");
     if (answer.refusal !== null) throw answer.refusal;
     return socket;
   }
 
-  /** An open server's side of one connection, whose handshake was right. */
+  /** Accepts one connection and completes the handshake as a server without a token. */
   static async accept(listener: Deno.TcpListener, replicaId = "r2"): Promise<RawSocket> {
     const socket = new RawSocket(await listener.accept());
     const policy = peerPolicy(() => ({ replicaId }), "");
     const handshake = new AcceptHandshake(policy, admissionFor(""), "");
-    const step = await handshake.take(await socket.payload());
+    const step = await handshake.receive(await socket.payload());
     if (!("challenge" in step)) throw new Error("admitted without a challenge");
     await socket.send(step.challenge);
-    await handshake.take(await socket.payload());
-    await socket.send(handshake.answer(null));
+    await handshake.receive(await socket.payload());
+    await socket.send(handshake.response(null));
     return socket;
   }
 
-  /** The next frame, of those that come one by one. */
+  /** Reads the next frame. Frames must arrive one at a time. */
   async payload(): Promise<Uint8Array> {
     const decoder = new FrameDecoder(Infinity);
     for (;;) {
@@ -320,7 +325,7 @@ export class RawSocket {
     }
   }
 
-  /** All bytes that arrive until the connection is closed by the other side. */
+  /** Returns all bytes that arrive until the other side closes the connection. */
   async bytesUntilClosed(): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
     try {
@@ -337,7 +342,7 @@ export class RawSocket {
     return concatBytes(chunks);
   }
 
-  /** The same as frames. */
+  /** Returns all frames that arrive until the other side closes the connection. */
   async framesUntilClosed(): Promise<Packable[]> {
     return decodeFrames(await this.bytesUntilClosed());
   }
@@ -351,13 +356,13 @@ export class RawSocket {
   }
 }
 
-/** A port behind which the test itself answers, or does not. */
+/** Opens a port whose connections the test handles itself. */
 export function rawListener(): Deno.TcpListener & { readonly address: string } {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   return Object.assign(listener, { address: `127.0.0.1:${listener.addr.port}` });
 }
 
-/** The frames of a client that proves nothing and waits for nothing, with fields changed at will. */
+/** Returns the handshake frames of an anonymous client, with optional changes to their fields. */
 export function hello(changes: HelloChanges = {}): Packable[] {
   const fields = Object.assign(["trilog", 4, 1, "nonce", "raw", null], changes.hello);
   const identity = Object.assign([null, null, 0, null], changes.identity);
@@ -365,13 +370,16 @@ export function hello(changes: HelloChanges = {}): Packable[] {
 }
 
 export interface HelloChanges {
-  /** Fields of the first frame, by position. */
+  /** Replacement fields of the first frame, by position. */
   readonly hello?: Record<number, Packable>;
-  /** Fields of the identity in the second, by position. */
+  /** Replacement fields of the identity in the second frame, by position. */
   readonly identity?: Record<number, Packable>;
 }
 
-/** The code in an answer of the handshake, a farewell or an answered call; null where it has none. */
+/**
+ * Returns the error code in a handshake response, close frame or call response, or null if there is
+ * none.
+ */
 export function codeIn(frame: Packable | undefined): string | null {
   if (!Array.isArray(frame)) return null;
   const signed = frame[0] instanceof Uint8Array ? unpack(frame[0]) as Packable[] : null;

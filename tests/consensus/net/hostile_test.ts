@@ -1,6 +1,6 @@
 /**
- * Bytes from attackers: each gets an error and a closed connection, and a well-behaved
- * client next to it never notices.
+ * These tests check that hostile input gets an error and a closed connection, and does not affect a
+ * well-behaved client.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -30,17 +30,17 @@ import {
   until,
 } from "./helpers.ts";
 
-/** Declares a test that is one `beside`. */
+/** Declares a test that runs through `withWellBehavedClient`. */
 function test(
   name: string,
   attack: (node: TestNode, client: RpcClient) => Promise<void>,
   options: NodeOptions = {},
 ): void {
-  Deno.test(name, () => beside(attack, options));
+  Deno.test(name, () => withWellBehavedClient(attack, options));
 }
 
-/** Runs `attack` beside a well-behaved client, which must be served before, meanwhile and after. */
-async function beside(
+/** Runs `attack` while a well-behaved client must be served before, during and after it. */
+async function withWellBehavedClient(
   attack: (node: TestNode, client: RpcClient) => Promise<void>,
   options: NodeOptions = {},
 ): Promise<void> {
@@ -54,14 +54,16 @@ async function beside(
   assert(node.mux.connections().some((identity) => identity.name === "tester"));
 }
 
-/** Sends bytes on a connection of their own; the code in the last frame before it was closed. */
-async function answerTo(node: TestNode, bytes: Uint8Array): Promise<string | null> {
+/**
+ * Sends bytes on a new connection and returns the error code in the last frame before it closes.
+ */
+async function errorCodeFor(node: TestNode, bytes: Uint8Array): Promise<string | null> {
   const socket = await node.raw();
   await socket.write(bytes);
   return codeIn((await socket.framesUntilClosed()).at(-1));
 }
 
-/** A frame with any payload, and any length claimed for it. */
+/** Builds a frame with an arbitrary payload and declared length. */
 function rawFrame(payload: Uint8Array, claimed = payload.length): Uint8Array {
   const header = new Uint8Array(4);
   new DataView(header.buffer).setUint32(0, claimed);
@@ -74,28 +76,28 @@ function callsOf(method: string, count: number): Packable[] {
 
 test("an oversized length before the handshake is refused at its header", async (node) => {
   const claim = rawFrame(Uint8Array.of(0x90), limits.handshakeFrameBytes + 1);
-  assertEquals(await answerTo(node, claim), "frame_too_large");
+  assertEquals(await errorCodeFor(node, claim), "frame_too_large");
 });
 
-test("connections that speak no protocol of the port are closed without a word", async (node) => {
+test("connections with an unknown protocol are closed without a response", async (node) => {
   const web = utf8("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
-  assertEquals(await answerTo(node, web), null);
-  assertEquals(await answerTo(node, rawFrame(utf8("\u0016\u0003\u0001"))), null);
-  assertEquals(await answerTo(node, rawFrame(new Uint8Array(0))), null);
-  assertEquals(await answerTo(node, rawFrame(new Uint8Array(9), 2 ** 32 - 1)), null);
+  assertEquals(await errorCodeFor(node, web), null);
+  assertEquals(await errorCodeFor(node, rawFrame(utf8("\u0016\u0003\u0001"))), null);
+  assertEquals(await errorCodeFor(node, rawFrame(new Uint8Array(0))), null);
+  assertEquals(await errorCodeFor(node, rawFrame(new Uint8Array(9), 2 ** 32 - 1)), null);
 });
 
 test("a wrong magic, version, cluster or token gets an error and is closed", async (node) => {
   const first = (changes: HelloChanges) => encodeFrames(...hello(changes));
-  assertEquals(await answerTo(node, first({ hello: { 0: "gollirt" } })), "bad_handshake");
-  assertEquals(await answerTo(node, first({ hello: { 1: 99 } })), "unsupported_version");
-  assertEquals(await answerTo(node, first({ identity: { 0: "c2" } })), "wrong_cluster");
-  assertEquals(await answerTo(node, first({ hello: { 2: 0 } })), "unauthorized");
-  assertEquals(await answerTo(node, first({ hello: { 4: "../../etc" } })), "bad_handshake");
+  assertEquals(await errorCodeFor(node, first({ hello: { 0: "gollirt" } })), "bad_handshake");
+  assertEquals(await errorCodeFor(node, first({ hello: { 1: 99 } })), "unsupported_version");
+  assertEquals(await errorCodeFor(node, first({ identity: { 0: "c2" } })), "wrong_cluster");
+  assertEquals(await errorCodeFor(node, first({ hello: { 2: 0 } })), "unauthorized");
+  assertEquals(await errorCodeFor(node, first({ hello: { 4: "../../etc" } })), "bad_handshake");
   assertEquals(node.counters.refused, 5);
 });
 
-test("frames sent before the handshake is answered count only if it is right", async (node) => {
+test("frames sent before the handshake finishes are handled only if it succeeds", async (node) => {
   const socket = await node.raw(...hello({ hello: { 2: 0 } }), [1, 1, "echo", 1_000, "x"]);
   assertEquals((await socket.framesUntilClosed()).map(codeIn), [null, "unauthorized"]);
 });
@@ -103,11 +105,11 @@ test("frames sent before the handshake is answered count only if it is right", a
 test("a client's frame above its limit is refused at its header", async (node) => {
   const claim = rawFrame(new Uint8Array(0), limits.clientFrameBytes + 1);
   const bytes = concatBytes([encodeFrames(...hello()), claim]);
-  assertEquals(await answerTo(node, bytes), "frame_too_large");
+  assertEquals(await errorCodeFor(node, bytes), "frame_too_large");
   assertEquals(node.counters.malformed, 1);
 });
 
-/** A list of so many values of one byte. */
+/** Encodes a list of `count` one-byte values. */
 function listOf(count: number, byte: number): Uint8Array {
   return concatBytes([packListHead(count), new Uint8Array(count).fill(byte)]);
 }
@@ -138,7 +140,7 @@ const bombs: readonly [string, Uint8Array][] = [
 for (const [what, payload] of bombs) {
   test(`${what} ends its own connection only, as malformed`, async (node) => {
     const bytes = concatBytes([encodeFrames(...hello()), rawFrame(payload)]);
-    assertEquals(await answerTo(node, bytes), "malformed");
+    assertEquals(await errorCodeFor(node, bytes), "malformed");
     assertEquals(node.counters.malformed, 1);
   });
 }
@@ -149,9 +151,9 @@ test("attack: a peer's frame of empty maps takes a gigabyte", async (node) => {
   assertEquals((await peer.framesUntilClosed()).map(codeIn), ["malformed"]);
 });
 
-test("two calls with one number at a time are malformed", async (node) => {
+test("two concurrent calls with the same id are malformed", async (node) => {
   const call = [1, 7, "hang", 1_000, null];
-  assertEquals(await answerTo(node, encodeFrames(...hello(), call, call)), "malformed");
+  assertEquals(await errorCodeFor(node, encodeFrames(...hello(), call, call)), "malformed");
   await until(() => node.rpc.running === 0, "its calls no longer count");
 });
 
@@ -162,12 +164,12 @@ test("thousands of random frames end in errors or answers, never in a crash", as
     const frames = [encodeFrames(...hello())];
     for (let i = 0; i < 60; i += 1) frames.push(randomFrame(random));
     frames.push(rawFrame(new Uint8Array([0xc1])));
-    if (await answerTo(node, concatBytes(frames)) === "malformed") refused += 1;
+    if (await errorCodeFor(node, concatBytes(frames)) === "malformed") refused += 1;
   }
   assertEquals(refused, 60);
 });
 
-/** Half of them almost right, so that they reach the code behind the decoder. */
+/** Returns a random frame. Half are almost valid, so that they reach the code after the decoder. */
 function randomFrame(random: Prng): Uint8Array {
   if (random.chance(0.02)) {
     return rawFrame(new Uint8Array(random.below(60)).map(() => random.below(256)));
@@ -184,13 +186,13 @@ test("random bytes instead of a handshake are refused", async (node) => {
   for (let round = 0; round < 150; round += 1) {
     const bytes = new Uint8Array(5 + random.below(200)).map(() => random.below(256));
     bytes.set([0, 0, 0, bytes.length - 4, 0x90 + random.below(16)]);
-    assertEquals(await answerTo(node, bytes), "bad_handshake");
+    assertEquals(await errorCodeFor(node, bytes), "bad_handshake");
   }
 });
 
-Deno.test("a dribbled hello gets an error and is closed in time", async () => {
+Deno.test("a hello that is sent too slowly gets an error and is closed in time", async () => {
   const clock = new HeldClock(limits.handshakeMs);
-  await beside(async (node, client) => {
+  await withWellBehavedClient(async (node, client) => {
     const dribbling = await node.raw();
     const bytes = encodeFrames(...hello());
     for (let at = 0; at < 20; at += 1) await dribbling.write(bytes.subarray(at, at + 1));
@@ -202,9 +204,9 @@ Deno.test("a dribbled hello gets an error and is closed in time", async () => {
   }, { clock });
 });
 
-Deno.test("a connection that never said what it speaks is closed without a word", async () => {
+Deno.test("a connection that never reveals its protocol is closed without a response", async () => {
   const clock = new HeldClock(limits.strangerMs);
-  await beside(async (node) => {
+  await withWellBehavedClient(async (node) => {
     const silent = await node.raw();
     const begun = await node.raw();
     await begun.write(Uint8Array.of(0, 0));
@@ -220,7 +222,7 @@ Deno.test("a connection that never said what it speaks is closed without a word"
   assertEquals(await silent.bytesUntilClosed(), new Uint8Array(0), "because the server stops");
 });
 
-test("a flood of silent connections makes room for others", async (node) => {
+test("a flood of idle connections does not keep others out", async (node) => {
   await Promise.all(Array.from({ length: 60 }, () => node.raw()));
   await until(() => node.counters.refused >= 41, "the oldest made room");
   assert(node.counters.connections <= 20);
@@ -228,7 +230,7 @@ test("a flood of silent connections makes room for others", async (node) => {
   assertEquals(await other.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
 }, { maxConnections: 20 });
 
-/** The machine's network, whose listeners accept in this way. */
+/** Returns TCP sockets whose listeners use the given `accept`. */
 function accepting(accept: (listener: Listener) => Promise<Socket>): Sockets {
   const listen = (address: string) => {
     const listener = tcpSockets.listen(address);
@@ -249,7 +251,7 @@ Deno.test("attack: refused connections that stay open take all descriptors", asy
     };
     return wrappedSocket(socket, { close });
   });
-  await beside(async (node) => {
+  await withWellBehavedClient(async (node) => {
     const refused = hello({ hello: { 0: "other" } });
     await Promise.all(Array.from({ length: 60 }, () => node.raw(...refused)));
     await until(() => node.counters.refused >= 60, "all are refused");
@@ -263,8 +265,8 @@ Deno.test("attack: connections that are reset before they are accepted keep othe
     if (++resets % 10 === 0) return listener.accept();
     return Promise.reject(new Deno.errors.NotConnected("Transport endpoint is not connected"));
   });
-  // A pause after each would never end here.
-  await beside(async (node) => {
+  // With a delay after each reset, this test would never finish.
+  await withWellBehavedClient(async (node) => {
     await node.raw();
     await until(() => resets >= 30, "later ones are accepted");
     assertEquals(node.counters.refused, 0);
@@ -274,12 +276,12 @@ Deno.test("attack: connections that are reset before they are accepted keep othe
 test("clients beyond the limit get an error, and a peer is still admitted", async (node) => {
   for (let i = 0; i < 10; i += 1) await node.raw(...hello(), [1, 1, "hang", 10_000, null]);
   await until(() => node.rpc.running === 10, "ten clients are busy; the idle one made room");
-  assertEquals(await answerTo(node, encodeFrames(...hello())), "overloaded");
+  assertEquals(await errorCodeFor(node, encodeFrames(...hello())), "overloaded");
   await node.rawPeer();
   await until(() => node.mux.connections().length === 11, "the peer is connected");
 }, { maxConnections: 20 });
 
-test("idle clients make room for more peers than places are reserved for", async (node) => {
+test("idle clients are evicted when peers need more than their reserved slots", async (node) => {
   for (let at = 0; at < 9; at += 1) await node.raw(...hello());
   await until(() => node.mux.connections().length === 10, "all places for clients are taken");
   for (let at = 0; at < 14; at += 1) await node.rawPeer({ replicaId: `r${at + 2}` });
@@ -305,7 +307,7 @@ test("hundreds of clients that send much keep their connections", async (node) =
   assertEquals(node.counters.connections, 601);
 });
 
-test("a client that never reads its answers is not read from, and costs bounded memory", async (node) => {
+test("a client that never reads its responses is not read from, and costs bounded memory", async (node) => {
   node.rpc.handle("large", () => new Uint8Array(1024 * 1024));
   const socket = await node.raw(...hello());
   await socket.send(...callsOf("large", 200));
@@ -321,8 +323,9 @@ test("a client that never reads its answers is not read from, and costs bounded 
   await until(() => node.counters.connections === 1, "its connection ends");
 });
 
-test("attack: clients that are dropped for what they do not read leave it in the memory", async (node) => {
-  // All are answered at once: no more calls are read while many answers wait.
+test("attack: the unread responses of dropped clients stay in memory", async (node) => {
+  // All calls are answered together, because no more requests are read while many responses are
+  // queued.
   const { promise: allAreRead, resolve } = Promise.withResolvers<void>();
   let running = 0;
   node.rpc.handle("large", async () => {

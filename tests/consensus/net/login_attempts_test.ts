@@ -1,9 +1,11 @@
+/** These tests check the rate limit on password guesses. */
+
 import { assertEquals } from "@std/assert";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import {
   LoginAttempts,
   networkOf,
-  refusedLate,
+  withDelayedRefusal,
 } from "../../../lib/consensus/net/login_attempts.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 
@@ -11,17 +13,20 @@ class Guesses {
   nowMs = 0;
   private readonly attempts = new LoginAttempts({ monotonicMs: () => this.nowMs });
 
-  /** Whether a login is let through; `refused`: it was not even looked at. */
+  /**
+   * Attempts a login and returns whether it succeeds, or `refused` if the password was not even
+   * checked.
+   */
   ask(from: string, user: string, right = false): boolean | "refused" {
     try {
-      return this.attempts.from(from)(user, () => right);
+      return this.attempts.checkerFor(from)(user, () => right);
     } catch (thrown) {
       assertEquals((thrown as TrilogError).code, "too_many_attempts");
       return "refused";
     }
   }
 
-  /** Guesses that are looked at, of `count`. */
+  /** Makes `count` guesses and returns how many were checked. */
   count(from: string, user: string, count: number): number {
     const outcomes = Array.from({ length: count }, () => this.ask(from, user));
     return outcomes.filter((outcome) => outcome !== "refused").length;
@@ -45,7 +50,7 @@ Deno.test("a right password costs no attempt", () => {
   for (let count = 0; count < 100; count += 1) assertEquals(guesses.ask("h:1", "ann", true), true);
 });
 
-Deno.test("what is remembered is bounded", () => {
+Deno.test("the number of tracked attempts is bounded", () => {
   const guesses = new Guesses();
   guesses.count("10.0.0.1:1", "ann", 20);
   for (let name = 0; name < 16_384; name += 1) guesses.count("10.0.0.1:1", `n${name}`, 20);
@@ -83,7 +88,7 @@ Deno.test("a refusal takes as long for a user that does not exist as for one who
       clock.nowMs += checkMs;
       if (!isRight) throw new Error("refused");
     };
-    await refusedLate(clock, logIn).catch(() => {});
+    await withDelayedRefusal(clock, logIn).catch(() => {});
     return clock.nowMs - startMs;
   };
   assertEquals([await msOf(0, false), await msOf(7, false), await msOf(7, true)], [100, 100, 7]);

@@ -1,4 +1,4 @@
-/** Other protocols on the one port: a connection's first bytes decide which handler serves it. */
+/** These tests check that a connection's first bytes decide which protocol handler serves it. */
 
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
@@ -7,10 +7,10 @@ import type { OtherConnection, OtherProtocol } from "../../../lib/consensus/net/
 import { HeldClock, newClient, RawSocket, TestNode, until } from "./helpers.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-/** Length 4, then a Kafka request's API key. */
+/** The length 4, followed by the API key and version of a Kafka request. */
 const KAFKA_BYTES = Uint8Array.of(0, 0, 0, 4, 0, 18, 0, 3);
 
-/** Answers each connection with what it read first, and ends it. */
+/** A protocol that echoes the first bytes of each connection and closes it. */
 class Mirror implements OtherProtocol {
   readonly seen: OtherConnection[] = [];
   admits = true;
@@ -58,7 +58,7 @@ Deno.test("a connection that speaks no protocol of this port is closed at once",
   assertEquals(await exchange(node.address, KAFKA_BYTES), new Uint8Array(0), "without a handler");
 });
 
-Deno.test("a handler that has not ended yet keeps no place for new connections", async () => {
+Deno.test("a handler that is still finishing does not occupy a connection slot", async () => {
   const clock = new HeldClock(limits.strangerMs);
   await using node = new TestNode({ maxConnections: 20, clock });
   const { promise: end, resolve } = Promise.withResolvers<void>();

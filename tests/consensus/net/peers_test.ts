@@ -1,8 +1,13 @@
+/**
+ * These tests check how the TCP transport dials peers, delivers frames and reports unreachable
+ * peers.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { unpack } from "../../../lib/base/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { judgeByRecord } from "../../../lib/consensus/net/handshake.ts";
+import { checkPeerRecord } from "../../../lib/consensus/net/handshake.ts";
 import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/peers.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
@@ -20,7 +25,7 @@ import { sleep } from "../../e2e/waiting.ts";
 
 type Pair = { left: TestNode; right: TestNode; clock: ShiftedClock };
 
-/** Declares a test of r1 and r2, which are connected to each other. */
+/** Declares a test with two nodes, r1 and r2, that are connected to each other. */
 function test(name: string, run: (pair: Pair) => Promise<void>): void {
   Deno.test(name, async () => {
     const clock = new ShiftedClock();
@@ -31,7 +36,7 @@ function test(name: string, run: (pair: Pair) => Promise<void>): void {
   });
 }
 
-/** An address at which a node has listened. */
+/** Returns an address at which a node no longer listens. */
 async function deadAddress(): Promise<string> {
   await using gone = new TestNode();
   return gone.address;
@@ -53,7 +58,7 @@ test("all frames of one turn leave in one write", async ({ left, right }) => {
   assertEquals(left.counters.writes - before, 1);
 });
 
-test("a process that ends is called unreachable, once, and connected when it is back", async ({ left, right, clock }) => {
+test("a process that exits is reported unreachable once, and connected when it is back", async ({ left, right, clock }) => {
   clock.shiftMs = 3_600_000;
   assertEquals(left.peers.hasConnection("r2"), true);
   await right.close();
@@ -70,18 +75,18 @@ test("a process that ends is called unreachable, once, and connected when it is 
   assertEquals(left.events[3], "unreachable r2");
 });
 
-Deno.test("a peer that was never connected is not called unreachable", async () => {
+Deno.test("a peer that was never connected is not reported unreachable", async () => {
   await using left = new TestNode();
   left.peers.setAddress("r2", await deadAddress());
   await sleep(100);
   assertEquals(left.events, []);
 });
 
-Deno.test("a peer that no membership names is answered where it listens, while it is connected", async () => {
+Deno.test("a peer outside the membership is answered at its reported address while it is connected", async () => {
   await using left = new TestNode();
   await using right = new TestNode({ replicaId: "r2" });
   await right.connect("r1", left.address);
-  left.peers.noteAddress("r2", right.address);
+  left.peers.addReportedAddress("r2", right.address);
   await until(() => left.events.length === 1, "it is dialled");
   await left.deliver(right, "answer");
   right.peers.forget("r1");
@@ -91,8 +96,8 @@ Deno.test("a peer that no membership names is answered where it listens, while i
   assertEquals([left.counters.dropped, right.frames.length], [1, 1]);
 });
 
-test("while a connection from the peer is open, a refused redial is no hint", async ({ left, right }) => {
-  // The listener goes, but the process lives: its own connection to here stays.
+test("a refused redial does not make a peer unreachable while its inbound connection is open", async ({ left, right }) => {
+  // The listener closes, but the process is alive and its inbound connection stays open.
   const inbound = await left.rawPeer({ replicaId: "r2" });
   await until(() => left.mux.connections().length === 2, "the second connection is open");
   await right.close();
@@ -103,7 +108,7 @@ test("while a connection from the peer is open, a refused redial is no hint", as
   assertEquals(left.events[1], "unreachable r2");
 });
 
-Deno.test("a dial that is not answered in time is given up, holds no descriptor, and is no hint", async () => {
+Deno.test("a dial that times out releases its descriptor and does not make the peer unreachable", async () => {
   const clock = new HeldClock(2_000);
   let given: AbortSignal | undefined;
   const connect = (_address: string, signal?: AbortSignal) => {
@@ -112,7 +117,7 @@ Deno.test("a dial that is not answered in time is given up, holds no descriptor,
   };
   await using left = new TestNode({ clock, sockets: { ...tcpSockets, connect } });
   left.peers.setAddress("r2", "127.0.0.1:1");
-  // It was connected: a refusal would be a hint.
+  // The peer was connected before, so a refusal would make it unreachable.
   for (const change of [1, -1]) left.peers.countInbound("r2", change);
   clock.runHeld();
   assertEquals([given?.aborted, left.failures.length, left.events], [true, 1, []]);
@@ -129,7 +134,7 @@ Deno.test("a peer that is forgotten during its handshake is not connected afterw
   assertEquals([left.events, left.failures], [[], []]);
 });
 
-Deno.test("a peer that accepts a redial and says nothing is not called unreachable", async () => {
+Deno.test("a peer that accepts a redial and sends nothing is not reported unreachable", async () => {
   await using left = new TestNode();
   using listener = rawListener();
   left.peers.setAddress("r2", listener.address);
@@ -149,7 +154,10 @@ Deno.test("another identity at a peer's address is reported and gets none of its
   await using wiped = new TestNode({ replicaId: "r9" });
   left.peers.setAddress("r2", wiped.address);
   await until(() => left.failures.length > 0, "the identity is reported");
-  assertEquals(left.failures[0], "Cannot connect to replica r2: r9 answers at its address");
+  assertEquals(
+    left.failures[0],
+    "Cannot connect to replica r2: its address is now used by replica r9",
+  );
   left.peers.send("r2", "g", "for r2 only");
   assertEquals(left.counters.dropped, 1);
   assertEquals(left.events, []);
@@ -197,7 +205,8 @@ test("a peer that does not read loses the newest frames, and no other peer is sl
   using _stuck = await RawSocket.accept(listener, "r3");
   await until(() => left.events.includes("connected r3"), "the stuck peer is connected");
   const block = new Uint8Array(1024 * 1024);
-  // On a busy machine the connection may be given up before the last block: the peer answers no ping.
+  // On a busy machine the connection may be closed before the last block, because the peer answers
+  // no ping.
   let mostQueued = 0;
   for (let i = 0; i < 80; i += 1) {
     left.peers.send("r3", "g", block);
@@ -211,7 +220,7 @@ test("a peer that does not read loses the newest frames, and no other peer is sl
   assertEquals(left.peers.queuedBytes("r2"), 0);
 });
 
-Deno.test("a blank node's frames count only after it joined, without a restart", async () => {
+Deno.test("a new node's frames are accepted once it has joined a cluster, without a restart", async () => {
   await using left = new TestNode();
   await using blank = new TestNode({ replicaId: "r2", clusterId: null });
   blank.peers.setAddress("r1", left.address);
@@ -229,7 +238,7 @@ Deno.test("a blank node's frames count only after it joined, without a restart",
   assertEquals(blank.frames[0].body, "welcome");
 });
 
-Deno.test("a frame between replicas is taken only from the replica that the handshake has proved", async () => {
+Deno.test("a peer frame is accepted only from the replica that authenticated in the handshake", async () => {
   await using node = new TestNode();
   await node.raw(...hello(), [0, "g", "r2", "body"]);
   await until(() => node.counters.misaddressed === 1, "a client's frame is dropped");
@@ -250,7 +259,7 @@ test("the connections of a superseded identity can be ended", async ({ left }) =
   assertEquals(await client.call(left.address, "echo", 1, { deadlineMs: 5_000 }), 1);
 });
 
-Deno.test("a connection whose other end no longer answers is given up and dialled again", async () => {
+Deno.test("a connection whose other end no longer responds is closed and redialled", async () => {
   const clock = new HeldClock(PROBE_INTERVAL_MS);
   await using left = new TestNode({ replicaId: "r1", clock });
   using listener = rawListener();
@@ -284,7 +293,7 @@ Deno.test("pings between living nodes are answered", async () => {
   assertEquals(left.peers.isConnected("r2"), true);
 });
 
-Deno.test("a peer that pinged and fell silent no longer counts as connected", async () => {
+Deno.test("a peer that stops sending pings no longer counts as connected", async () => {
   const clock = new HeldClock(10_000);
   await using left = new TestNode({ replicaId: "r1", clock });
   const peer = await left.rawPeer({ replicaId: "r2" });
@@ -296,7 +305,7 @@ Deno.test("a peer that pinged and fell silent no longer counts as connected", as
   assertEquals(await peer.framesUntilClosed(), [[6], [6]]);
 });
 
-test("a body that the replicas stumble over ends its connection, and nothing else", async ({ left, right }) => {
+test("a frame whose handler throws closes only its own connection", async ({ left, right }) => {
   right.frame = () => {
     throw new TypeError("no such field");
   };
@@ -323,7 +332,7 @@ Deno.test("a node gets the reason of a peer's refusal, and none from a peer that
   const record = { superseded: true, highestStartCounter: 1 };
   await using right = new TestNode({
     replicaId: "r2",
-    admitPeer: (peer) => judgeByRecord(peer, record),
+    admitPeer: (peer) => checkPeerRecord(peer, record),
   });
   await using left = new TestNode();
   left.peers.setAddress("r3", await deadAddress());

@@ -1,6 +1,8 @@
+/** These tests check RPC over TCP: responses, errors, deadlines, cancellation and logins. */
+
 import { assertEquals, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { notYet } from "../../../lib/base/levels.ts";
+import { levelTooLowError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import {
@@ -27,11 +29,11 @@ const SOON = { deadlineMs: 5_000 };
 interface Connected {
   readonly node: TestNode;
   readonly client: RpcClient;
-  /** A call of the client to the node. */
+  /** Calls the node with the client. */
   call(method: string, params?: Packable, options?: CallOptions): Promise<Packable>;
 }
 
-/** Declares a test with a node and a client of it. */
+/** Declares a test with a node and a client. */
 function test(name: string, run: (connected: Connected) => Promise<void>): void {
   Deno.test(name, async () => {
     await using node = new TestNode();
@@ -47,13 +49,13 @@ async function codeOf(call: Promise<Packable>): Promise<string> {
   return `${error.code}${error.outcomeUnknown ? " (unknown)" : ""}`;
 }
 
-/** What comes of a call of a new client with this credential. */
+/** Calls `echo` with a new client that has this credential. */
 async function echoAs(credential: Credential, node: TestNode): Promise<Packable> {
   using client = newClient({ credential });
   return await client.call(node.address, "echo", 1, SOON);
 }
 
-/** Makes a method that never answers; gives the signal of its last call. */
+/** Registers a method that never responds. Returns a getter for the signal of its last call. */
 function watched(node: TestNode): () => AbortSignal | undefined {
   let signal: AbortSignal | undefined;
   node.rpc.handle("hang", (_, call) => new Promise(() => signal = call.signal));
@@ -65,18 +67,18 @@ test("a call is answered by its method with the values it was given", async ({ c
   assertEquals(await call("echo", params), params);
 });
 
-Deno.test("a server is not asked for what its level does not have", async () => {
+Deno.test("a request is not sent to a server whose feature level does not support it", async () => {
   for (const [level, outcome] of [[1, "unsupported_version"], [2, "answered"]] as const) {
     await using node = new TestNode({ level });
     using client = newClient();
     let asked = 0;
     node.rpc.handle("count", () => ++asked);
-    const judge = (level: number) => {
-      if (level < 2) throw notYet("count", "the server", level);
+    const checkLevel = (level: number) => {
+      if (level < 2) throw levelTooLowError("count", "the server", level);
     };
-    // One that waits for the connection, and one that finds it.
+    // The first call waits for the connection, and the second finds it open.
     for (const _ of [1, 2]) {
-      const call = client.call(node.address, "count", null, { ...SOON, judge });
+      const call = client.call(node.address, "count", null, { ...SOON, checkLevel });
       assertEquals(await call.then(() => "answered", ({ code }) => code), outcome);
     }
     assertEquals(asked, level === 1 ? 0 : 2);
@@ -90,7 +92,7 @@ test("ten thousand calls share one connection and few writes", async ({ node, ca
   assertLess(node.counters.writes, 500);
 });
 
-test("answers come in the order in which handlers finish, not in that of the calls", async ({ node, call }) => {
+test("responses arrive in the order in which handlers finish, not in the order of the calls", async ({ node, call }) => {
   const first = Promise.withResolvers<Packable>();
   node.rpc.handle("first", () => first.promise);
   const order: string[] = [];
@@ -109,7 +111,7 @@ test("an error of a handler arrives with its code, retryable bit and leader", as
   assertEquals([error.code, error.retryable, error.leader], ["not_leader", true, "h:1"]);
 });
 
-test("what a handler throws unforeseen is internal, and so is a rejected promise", async ({ node, call }) => {
+test("an unexpected exception or rejection in a handler is reported as internal", async ({ node, call }) => {
   node.rpc.handle("throws", () => {
     throw new RangeError("oops");
   });
@@ -124,7 +126,7 @@ test("a method that does not exist is refused by name", async ({ call }) => {
   assertStringIncludes(error.message, '"nothing"');
 });
 
-test("a call without an answer fails at its deadline, and its handler is aborted", async ({ node, call }) => {
+test("a call without a response fails at its deadline, and its handler is aborted", async ({ node, call }) => {
   const signal = watched(node);
   await call("echo", "connected");
   const code = await codeOf(call("hang", null, { deadlineMs: 200 }));
@@ -145,7 +147,7 @@ test("a call that its caller cancels stops on both sides", async ({ node, call }
   assertEquals(node.rpc.running, 0);
 });
 
-test("a handler that first did something else sees that its caller has gone meanwhile", async ({ node, call }) => {
+test("a handler that reads its signal late sees that the caller has already gone", async ({ node, call }) => {
   const first = Promise.withResolvers<void>();
   const seen = Promise.withResolvers<boolean>();
   node.rpc.handle("late", async (_, call) => {
@@ -171,13 +173,13 @@ test("a handler reads the time that is left and the caller's principal", async (
   assertEquals(await call("who"), [true, "tester", "client", "who"]);
 });
 
-test("a server that is not there makes a call unavailable, which is certain", async ({ node, call }) => {
+test("a call to an absent server fails as unavailable, so it certainly had no effect", async ({ node, call }) => {
   await node.close();
   assertEquals(await codeOf(call("echo", 1)), "unavailable");
   assertEquals(await codeOf(call("echo", 1)), "unavailable");
 });
 
-test("a call under way when its server dies has an unknown outcome", async ({ node, call }) => {
+test("a call in flight when its server dies has an unknown outcome", async ({ node, call }) => {
   const running = call("hang");
   await until(() => node.rpc.running === 1, "the call runs");
   await Promise.all([
@@ -262,14 +264,14 @@ test("a request above the client's frame limit is refused before it leaves", asy
   assertEquals((answer as Uint8Array).length, fits.length);
 });
 
-test("an answer above the limit becomes an error, and the connection stays", async ({ node, call }) => {
+test("a response above the limit becomes an error, and the connection stays open", async ({ node, call }) => {
   node.rpc.handle("huge", () => new Uint8Array(limits.peerFrameBytes));
   assertEquals(await codeOf(call("huge", 1)), "frame_too_large");
   assertEquals(await call("echo", 1), 1);
   assertEquals(node.counters.connections, 1);
 });
 
-test("a closing server lets running calls end within its grace", async ({ node, call }) => {
+test("a closing server lets running calls finish within its grace period", async ({ node, call }) => {
   const gate = Promise.withResolvers<Packable>();
   node.rpc.handle("gate", () => gate.promise);
   const running = call("gate");
@@ -287,7 +289,7 @@ Deno.test("two listeners cannot have the same address", async () => {
   assertEquals(node.address === LOOPBACK, false);
 });
 
-Deno.test("a connection that fell silent is given up when a call waited in vain", async () => {
+Deno.test("an unresponsive connection is closed when a call times out", async () => {
   const clock = new ShiftedClock();
   using listener = rawListener();
   using client = newClient({ clock });
@@ -318,7 +320,7 @@ test("calls beyond what may be queued for a connection are refused", async ({ ca
   assertEquals(outcomes.filter((outcome) => outcome === "done").length, 31);
 });
 
-test("a call that is still queued when its client closes may yet be done, and says so", async ({ node, client, call }) => {
+test("a call that is still queued when its client closes reports that it may still take effect", async ({ node, client, call }) => {
   await call("echo", 1);
   const running = codeOf(call("echo", 2));
   client.close();
@@ -329,24 +331,24 @@ test("a call that is still queued when its client closes may yet be done, and sa
   );
 });
 
-test("a call to a client that was closed is not to be repeated", async ({ client, call }) => {
+test("a call on a closed client is not retryable", async ({ client, call }) => {
   await call("echo", 1);
   client.close();
   const error = await assertRejects(() => call("echo", 2), TrilogError);
   assertEquals([error.code, error.retryable], ["unavailable", false]);
 });
 
-Deno.test("a client that did not run past a deadline reads the answer that waits before it gives up", async () => {
+Deno.test("a client that was stalled past a deadline reads a waiting response before it times out", async () => {
   await using node = new TestNode();
   const clock = new ShiftedClock();
   const { promise, resolve } = Promise.withResolvers<Packable>();
-  // The process does not run when the deadline comes; meanwhile the server answers.
+  // The process is stalled at the deadline, and the server responds meanwhile.
   const sleepy = {
     monotonicMs: () => clock.monotonicMs(),
     wallMs: clock.wallMs,
     nextTurn: clock.nextTurn,
     after: (delayMs: number, run: () => void) =>
-      // On a busy machine the answer needs more than the moment that it is given.
+      // On a busy machine the response needs longer than the normal grace period.
       clock.after(clock.shiftMs > 0 ? SOON.deadlineMs : delayMs, () => {
         if (delayMs > 200 && delayMs <= 300) {
           clock.shiftMs = 2_000;

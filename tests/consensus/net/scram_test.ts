@@ -1,7 +1,9 @@
+/** These tests check SCRAM proofs and the normalization of passwords. */
+
 import { assert, assertEquals } from "@std/assert";
 import { hexOf, utf8 } from "../../../lib/base/bytes.ts";
 import {
-  inventedChallenge,
+  fakeChallenge,
   isClientProof,
   isPassword,
   passwordForms,
@@ -41,7 +43,7 @@ Deno.test("a password is recognised by its verifiers only, in any normal form", 
   assert(isClientProof("sha-512", verifiers["sha-512"], message, keys.proof(message)));
 });
 
-Deno.test("a new password is stored as Kafka's clients send it, without blanks at its end", () => {
+Deno.test("a new password is stored as Kafka's clients send it, without trailing whitespace", () => {
   const newSalt = () => new Uint8Array(16);
   const { "sha-256": verifier } = verifiersOf("\ufb01\u00b2 geheim \r", newSalt);
   const { salt, iterations } = verifier;
@@ -61,11 +63,11 @@ Deno.test("a password of an older release lets its owner in, whichever way it wa
   assertEquals(passwordForms("pencil", 16_384), ["pencil"]);
 });
 
-Deno.test("attack: the rounds that a name is answered show that it has an older password", () => {
+Deno.test("attack: the iteration count in a challenge reveals that a user has an older password", () => {
   const secret = (byte: number) => new Uint8Array(32).fill(byte);
-  const rounds = (olderShare: number) =>
-    Array.from({ length: 256 }, (_, byte) => inventedChallenge(secret(byte), { olderShare }))
+  const rounds = (legacyFraction: number) =>
+    Array.from({ length: 256 }, (_, byte) => fakeChallenge(secret(byte), { legacyFraction }))
       .filter(({ iterations }) => iterations === 4_096).length;
   assertEquals([rounds(0), rounds(0.25), rounds(1)], [0, 64, 256]);
-  assertEquals(inventedChallenge(secret(7), {}), inventedChallenge(secret(7), {}));
+  assertEquals(fakeChallenge(secret(7), {}), fakeChallenge(secret(7), {}));
 });

@@ -1,10 +1,10 @@
-/** Two identities behind one port. */
+/** These tests check two server identities that share one port. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { newClient, TestNode, until } from "./helpers.ts";
 
-Deno.test("a peer reaches the identity that it names, behind a port of two", async () => {
+Deno.test("a peer reaches the identity that it names on a shared port", async () => {
   await using host = new TestNode({ replicaId: "m1" });
   await using guest = new TestNode({ replicaId: "b1" });
   await using peer = new TestNode({ replicaId: "b2" });
@@ -28,10 +28,13 @@ Deno.test("a peer reaches the identity that it names, behind a port of two", asy
   peer.peers.forget("b1");
   peer.peers.setAddress("b1", host.address);
   await until(() => peer.failures.length > 0, "another answers now");
-  assertEquals(peer.failures[0], "Cannot connect to replica b1: m1 answers at its address");
+  assertEquals(
+    peer.failures[0],
+    "Cannot connect to replica b1: its address is now used by replica m1",
+  );
 });
 
-Deno.test("whoever names none is judged by both", async () => {
+Deno.test("a peer that names no identity is checked by both", async () => {
   await using host = new TestNode({ replicaId: "m1" });
   const superseded = new TrilogError("superseded", "Cannot admit b2: it was removed");
   await using guest = new TestNode({ replicaId: "b1", admitPeer: () => superseded });
@@ -42,7 +45,7 @@ Deno.test("whoever names none is judged by both", async () => {
   await assertRejects(call, TrilogError, "it was removed");
 });
 
-Deno.test("a caller may try again where the part that has stopped could not pass its call on", async () => {
+Deno.test("a call is retryable if a stopped part of the server could not forward it", async () => {
   await using host = new TestNode({ replicaId: "m1" });
   await using guest = new TestNode({ replicaId: "b1" });
   host.rpc.neighbour = guest.rpc;

@@ -1,6 +1,6 @@
 /**
- * Attacks of processes that do not know the cluster's secret, on running nodes: each is named after
- * what it once achieved.
+ * These tests attack running nodes from processes that do not know the cluster's secret. Each is
+ * named after the damage that must not happen.
  */
 
 import { assertEquals } from "@std/assert";
@@ -19,7 +19,7 @@ const TOKEN = "the secret of this cluster";
 
 Deno.test("attack: a process at a dead node's port ends the other nodes", async () => {
   await using nodes = new Nodes(3, TOKEN);
-  await nodes.found();
+  await nodes.bootstrap();
   await nodes.kill("k3");
   const [hostname, port] = nodes.peers[2].address.split(":");
   const listener = Deno.listen({ hostname, port: Number(port) });
@@ -49,7 +49,7 @@ Deno.test("attack: a process at a dead node's port ends the other nodes", async 
 
 Deno.test("attack: another process takes a node's identity with a later start", async () => {
   await using nodes = new Nodes(3, TOKEN);
-  await nodes.found();
+  await nodes.bootstrap();
   const { directory } = nodes.running.get("k3")!.process;
   const identity = {
     clusterId: directory.cluster,
@@ -58,7 +58,7 @@ Deno.test("attack: another process takes a node's identity with a later start", 
   };
   for (const { address } of nodes.peers.slice(0, 2)) {
     await rejectsWith("unauthorized", () => RawSocket.asPeer(address, identity));
-    // Not even a server of the cluster may say so by mistake.
+    // Even a server of the cluster must not be able to do this by mistake.
     await rejectsWith("bad_handshake", () => RawSocket.asPeer(address, identity, TOKEN));
   }
   await nodes.kill("k3");
@@ -67,14 +67,15 @@ Deno.test("attack: another process takes a node's identity with a later start", 
   assertEquals(nodes.fatals, []);
 });
 
-Deno.test("attack: a client, with or without the clients' token, calls what nodes have for each other", async () => {
+Deno.test("attack: a client, with or without the client token, calls methods that are for peers only", async () => {
   await using nodes = new Nodes(1, TOKEN);
   const { process, address } = nodes.start("k1");
   await nodes.put("k1", "a");
   const served = (reach: "peers" | "clients") =>
     [...process.rpc["methods"]].filter(([, method]) => method.reach === reach)
       .map(([name]) => name).sort();
-  // Clients of a bank or a store may do all of this; those of managers see the status only.
+  // Clients of a bank or key-value store may call all of these. Clients of managers may only read
+  // the status.
   assertEquals(served("clients"), [
     "group.commands",
     "group.level",

@@ -1,3 +1,8 @@
+/**
+ * These tests check how the local and remote backends batch requests, apply deadlines and fail
+ * over.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -18,10 +23,10 @@ import {
 import { STATUS } from "./node_status.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-/** A node that answers with what it was asked, and keeps the times it was given. */
+/** A node that echoes its requests and records their deadlines. */
 class Echo {
   readonly deadlines: number[] = [];
-  /** How many contents each call had. */
+  /** The number of requests in each call. */
   readonly counts: number[] = [];
 
   answer(method: string, params: Packable): Packable {
@@ -30,8 +35,8 @@ class Echo {
       const { commands, deadlineMs } = commandsCodec.decode(params, "commands");
       return this.outcomes(commands, deadlineMs);
     }
-    const { questions, stale, deadlineMs } = queriesCodec.decode(params, "questions");
-    const answers = questions.map((question) => Uint8Array.of(...question, stale ? 1 : 0));
+    const { queries, stale, deadlineMs } = queriesCodec.decode(params, "questions");
+    const answers = queries.map((question) => Uint8Array.of(...question, stale ? 1 : 0));
     return this.outcomes(answers, deadlineMs);
   }
 
@@ -44,13 +49,15 @@ class Echo {
   }
 }
 
-/** The first byte of a command that is refused. */
+/** The first byte of a command that the node refuses. */
 const BAD = 99;
 
-/** A clock that does not move, so that times can be compared. */
+/** A stopped clock, so that deadlines can be compared exactly. */
 const clock: Clock = { ...systemClock, monotonicMs: () => 1_000 };
 
-/** Calls go to the node of that address as bytes, or fail as the test asks. */
+/**
+ * A caller that serializes calls to the node at an address, or fails them as the test specifies.
+ */
 class Wire implements Caller {
   readonly asked: string[] = [];
   readonly deadlines: number[] = [];
@@ -69,7 +76,7 @@ class Wire implements Caller {
   }
 }
 
-Deno.test("commands, questions and status cross the wire, and leave time for the way back", async () => {
+Deno.test("commands, queries and status cross the wire and reserve time for the round trip", async () => {
   const echo = new Echo();
   const wire = new Wire({ a: echo });
   const remote = new RemoteBackend(wire, ["a"], clock);
@@ -83,12 +90,12 @@ Deno.test("commands, questions and status cross the wire, and leave time for the
 
 Deno.test("a node works on a call for a minute at most, however long its client would wait", () => {
   const deadlineMs = Number.MAX_SAFE_INTEGER;
-  const call = { commands: [], questions: [], stale: false, deadlineMs };
+  const call = { commands: [], queries: [], stale: false, deadlineMs };
   assertEquals(commandsCodec.decode(commandsCodec.encode(call), "commands").deadlineMs, 60_000);
   assertEquals(queriesCodec.decode(queriesCodec.encode(call), "questions").deadlineMs, 60_000);
 });
 
-Deno.test("what a turn brings is one call, and each command has an outcome of its own", async () => {
+Deno.test("the commands of one event-loop turn make one call, and each has its own outcome", async () => {
   const echo = new Echo();
   const remote = new RemoteBackend(new Wire({ a: echo }), ["a"], clock);
   assertEquals(remote.requests, null);
@@ -103,13 +110,13 @@ Deno.test("what a turn brings is one call, and each command has an outcome of it
   assertEquals(results, [1, "overloaded", 3]);
 });
 
-Deno.test("questions whose answers do not fit into one frame are asked in parts", async () => {
+Deno.test("queries whose responses do not fit into one frame are sent in parts", async () => {
   const echo = new Echo();
   const wire: Caller = {
     call(address, method, params) {
       assertEquals(address, "a", "the node that has the answers is not left");
-      const { questions } = queriesCodec.decode(params, "questions");
-      if (questions.length <= 3) return Promise.resolve(echo.answer(method, params));
+      const { queries } = queriesCodec.decode(params, "questions");
+      if (queries.length <= 3) return Promise.resolve(echo.answer(method, params));
       const state = "Cannot take frame: so the test says";
       return Promise.reject(new TrilogError("frame_too_large", state, { answered: true }));
     },
@@ -123,7 +130,7 @@ Deno.test("questions whose answers do not fit into one frame are asked in parts"
   assertEquals(echo.counts, [2, 3, 2, 3]);
 });
 
-Deno.test("of several ATMs the next is asked after a failure, and the one that answered is kept", async () => {
+Deno.test("after a failure the next ATM is tried, and the one that responded is kept", async () => {
   const wire = new Wire({ a: "unavailable", b: "connection_closed", c: new Echo() });
   const remote = new RemoteBackend(wire, ["a", "b", "c"], clock);
   await rejectsWith("unavailable", () => remote.command(Uint8Array.of(1), 4_000));
@@ -141,7 +148,7 @@ Deno.test("calls that fail together move on by one ATM, not by one each", async 
   assertEquals(await remote.status(500), STATUS);
 });
 
-Deno.test("an answer that is none leaves the outcome unknown, a refusal as malformed does not", async () => {
+Deno.test("an undecodable response leaves the outcome unknown, but a malformed refusal does not", async () => {
   const nonsense = new RemoteBackend(new Wire({ a: ["nonsense"] }), ["a"], clock);
   const error = await assertRejects(() => nonsense.command(Uint8Array.of(1), 900), TrilogError);
   assert(error.outcomeUnknown);
@@ -175,7 +182,7 @@ Deno.test("the node of this process is asked with the time that is left", async 
   assertEquals(calls, [["command", 7], ["query", true, 8], ["add", "a4", 9]]);
 });
 
-/** A node that is not the leader and names it. */
+/** A follower that redirects to the leader. */
 class Follower implements Caller {
   readonly asked: string[] = [];
   leader = "b";
@@ -207,7 +214,7 @@ Deno.test("a node that names the leader sends the client there, until that one f
   assertEquals(wire.asked, ["a", "b", "b", "a", "c"]);
 });
 
-Deno.test("nodes that do not answer are named, with what another one answered", async () => {
+Deno.test("the error names the nodes that do not respond, and another node's response", async () => {
   const nodes: Record<string, Echo | ErrorCode> = { "a:1": "unavailable", "b:1": "unavailable" };
   const remote = new RemoteBackend(new Wire(nodes), ["a:1", "b:1"], clock);
   const failure = () => assertRejects(() => remote.status(1_000), TrilogError);

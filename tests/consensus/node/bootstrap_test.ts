@@ -1,3 +1,5 @@
+/** These tests check that empty nodes bootstrap exactly one cluster or join an existing one. */
+
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { createLogger } from "../../../lib/base/logger.ts";
@@ -6,30 +8,30 @@ import { encodeMembership, NO_MEMBERS } from "../../../lib/consensus/raft/member
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   Bootstrap,
+  type BootstrapRecord,
   type BootstrapStore,
-  type Founding,
   HELLO_METHOD,
   PREPARE_METHOD,
 } from "../../../lib/consensus/node/bootstrap.ts";
-import { JOIN_METHOD, joinAnswerCodec, joinCodec } from "../../../lib/consensus/node/protocol.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
+import { JOIN_METHOD, joinCodec, joinResponseCodec } from "../../../lib/consensus/node/protocol.ts";
+import { SimClock } from "../../../lib/verify/sim/clock.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { VirtualTime } from "../../virtual_time.ts";
 import { codeOf } from "../../refusals.ts";
 
 const PEERS = ["a1", "a2", "a3"].map((name) => ({ name, address: `${name}:1` }));
 
-/** What a node keeps over a crash. */
+/** The bootstrap state that survives a crash. */
 class Store implements BootstrapStore {
   cluster: string | null = null;
-  stored: Founding | null = null;
+  stored: BootstrapRecord | null = null;
 
   constructor(readonly replicaId: string) {}
 
-  founding(): Founding | null {
+  bootstrapRecord(): BootstrapRecord | null {
     return this.stored;
   }
-  prepare(founding: Founding): void {
+  prepare(founding: BootstrapRecord): void {
     this.stored = founding;
   }
   becomeMember(cluster: string): void {
@@ -48,16 +50,18 @@ interface Member {
   process: SimProcess;
 }
 
-/** Three nodes whose calls may be lost; nodes may crash and return, blank or not. */
+/**
+ * Three nodes whose calls may be lost, and which may crash and return with or without their data.
+ */
 class World extends VirtualTime {
   readonly members = new Map<string, Member>();
   readonly joined: string[] = [];
-  /** Ids of the members that the leader named to a node. */
+  /** The member ids that the leader reported to each node. */
   readonly named = new Map<string, readonly string[]>();
-  /** What the nodes logged, each line behind the node's name. */
+  /** The nodes' log lines, each prefixed with the node's name. */
   readonly log: string[] = [];
   loss = 0;
-  /** Where join requests are taken; every other member refuses them and names it. */
+  /** The node that accepts join requests. All other members redirect to it. */
   leader: string | null = null;
   private clusters = 0;
 
@@ -109,12 +113,12 @@ class World extends VirtualTime {
     await this.until("all are members", () => this.all.every(({ store }) => store.isMember()));
   }
 
-  async foundsNothing(): Promise<void> {
+  async assertNoBootstrap(): Promise<void> {
     await this.scheduler.runUntil(30_000);
-    assert(this.all.every(({ store }) => !store.isMember() && store.founding() === null));
+    assert(this.all.every(({ store }) => !store.isMember() && store.bootstrapRecord() === null));
   }
 
-  /** A member returns blank, and is taken in. */
+  /** Restarts a member without its data and waits until it is admitted. */
   async wipe(name: string): Promise<Store> {
     this.crash(name);
     const { store } = this.start(name);
@@ -146,19 +150,19 @@ class World extends VirtualTime {
     this.joined.push(joinCodec.decode(params, "join").replicaId);
     const nodes = { [member.store.replicaId]: { name: member.name, address: `${member.name}:1` } };
     const membership = { ...NO_MEMBERS, voters: [member.store.replicaId], nodes };
-    return joinAnswerCodec.encode({ membership: encodeMembership(membership) });
+    return joinResponseCodec.encode({ membership: encodeMembership(membership) });
   }
 }
 
-async function founded(): Promise<World> {
+async function bootstrapped(): Promise<World> {
   const world = new World();
   for (const { name } of PEERS) world.start(name);
   await world.allAreMembers();
   return world;
 }
 
-Deno.test("three blank nodes found one cluster with all of them as voters", async () => {
-  const world = await founded();
+Deno.test("three empty nodes bootstrap one cluster with all of them as voters", async () => {
+  const world = await bootstrapped();
   const ids = world.all.map(({ store }) => store.replicaId).sort();
   for (const { store } of world.all) {
     assertEquals(store.cluster, "cluster1");
@@ -166,57 +170,65 @@ Deno.test("three blank nodes found one cluster with all of them as voters", asyn
   }
 });
 
-Deno.test("no node founds while one of --peers is missing", async () => {
+Deno.test("no node bootstraps while one of --peers is missing", async () => {
   const world = new World();
   world.start("a1");
   world.start("a2");
-  await world.foundsNothing();
+  await world.assertNoBootstrap();
   world.start("a3");
   await world.allAreMembers();
 });
 
-Deno.test("a member refuses to prepare another founding, and so does a node that is not in it", async () => {
-  const world = await founded();
+Deno.test("a prepare request is refused by a member, and by a node that it does not list", async () => {
+  const world = await bootstrapped();
   const { bootstrap, store } = world.members.get("a2")!;
-  const before = store.founding();
+  const before = store.bootstrapRecord();
   const foundingOf = (voter: string) => {
     const nodes = { [voter]: { name: "a2", address: "a2:1" } };
     return ["another", encodeMembership({ ...NO_MEMBERS, voters: [voter], nodes })];
   };
   const refusal = (node: Bootstrap, voter: string) => codeOf(() => node.prepare(foundingOf(voter)));
   assertEquals(refusal(bootstrap, store.replicaId), "wrong_cluster");
-  assertEquals([store.founding(), store.cluster], [before, "cluster1"]);
+  assertEquals([store.bootstrapRecord(), store.cluster], [before, "cluster1"]);
   const blank = new World().start("a1");
   assertEquals(refusal(blank.bootstrap, "another"), "invalid_membership");
-  assertEquals(blank.store.founding(), null);
+  assertEquals(blank.store.bootstrapRecord(), null);
 });
 
-Deno.test("nodes whose --peers differ found nothing, and each says why", async () => {
+Deno.test("nodes whose --peers differ do not bootstrap, and each logs why", async () => {
   const world = new World();
   const two = PEERS.slice(0, 2);
   world.start("a1", undefined, two);
   world.start("a2");
   world.start("a3");
-  await world.foundsNothing();
-  const says = (name: string, text: string) =>
+  await world.assertNoBootstrap();
+  const countLogged = (name: string, text: string) =>
     world.log.filter((line) => line.startsWith(`${name} `) && line.includes(text)).length;
-  const differ = "--peers must name the same nodes everywhere: a1,a2,a3 here, a1,a2 at a1";
-  assertEquals([says("a2", differ), says("a3", differ)], [1, 1], "once, not ten times a second");
-  assertEquals(says("a1", "a1,a2 here, a1,a2,a3 at a2"), 1);
-  assertEquals(says("a1", "a3 names this node in its --peers, and --peers here does not"), 1);
+  const differ =
+    "--peers must name the same nodes everywhere: this node lists a1,a2,a3, but a1 lists a1,a2";
+  assertEquals(
+    [countLogged("a2", differ), countLogged("a3", differ)],
+    [1, 1],
+    "once, not ten times a second",
+  );
+  assertEquals(countLogged("a1", "this node lists a1,a2, but a2 lists a1,a2,a3"), 1);
+  assertEquals(
+    countLogged("a1", "a3 lists this node in its --peers, but this node's --peers does not"),
+    1,
+  );
 });
 
-Deno.test("nodes of different roles that name each other found nothing, and join nothing", async () => {
+Deno.test("nodes of different roles that list each other neither bootstrap nor join", async () => {
   const world = new World();
   world.start("a1");
   world.start("a2");
   world.start("a3", undefined, PEERS, "kv");
-  await world.foundsNothing();
-  const reason = "waiting for a3: it is of role kv, this node is of role bank";
+  await world.assertNoBootstrap();
+  const reason = "waiting for a3: it has the role kv, but this node has the role bank";
   assert(world.log.some((line) => line.startsWith("a1 ") && line.includes(reason)));
 });
 
-Deno.test("a node that waits says for which peer, at which address, and why", async () => {
+Deno.test("a waiting node logs which peer it waits for, at which address, and why", async () => {
   const world = new World();
   const { bootstrap } = world.start("a1");
   world.start("a2");
@@ -227,8 +239,8 @@ Deno.test("a node that waits says for which peer, at which address, and why", as
   assertEquals(bootstrap.waitingFor, reason);
 });
 
-Deno.test("a blank node follows refusals to a leader that its --peers does not name", async () => {
-  const world = await founded();
+Deno.test("an empty node follows redirects to a leader that is not in its --peers", async () => {
+  const world = await bootstrapped();
   const store = new Store("a4-1");
   store.becomeMember("cluster1");
   world.start("a4", store);
@@ -237,11 +249,11 @@ Deno.test("a blank node follows refusals to a leader that its --peers does not n
   assertEquals(world.named.get("a3"), ["a4-1"], "it can answer the leader");
 });
 
-Deno.test("a blank node that meets a member is taken in and never founds, also by those taken in before", async () => {
-  const world = await founded();
+Deno.test("an empty node that finds a member joins and never bootstraps, even if that member joined later", async () => {
+  const world = await bootstrapped();
   for (const { name } of PEERS) {
     const store = await world.wipe(name);
-    assertEquals([store.cluster, store.founding()], ["cluster1", null]);
+    assertEquals([store.cluster, store.bootstrapRecord()], ["cluster1", null]);
   }
 });
 
@@ -254,7 +266,8 @@ Deno.test("with lost frames, crashes and wiped nodes there is still one cluster"
       await world.run(world.random.below(400));
       const { name } = world.random.pick(PEERS);
       const store = world.crash(name);
-      // A member that is wiped returns blank; a node is a member here only after all stored it.
+      // A node is wiped only if it is not a member yet. It becomes a member only after all nodes
+      // are prepared.
       const wiped = world.random.chance(0.3) && !store.isMember();
       world.start(name, wiped ? undefined : store);
     }

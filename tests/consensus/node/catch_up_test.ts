@@ -1,3 +1,5 @@
+/** These tests check when a replica reports that it has caught up. */
+
 import { assert, assertEquals } from "@std/assert";
 import { CatchUp, type CaughtUp } from "../../../lib/consensus/node/catch_up.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
@@ -19,40 +21,43 @@ async function write(cluster: TestCluster, count: number): Promise<void> {
   for (let at = 0; at < count; at += 1) await cluster.put(leader, `value ${at}`);
 }
 
-/** A follower misses so many entries and returns; `before`: the leader's last index when it left. */
+/**
+ * Makes a follower miss `count` entries and return. `before` is the leader's last index when it
+ * left.
+ */
 async function missing(count: number, segmentBytes?: number) {
   const { cluster, reports } = watched(segmentBytes);
   await write(cluster, 3);
   const leader = await cluster.elected();
   const [away] = cluster.others(leader);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   reports.length = 0;
   cluster.kill(away);
   const replica = cluster.replica(leader);
   const before = replica.raft.lastIndex;
   await write(cluster, count);
   cluster.restart(away);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const reported = reports.map(({ node, entries, from }) => [node, entries, from]);
   return { reported, away, leader, replica, before };
 }
 
-Deno.test("a replica that was away reports how many entries it got, and from which leader", async () => {
+Deno.test("a replica that was down reports how many entries it received, and from which leader", async () => {
   const { reported, away, leader } = await missing(11);
   assertEquals(reported, [[away.id, 11, leader.id]]);
 });
 
-Deno.test("entries that arrive as they are made, a restart and a rest are no catching up", async () => {
+Deno.test("normal replication, a restart and quiescence do not count as catching up", async () => {
   const { cluster, reports } = watched();
   await write(cluster, 20);
   await cluster.run(5_000);
   await write(cluster, 5);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const [follower] = cluster.others(await cluster.elected());
   cluster.reboot([follower]);
   await cluster.run(3_000);
   await write(cluster, 5);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   assertEquals(reports, []);
 });
 

@@ -1,11 +1,14 @@
-/** A node whose state is not that of the others ends, and is right again after a start. */
+/**
+ * This test checks that a node whose state has diverged exits, and is correct again after a
+ * restart.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { Nodes } from "./nodes.ts";
 
-Deno.test("a node whose state has diverged says what to do, and a start is enough", async () => {
+Deno.test("a node whose state has diverged reports what to do, and a restart fixes it", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
+  await nodes.bootstrap();
   nodes.running.get("k3")!.machine.checksum = () => 1;
   await nodes.put("k1", "b");
   await nodes.until("k3 ends", () => nodes.fatals.length > 0);

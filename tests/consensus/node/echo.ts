@@ -1,4 +1,7 @@
-/** A machine that shows what sessions let through, and a service around it. */
+/**
+ * This module provides a state machine that records which commands the sessions let through, and a
+ * service around it.
+ */
 
 import { EMPTY_BYTES, textOf } from "../../../lib/base/bytes.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
@@ -10,11 +13,11 @@ import {
   type GroupServiceOptions,
 } from "../../../lib/consensus/node/group_service.ts";
 
-/** Answers each command with itself, and notes it. */
+/** A state machine that echoes and records each command. */
 export class Echo implements StateMachine {
-  /** In the order of execution. */
+  /** The commands in the order of execution. */
   readonly commands: string[] = [];
-  /** How often each was executed. */
+  /** The number of executions of each command. */
   readonly times = new Map<string, number>();
 
   apply(command: Uint8Array): Uint8Array {
@@ -32,7 +35,10 @@ export class Echo implements StateMachine {
   restore(): void {}
 }
 
-/** The service of a node whose replica leads and has these parts; null: it has no replica. */
+/**
+ * Returns the service of a node whose replica is the leader and has these `parts`. With null, the
+ * node has no replica.
+ */
 export function serviceOf(
   clock: Clock,
   parts: object | null,

@@ -1,10 +1,12 @@
+/** These tests check the log lines that a node writes for Raft events. */
+
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { createLogger, type LogLevel } from "../../../lib/base/logger.ts";
 import { openSessionCommand, sessionCommand } from "../../../lib/consensus/node/sessions.ts";
 import { EventLog } from "../../../lib/consensus/node/event_log.ts";
 import { type Node, TestCluster, TIMING } from "../multiraft/cluster.ts";
-import { append, askEmpty } from "../raft/requests.ts";
+import { append, emptyLogVoteRequest } from "../raft/requests.ts";
 
 interface Line {
   readonly node: string;
@@ -12,15 +14,15 @@ interface Line {
   readonly [field: string]: unknown;
 }
 
-/** A cluster with a leader, whose nodes write their logs into one list. */
+/** Returns a cluster with a leader, whose nodes write their logs into one list. */
 async function loggedCluster(leaseMs: number, level: LogLevel = "debug") {
   const lines: Line[] = [];
   const observer = (node: Node) => {
     const write = (line: string) => lines.push(JSON.parse(line));
     const logger = createLogger({ level, format: "json", clock: node.clock, write })
       .with({ node: node.id });
-    const words = { command: () => "a command", question: () => "a question" };
-    return new EventLog({ logger, clock: node.clock, words, heartbeatMs: TIMING.heartbeatMs });
+    const formatter = { command: () => "a command", query: () => "a question" };
+    return new EventLog({ logger, clock: node.clock, formatter, heartbeatMs: TIMING.heartbeatMs });
   };
   const lease = { leaseMs, clockErrorRatio: 0 };
   const cluster = new TestCluster(3, ["g"], 1, { lease, observer });
@@ -37,7 +39,7 @@ function messagesOf(lines: readonly Line[], node: Node): string[] {
 
 Deno.test("a campaign, its votes, the wait for older leases and the no-op are logged", async () => {
   const { cluster, lines, leader } = await loggedCluster(700);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const own = messagesOf(lines, leader);
   const order = [
     "the election timer ran out, asking for pre-votes",
@@ -79,13 +81,13 @@ Deno.test("without leases a heartbeat renews none, and no leader waits", async (
   assert(!own.some((message) => message.includes("lease")));
 });
 
-Deno.test("committed commands are logged in the words of their system", async () => {
+Deno.test("committed commands are logged in their application's format", async () => {
   const { cluster, lines, leader } = await loggedCluster(0);
   const replica = cluster.replica(leader);
   await cluster.settle(replica.propose(openSessionCommand()));
   const request = { session: 2, sequence: 1, lowestUnacknowledged: 1, commands: [utf8("x")] };
   await cluster.settle(replica.propose(sessionCommand(request)));
-  await cluster.level();
+  await cluster.untilCaughtUp();
   for (const node of cluster.nodes) {
     const as = node === leader ? "leader" : "follower";
     const entries = linesOf(lines, node, `entry committed as ${as}`).map(({ entry }) => entry);
@@ -93,14 +95,14 @@ Deno.test("committed commands are logged in the words of their system", async ()
   }
 });
 
-Deno.test("a wrong log is rejected, and a vote is denied, by name", async () => {
+Deno.test("a rejected append and a denied vote are logged with the peer's name", async () => {
   const { cluster, lines, leader } = await loggedCluster(0);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const [follower] = cluster.others(leader);
   const { term } = cluster.replica(leader).raft;
   const messages = [
     append(leader.id, follower.id, { term, prev: { index: 99, term: 1 }, round: 9 }),
-    askEmpty(leader.id, follower.id, { transfer: true }),
+    emptyLogVoteRequest(leader.id, follower.id, { transfer: true }),
   ];
   for (const message of messages) cluster.replica(follower).step({ kind: "message", message });
   await cluster.run(20);
@@ -111,7 +113,7 @@ Deno.test("a wrong log is rejected, and a vote is denied, by name", async () => 
   assertEquals([denied?.for, denied?.term], [leader.id, 9]);
 });
 
-Deno.test("the silence of a quiescent group is no failure", async () => {
+Deno.test("the lack of responses in a quiescent group is not logged as a failure", async () => {
   const { cluster, lines, leader } = await loggedCluster(0);
   await cluster.until("it rests", () => cluster.replica(leader).quiescent);
   await cluster.run(1_000);
@@ -120,9 +122,9 @@ Deno.test("the silence of a quiescent group is no failure", async () => {
   assert(!messagesOf(lines, leader).includes("an RPC failed"));
 });
 
-Deno.test("at info a busy group writes a line a second of each kind, with the number of lines that it replaces", async () => {
+Deno.test("at info level a busy group logs one line per second of each kind, with a count", async () => {
   const { cluster, lines, leader } = await loggedCluster(0, "info");
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const replica = cluster.replica(leader);
   await cluster.settle(replica.propose(openSessionCommand()));
   await cluster.run(3_000);

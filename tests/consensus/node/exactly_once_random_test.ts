@@ -1,7 +1,7 @@
 /**
- * Commands through a node's service, at random: answers are lost, entries are committed long after
- * their proposal failed, leaders refuse, and other nodes' sessions push this one out. Whatever
- * happens, no command is carried out twice, and an outcome that is called certain is.
+ * This randomized test sends commands through a node's service. Responses are lost, entries are
+ * committed long after their proposal failed, leaders refuse, and other sessions evict this one. No
+ * command may be executed twice, and a command reported as certainly failed must never take effect.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -16,7 +16,7 @@ import { VirtualClock } from "../../virtual_time.ts";
 import { Echo, serviceOf } from "./echo.ts";
 
 const lost = () => new TrilogError("outcome_unknown", "Cannot answer: leadership was lost");
-/** Faults end then. */
+/** The time after which no more faults are injected. */
 const CALM_AFTER_MS = 5_000;
 
 class RandomGroup {
@@ -37,20 +37,20 @@ class RandomGroup {
     return this.sessions.apply(command, { index: this.index, term: 1, timeMs: this.index });
   }
 
-  private async propose(command: Uint8Array): Promise<{ answer: Packable }> {
+  private async propose(command: Uint8Array): Promise<{ response: Packable }> {
     await sleep(this.clock, 1 + this.random.below(20));
-    const fate = this.clock.monotonicMs() > CALM_AFTER_MS ? 0 : this.random.below(10);
-    if (fate < 4) return { answer: this.commit(command) };
-    if (fate < 6) throw new TrilogError("not_leader", "Cannot serve: not the leader");
-    if (fate === 6) this.commit(command);
-    else if (fate < 9) this.clock.after(this.random.below(4_000), () => this.commit(command));
-    // The leader may also be silent until the command's time is over.
-    if (fate === 8) await sleep(this.clock, 6_000);
+    const fault = this.clock.monotonicMs() > CALM_AFTER_MS ? 0 : this.random.below(10);
+    if (fault < 4) return { response: this.commit(command) };
+    if (fault < 6) throw new TrilogError("not_leader", "Cannot serve: not the leader");
+    if (fault === 6) this.commit(command);
+    else if (fault < 9) this.clock.after(this.random.below(4_000), () => this.commit(command));
+    // The leader may also stay unresponsive until the command's deadline.
+    if (fault === 8) await sleep(this.clock, 6_000);
     throw lost();
   }
 }
 
-/** Runs thirty commands; gives what became of each, a while after all of them ended. */
+/** Runs thirty commands and returns their outcomes some time after all have finished. */
 async function outcomes(group: RandomGroup, random: Prng): Promise<(Packable | TrilogError)[]> {
   const { clock, service } = group;
   const ends: Promise<Packable | TrilogError>[] = [];
@@ -67,7 +67,7 @@ async function outcomes(group: RandomGroup, random: Prng): Promise<(Packable | T
   return all;
 }
 
-Deno.test("no command is carried out twice, and a certain outcome is certain, whatever is lost", async () => {
+Deno.test("no command is executed twice, and a certain failure has no effect, whatever is lost", async () => {
   for (let seed = 1; seed <= 200; seed += 1) {
     const random = new Prng(seed);
     const group = new RandomGroup(random);

@@ -1,17 +1,19 @@
+/** These tests check how a node's service batches, retries and limits commands and queries. */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
-import { answerOf } from "../../../lib/consensus/node/turn_batches.ts";
+import { responseOf } from "../../../lib/consensus/node/turn_batches.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { Echo, serviceOf } from "./echo.ts";
 import { rejectsWith } from "../../refusals.ts";
 
 /**
- * A node that leads; `fails` says what becomes of an answer that the machine has given. The proposal
- * with the number `refused` does not reach the machine.
+ * Returns a leading node. `fails` may replace the response to an applied proposal with an error.
+ * The proposal numbered `refused` does not reach the state machine.
  */
 function leadingNode(fails: (index: number) => TrilogError | null, refused: number = 0) {
   const clock = new VirtualClock();
@@ -25,15 +27,15 @@ function leadingNode(fails: (index: number) => TrilogError | null, refused: numb
     if (index === refused) {
       return Promise.reject(new TrilogError("not_leader", "Cannot propose: so the test says"));
     }
-    const answer = sessions.apply(command, { index, term: 1, timeMs: index });
+    const response = sessions.apply(command, { index, term: 1, timeMs: index });
     const failure = fails(index);
-    return failure === null ? Promise.resolve({ answer }) : Promise.reject(failure);
+    return failure === null ? Promise.resolve({ response }) : Promise.reject(failure);
   };
   const service = serviceOf(clock, { machine, propose, readBarrier });
   return { clock, machine, service, entries: () => index, barriers: () => barriers };
 }
 
-Deno.test("commands of a turn make one entry, and a question of the same turn one read index", async () => {
+Deno.test("the commands of one event-loop turn make one entry, and its queries share one read index", async () => {
   const { clock, machine, service, entries, barriers } = leadingNode(() => null);
   const texts = ["a", "b", "c"];
   const commands = texts.map((text) => service.command(utf8(text), 1_000));
@@ -48,7 +50,7 @@ Deno.test("the commands of a call may overtake each other, and their outcomes ke
   const { clock, machine, service } = leadingNode(() => null, 2);
   const texts = Array.from({ length: limits.batchedCommands + 1 }, (_, at) => `c${at}`);
   const outcomes = await clock.settle(service.commands(texts.map(utf8), 1_000));
-  assertEquals(outcomes.map((outcome) => answerText(answerOf([outcome]))), texts);
+  assertEquals(outcomes.map((outcome) => answerText(responseOf([outcome]))), texts);
   assertEquals(machine.commands, [texts.at(-1), ...texts.slice(0, -1)]);
 });
 
@@ -57,7 +59,7 @@ const noLeader = () => new TrilogError("unavailable", "Cannot reach the leader: 
 
 Deno.test("a command whose outcome is unknown at its deadline is not run under another session", async () => {
   let healed = false;
-  // Entry 1 opens the session; every answer after it is lost until the deadline.
+  // Entry 1 opens the session. Every later response is lost until the deadline.
   const { clock, machine, service } = leadingNode((index) => index === 1 || healed ? null : lost());
   const command = service.command(utf8("pay"), 1_000);
   clock.after(1_000, () => healed = true);
@@ -68,7 +70,7 @@ Deno.test("a command whose outcome is unknown at its deadline is not run under a
   assertEquals(machine.commands, ["pay", "next"]);
 });
 
-Deno.test("a command with time left outlasts the session that a hurried one could not open", async () => {
+Deno.test("a command with time left opens a session after one with an earlier deadline failed to", async () => {
   let isReachable = false;
   const { clock, service } = leadingNode(() => isReachable ? null : noLeader());
   const hurried = service.command(utf8("a"), 300);
@@ -80,7 +82,7 @@ Deno.test("a command with time left outlasts the session that a hurried one coul
 });
 
 Deno.test("a command that may have happened once is never reported as certainly not done", async () => {
-  // The first attempt loses its answer, the others find no leader.
+  // The first attempt loses its response, and the others find no leader.
   const { clock, machine, service } = leadingNode((index) =>
     index === 1 ? null : index === 2 ? lost() : noLeader()
   );
@@ -89,7 +91,7 @@ Deno.test("a command that may have happened once is never reported as certainly 
   assertEquals([code, machine.commands], ["outcome_unknown", ["pay"]]);
 });
 
-Deno.test("attack: a command that no frame to a follower can hold ends the leader", async () => {
+Deno.test("attack: a command that does not fit into a frame to a follower crashes the leader", async () => {
   const { clock, service, entries } = leadingNode(() => null);
   const command = service.command(new Uint8Array(limits.peerFrameBytes), 1_000);
   const { code } = await assertRejects(() => clock.settle(command), TrilogError);
@@ -110,11 +112,11 @@ Deno.test("attack: requests to a node without a cluster fill its memory while th
     const taken = codes.indexOf("overloaded");
     assertEquals([taken > 60, taken < 70], [true, true], `${taken} were taken`);
   }
-  // There is room again.
+  // Memory is available again.
   await rejectsWith("unavailable", () => clock.settle(service.query(request)));
 });
 
-Deno.test("commands that wait for a quorum keep no question from its answer", async () => {
+Deno.test("commands that wait for a quorum do not block queries", async () => {
   const { clock, service } = leadingNode(noLeader);
   const command = new Uint8Array(1024 * 1024);
   const commands = Array.from({ length: 100 }, () => service.command(command, 1_000));
@@ -123,8 +125,8 @@ Deno.test("commands that wait for a quorum keep no question from its answer", as
   await clock.settle(ended);
 });
 
-Deno.test("questions that take several turns are answered under a lease while others write", async () => {
-  /** Each answer takes 4 ms. */
+Deno.test("queries that take several event-loop turns are answered under a lease during writes", async () => {
+  /** A clock on which each query takes 4 ms. */
   class BusyClock extends VirtualClock {
     busyMs = 0;
     override monotonicMs(): number {
@@ -141,7 +143,7 @@ Deno.test("questions that take several turns are answered under a lease while ot
     return EMPTY_BYTES;
   };
   const replica = {
-    get mayAnswerAlone() {
+    get mayReadLocally() {
       return !isBehind;
     },
     machine: { query },

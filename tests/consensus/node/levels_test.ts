@@ -1,3 +1,5 @@
+/** These tests check when a group of nodes raises its feature level. */
+
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
@@ -8,7 +10,7 @@ import { Nodes } from "./nodes.ts";
 const NAMES = ["k1", "k2", "k3"];
 const raise = { raise: true, deadlineMs: 5_000 };
 
-/** A build that knows the first level only. */
+/** The options of a build that supports only feature level 1. */
 const old = { maxLevel: 1 };
 
 async function upgrade(nodes: Nodes, name: string): Promise<void> {
@@ -17,19 +19,19 @@ async function upgrade(nodes: Nodes, name: string): Promise<void> {
   await nodes.put(name, `by the new ${name}`);
 }
 
-Deno.test("a new cluster has the highest level at once", async () => {
+Deno.test("a new cluster has the highest feature level at once", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
+  await nodes.bootstrap();
   for (const { replica, process } of nodes.running.values()) {
     await nodes.until("it has the level", () => replica!.level === HIGHEST_LEVEL);
     assertEquals(process.directory.level, HIGHEST_LEVEL);
   }
 });
 
-Deno.test("a node that joins later applies each entry at the level that the others applied it at", async () => {
+Deno.test("a node that joins later applies each entry at the same feature level as the others", async () => {
   await using nodes = new Nodes(1);
   const [{ address }] = nodes.peers;
-  const growth = { replaceAfterMs: 60_000, mayFound: true };
+  const growth = { replaceAfterMs: 60_000, mayBootstrap: true };
   nodes.start("k1", undefined, { growth, peers: [] });
   await nodes.put("k1", "a");
   const joined = nodes.start("k2", "127.0.0.1:0", { growth, peers: [{ name: "any", address }] });
@@ -41,18 +43,21 @@ Deno.test("a node that joins later applies each entry at the level that the othe
   assertEquals(levels, [[HIGHEST_LEVEL], [HIGHEST_LEVEL]]);
 });
 
-Deno.test("the level waits for the last member, names it, and rises by itself", async () => {
+Deno.test("the feature level waits for the last member, names it, and then rises automatically", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found(old);
+  await nodes.bootstrap(old);
   await upgrade(nodes, "k1");
   await upgrade(nodes, "k2");
   const { levels, replica } = nodes.running.get("k1")!;
-  // Until k2 is connected again and a leader is known, there are other reasons.
+  // Until k2 has reconnected and a leader is known, the refusal has other reasons.
   const refusal = await eventually("a refusal for good", async () => {
     const refusal = await assertRejects(() => levels.answer(raise), TrilogError);
     return refusal.retryable ? null : refusal;
   });
-  assertMatch(refusal.message, /Cannot raise the level to \d: k3 takes part up to level 1 only/);
+  assertMatch(
+    refusal.message,
+    /Cannot raise the feature level to \d: k3 supports only feature level 1/,
+  );
   assertEquals(replica!.level, 1);
   assertEquals(nodes.running.get("k1")!.process.directory.level, 1, "the way back is open");
   await upgrade(nodes, "k3");
@@ -62,13 +67,14 @@ Deno.test("the level waits for the last member, names it, and rises by itself", 
     (await eventually("the level", () => levels.answer({ ...raise, raise: false }))).next,
     null,
   );
-  // From now on the old build is refused: by its directory, and by its peers.
+  // From now on both its directory and its peers refuse the old build.
   await nodes.kill("k3");
   const { message } = assertThrows(() => nodes.start("k3", undefined, old), TrilogError);
-  assertMatch(message, /its data directory has level \d already/);
+  assertMatch(message, /its data directory already has feature level \d/);
   Deno.removeSync(nodes.directory("k3"), { recursive: true });
   const reasons: string[] = [];
   nodes.start("k3", undefined, { ...old, onWaiting: (reason) => reasons.push(reason) });
-  const isTold = () => reasons.some((reason) => reason.includes("takes part up to level 1"));
-  await nodes.until("the old build is told why it is not taken in", isTold);
+  const isReported = () =>
+    reasons.some((reason) => reason.includes("supports feature levels up to 1"));
+  await nodes.until("the old build is told why it is not taken in", isReported);
 });

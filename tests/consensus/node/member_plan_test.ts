@@ -1,6 +1,7 @@
 /**
- * A membership is written `VOTERS + LEARNERS`, a member `ID:NAME@ADDRESS`, or by its id alone where
- * that is its name and address, too. `a` leads, and its log has 100 entries.
+ * These tests check the leader's membership decisions. A membership is written as `VOTERS +
+ * LEARNERS`. A member is written as `ID:NAME@ADDRESS`, or as its id alone if that is also its name
+ * and address. `a` is the leader, and its log has 100 entries.
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
@@ -10,12 +11,12 @@ import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 
 const NOW_MS = 100_000;
 const TAKEOVER_MS = 60_000;
-const growth = { replaceAfterMs: 1_000, mayFound: true };
+const growth = { replaceAfterMs: 1_000, mayBootstrap: true };
 
 interface Setting {
-  /** Milliseconds since members were heard; the others were just now. */
+  /** The milliseconds since each listed member last responded. The others responded just now. */
   readonly silent?: Readonly<Record<string, number>>;
-  /** Members that have three entries only. */
+  /** The members that have only three entries. */
   readonly behind?: string;
   readonly invited?: { name: string; address: string; replaced: string[] };
   readonly growth?: plan.Growth;
@@ -46,12 +47,15 @@ function viewOf(members: string, setting: Setting): plan.MemberView {
   const last = { index: 100, term: 1 };
   return {
     ...{ electionTimeoutMs: 300, takeoverMs: TAKEOVER_MS, growth, invitations },
-    ...{ nowMs: NOW_MS, stampMs: () => 0, isQuiescent: false, awakeSinceMs: 0 },
+    ...{ nowMs: NOW_MS, logTimeMs: () => 0, isQuiescent: false, awakeSinceMs: 0 },
     status: { id: "a", membership, membershipIndex, commit: 100, last, progress },
   };
 }
 
-/** The next membership, the code and words of a refusal, the state that is answered, or the kind. */
+/**
+ * Formats a step as the next membership, the refusal's code and message, the member state, or its
+ * kind.
+ */
 function textOf(step: plan.Step): string {
   if (step.kind === "refuse") return `${step.error.code}: ${step.error.message}`;
   if (step.kind !== "change") return step.kind === "answer" ? step.state : step.kind;
@@ -67,16 +71,19 @@ function join(asker: string, members: string, setting: Setting = {}): string {
 
 const FULL = "a b c:n3@3";
 const WIPED = "d:n3@3";
-/** After the first step: the wiped node learns beside its old identity. */
+/**
+ * The membership after the first step, in which the wiped node is a learner next to its old
+ * identity.
+ */
 const LEARNING = "a b c:n3~c@3 + d:n3@3";
 const silent = { c: 1_000 };
 const TAKEN = /^unavailable: /;
 
-Deno.test("a wiped node is taken in as a learner while its old identity is dead", () => {
+Deno.test("a wiped node is admitted as a learner while its old identity is dead", () => {
   assertEquals(join(WIPED, FULL, { silent }), LEARNING);
 });
 
-Deno.test("an identity that is alive keeps its place", () => {
+Deno.test("an identity that is alive keeps its name", () => {
   assertMatch(join(WIPED, FULL), /^unavailable: .* identity c .* is alive$/);
 });
 
@@ -84,11 +91,11 @@ Deno.test("the leader's own name is never given away", () => {
   assertMatch(join("d:a@a", FULL, { silent }), TAKEN);
 });
 
-Deno.test("a name that no member has is not taken in", () => {
+Deno.test("a name that no member has is not admitted", () => {
   assertMatch(join("d:n9@3", FULL, { silent }), /^invalid_membership: /);
 });
 
-Deno.test("a learner waits until it has caught up, then takes the old identity's place", () => {
+Deno.test("a learner waits until it has caught up, then replaces the old identity", () => {
   assertEquals(join(WIPED, LEARNING, { silent, behind: "d" }), "wait");
   assertEquals(join(WIPED, LEARNING, { silent }), "a b d:n3@3");
 });
@@ -98,13 +105,13 @@ Deno.test("the old identity that returns before the swap keeps its vote", () => 
   assertEquals(join("c:n3@3", LEARNING), FULL);
 });
 
-Deno.test("a blank node at another address takes a name only after a long silence", () => {
+Deno.test("an empty node at another address takes over a name only after a long timeout", () => {
   const after = (c: number) => join("d:n3@33", FULL, { silent: { c } });
-  assertMatch(after(TAKEOVER_MS - 1), /^unavailable: .*silent.* after 60 s .*n3=33$/);
+  assertMatch(after(TAKEOVER_MS - 1), /^unavailable: .*unreachable.* after 60 s .*n3=33$/);
   assertEquals(after(TAKEOVER_MS), "a b c:n3~c@3 + d:n3@33");
 });
 
-Deno.test("a command lets a blank node at its address take the name of a dead member at once", () => {
+Deno.test("a command lets an empty node at its address take the name of a dead member at once", () => {
   const invited = { name: "n3", address: "33", replaced: ["c"] };
   assertEquals(join("d:n3@33", FULL, { silent, invited }), "a b c:n3~c@3 + d:n3@33");
   assertMatch(join("d:n3@33", FULL, { invited }), TAKEN);
@@ -112,7 +119,7 @@ Deno.test("a command lets a blank node at its address take the name of a dead me
   assertMatch(join("d:n3@33", FULL, { silent, invited: { ...invited, replaced: ["z"] } }), TAKEN);
 });
 
-Deno.test("a second blank node takes the place of a silent first one, whatever their order by id", () => {
+Deno.test("a second empty node replaces an unreachable first one, whatever the order of their ids", () => {
   for (const second of ["0:n3@3", "e:n3@3"]) {
     assertMatch(join(second, LEARNING, { silent }), TAKEN, "the first lives");
     const both = { silent: { c: 1_000, d: 1_000 }, behind: "d" };
@@ -120,23 +127,23 @@ Deno.test("a second blank node takes the place of a silent first one, whatever t
   }
 });
 
-Deno.test("a learner that votes takes the place of every other identity of its name", () => {
+Deno.test("a promoted learner replaces every other identity of its name", () => {
   const crowded = "a b c:n3~c@3 f:n3~f@3 + d:n3@3 e:n3~e@3";
   assertEquals(join(WIPED, crowded, { silent: { c: 1_000, e: 1_000, f: 1_000 } }), "a b d:n3@3");
   const { membership } = viewOf(crowded, {}).status;
   assertEquals(plan.identitiesOf(membership, "n3").sort(), [..."cdef"]);
 });
 
-Deno.test("nothing is begun while a joint configuration is in force", () => {
+Deno.test("no change starts while a joint configuration is in effect", () => {
   assertEquals(join(WIPED, FULL, { silent, outgoing: ["a"] }), "wait");
 });
 
-Deno.test("a voter at its known address needs nothing, one that moved is entered again", () => {
+Deno.test("a voter at its known address needs no change, and one that moved gets its new address", () => {
   assertEquals(join("c:n3@3", FULL), "voter");
   assertEquals(join("c:n3@33", FULL), "a b c:n3@33");
 });
 
-Deno.test("an invited name is taken in as a learner, then as one voter more", () => {
+Deno.test("an invited name is admitted as a learner, then promoted to an additional voter", () => {
   const invited = { name: "e", address: "e", replaced: [] };
   assertEquals(join("e", "a b c", { invited }), "a b c + e");
   assertEquals(join("e", "a b c + e", { behind: "e" }), "wait");
@@ -144,15 +151,15 @@ Deno.test("an invited name is taken in as a learner, then as one voter more", ()
   assertMatch(join("e:e@5", "a b c", { invited }), /^invalid_membership: /, "for one address");
 });
 
-/** `agoMs`: since the roll call. */
+/** Plans a removal. `agoMs` is the time since the liveness check. */
 function removal(name: string, members: string, setting: Setting = {}, agoMs = 10): string {
   const command = { action: "remove", name, address: null, replaces: null } as const;
   return textOf(plan.planCommand(command, viewOf(members, setting), NOW_MS - agoMs));
 }
 
-Deno.test("a member is removed when a majority of those that stay has answered", () => {
+Deno.test("a member is removed once a majority of the remaining voters has responded", () => {
   assertEquals(removal("c", "a b c"), "a b");
-  assertEquals(removal("c", "a b c", { silent: { b: 20 } }, Infinity), "roll_call");
+  assertEquals(removal("c", "a b c", { silent: { b: 20 } }, Infinity), "check_liveness");
   assertEquals(removal("c", "a b c", { silent: { b: 20 } }), "wait");
   assertMatch(removal("c", "a b c", { silent: { b: 9_000 } }, 1_500), /^invalid_membership: /);
   assertEquals(removal("b", "a b c", { silent: { b: 20 } }), "a c");
@@ -162,14 +169,14 @@ Deno.test("a name is removed with all its identities", () => {
   assertEquals(removal("n3", LEARNING), "a b");
 });
 
-Deno.test("a stranger and the last voter are not removed, and no member is during a change", () => {
+Deno.test("an unknown name and the last voter are not removed, and no member is during a change", () => {
   assertMatch(removal("z", "a b c"), /no member has that name/);
   assertMatch(removal("a", "a"), /it is the last voter/);
   assertEquals(removal("c", "a b c", { outgoing: ["a"] }), "wait");
   assertEquals(removal("c", "a b c", { membershipIndex: 101 }), "wait");
 });
 
-Deno.test("of equal servers one without a vote is entered at its new address, and gets no vote by that", () => {
+Deno.test("a non-voting interchangeable server gets its new address recorded without becoming a voter", () => {
   assertEquals(join("c:n3@3", "a + c:n3@3", { growth }), "learner");
   assertEquals(plan.planJoin(memberOf("c:c@9"), viewOf("a + c", { growth })), {
     ...{ kind: "change", node: "c", why: "address changed" },
@@ -180,7 +187,7 @@ Deno.test("of equal servers one without a vote is entered at its new address, an
   });
 });
 
-Deno.test("of equal servers one that takes the name of a member without a vote gets none", () => {
+Deno.test("an interchangeable server that takes over a non-voter's name does not become a voter", () => {
   assertEquals(join(WIPED, "a + c:n3~c@3 d:n3@3", { silent, growth }), "a + d:n3@3");
 });
 
@@ -198,19 +205,19 @@ Deno.test("one voter becomes three at once, and never two", () => {
   assertEquals([1, 2, 3, 5].map(plan.votersAmong), [1, 1, 3, 3]);
 });
 
-Deno.test("of two that are left one votes, unless there is a third", () => {
+Deno.test("if two voters remain, only one keeps its vote unless a third server is available", () => {
   assertEquals(votes("a b"), "a + b");
   assertEquals(votes("a b + c"), "a b c");
 });
 
-Deno.test("a copy takes the place of a voter that is gone for good, never that of the leader", () => {
+Deno.test("a learner replaces a permanently lost voter, but never the leader", () => {
   assertEquals(votes("a b c + d"), null, "the leader has not heard itself for long");
   assertEquals(votes("a b c + d", { silent: { b: 999 } }), null);
   assertEquals(votes("a b c + d", { silent: { b: 1_000 } }), "a c d + b");
   assertEquals(votes("a b c + d", { silent: { b: 1_000 }, behind: "d" }), null);
 });
 
-/** The step of `replace c d=d`, before or after the command was recorded. */
+/** Plans `replace c d=d`, before or after the command was recorded. */
 function replacement(members: string, isRecorded: boolean, setting: Setting = {}): string {
   const fields = { name: "d", address: "d", replaces: "c" };
   const invitations = new Invitations();
@@ -227,7 +234,7 @@ Deno.test("a learner that replaces a member votes only when it is alive and has 
   }
 });
 
-Deno.test("a voter replaces a member only where that costs no fault tolerance", () => {
+Deno.test("a voter replaces a member only if that costs no fault tolerance", () => {
   for (const members of ["a b c d", "a b d + c"]) {
     assertEquals(replacement(members, false), "invited");
     assertEquals(replacement(members, true), "voter");

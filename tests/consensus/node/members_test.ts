@@ -1,12 +1,19 @@
-/** Joins, replacements and removals on virtual time, with the nodes' member services. */
+/**
+ * These tests check joins, replacements and removals through the nodes' member services, on virtual
+ * time.
+ */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
-import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
 import type { Invitations } from "../../../lib/consensus/node/invitations.ts";
-import { type Growth, identitiesOf, isSettled } from "../../../lib/consensus/node/member_plan.ts";
+import {
+  type Growth,
+  identitiesOf,
+  isMembershipStable,
+} from "../../../lib/consensus/node/member_plan.ts";
 import { MemberService } from "../../../lib/consensus/node/member_service.ts";
 import type { MemberChange, MemberState } from "../../../lib/consensus/node/protocol.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
@@ -15,20 +22,23 @@ import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { rejectsWith } from "../../refusals.ts";
 
 const TAKEOVER_MS = 10_000;
-const QUIESCENT = "Cannot take in n4 yet: the group was quiescent";
+const QUIESCENT = "Cannot admit n4 yet: the group was quiescent";
 
-/** Three members n1 to n3; other nodes ask for a place as `lib/consensus/node/node.ts` has them ask. */
-class Club {
+/**
+ * A cluster of the members n1 to n3. Other nodes send join requests as `lib/consensus/node/node.ts`
+ * does.
+ */
+class MembershipCluster {
   readonly cluster = new TestCluster(3, ["g"], 1, {
     newMachine: () => new SessionMachine(new Register()),
   });
   private readonly services = new Map<Node, MemberService>();
 
   constructor(private readonly growth?: Growth) {
-    for (const node of this.cluster.nodes) this.equip(node);
+    for (const node of this.cluster.nodes) this.addMemberService(node);
   }
 
-  private equip(node: Node): void {
+  private addMemberService(node: Node): void {
     const replica = () => node.process.alive ? this.cluster.replica(node) : null;
     const { clock } = node;
     const { growth } = this;
@@ -38,7 +48,7 @@ class Club {
       invitations: () => this.invitations(node),
       caller: { call: (address, _, params) => this.call(address, params) },
       addressOf: (id) => replica()?.raft.membership.nodes[id]?.address,
-      handOver: () => handOverLeaderships(node.host.replicas(), () => true),
+      transferLeadership: () => transferLeaderships(node.host.replicas(), () => true),
     });
     this.services.set(node, members);
     const tick = () => {
@@ -60,9 +70,9 @@ class Club {
   }
 
   /** Starts a node whose disk is empty. */
-  blank(id: string, address = `${id}:1`): Node {
+  startEmpty(id: string, address = `${id}:1`): Node {
     const node = this.cluster.add(id, address);
-    this.equip(node);
+    this.addMemberService(node);
     return node;
   }
 
@@ -70,7 +80,7 @@ class Club {
     return this.cluster.leader();
   }
 
-  /** The leader's. */
+  /** The leader's replica. */
   get replica(): Replica {
     return this.cluster.replica(this.leader!);
   }
@@ -79,13 +89,13 @@ class Club {
     return this.replica.raft.membership.voters;
   }
 
-  /** Ids of the members that have or had this name, sorted. */
+  /** Returns the sorted ids of the members that have or had this name. */
   identities(name: string): readonly string[] {
     return identitiesOf(this.replica.raft.membership, name).sort();
   }
 
-  /** The refusal of one request for a place under `name`, or null. */
-  ask(node: Node, name: string): TrilogError | null {
+  /** Sends one join request under `name`. Returns the refusal, or null. */
+  requestJoin(node: Node, name: string): TrilogError | null {
     const request = { name, replicaId: node.id, address: node.address };
     try {
       this.services.get(this.leader!)!.join(request);
@@ -95,8 +105,8 @@ class Club {
     }
   }
 
-  /** Has a node ask again and again until `done`; returns the refusals, each once. */
-  async asks(
+  /** Repeats a node's join request until `done` holds. Returns the distinct refusals. */
+  async requestJoinUntil(
     node: Node,
     name: string,
     done: () => boolean,
@@ -107,7 +117,7 @@ class Club {
     const endMs = this.cluster.nowMs + withinMs;
     while (!done()) {
       assert(this.cluster.nowMs < endMs, `in time; ${[...refusals].join("; ")}`);
-      if (this.leader !== undefined) refusals.add(this.ask(node, name)?.message ?? "");
+      if (this.leader !== undefined) refusals.add(this.requestJoin(node, name)?.message ?? "");
       await this.cluster.run(everyMs);
     }
     return [...refusals].filter((refusal) => refusal !== "");
@@ -118,242 +128,268 @@ class Club {
     return this.services.get(at ?? this.leader!)!.change(whole, 2_000);
   }
 
-  change(...given: Parameters<Club["begin"]>) {
+  change(...given: Parameters<MembershipCluster["begin"]>) {
     return this.cluster.settle<MemberState>(this.begin(...given));
   }
 
   async isSettled(): Promise<void> {
     await this.cluster.until("the membership is settled", () => {
-      return this.leader !== undefined && isSettled(this.replica.status());
+      return this.leader !== undefined && isMembershipStable(this.replica.status());
     });
   }
 }
 
-async function started(growth?: Growth): Promise<Club> {
-  const club = new Club(growth);
-  await club.cluster.put(await club.cluster.elected(), "first");
-  return club;
+async function started(growth?: Growth): Promise<MembershipCluster> {
+  const members = new MembershipCluster(growth);
+  await members.cluster.put(await members.cluster.elected(), "first");
+  return members;
 }
 
-/** A member that does not lead. */
-function follower(club: Club): Node {
-  return club.cluster.running.find((node) => node !== club.leader)!;
+/** Returns a member that is not the leader. */
+function follower(members: MembershipCluster): Node {
+  return members.cluster.running.find((node) => node !== members.leader)!;
 }
 
-/** Has a node ask until it is a learner; it does not vote then. */
-async function learns(club: Club, node: Node, name: string): Promise<void> {
-  await club.asks(node, name, () => club.identities(name).includes(node.id), 8_000, 5);
-  assert(!club.voters.includes(node.id), "it is a learner");
+/** Repeats a node's join request until it is a learner, and asserts that it is not a voter. */
+async function joinAsLearner(members: MembershipCluster, node: Node, name: string): Promise<void> {
+  await members.requestJoinUntil(
+    node,
+    name,
+    () => members.identities(name).includes(node.id),
+    8_000,
+    5,
+  );
+  assert(!members.voters.includes(node.id), "it is a learner");
 }
 
-/** A follower's process has ended, and a blank one learns at its address under its name. */
+/** Kills a follower, and admits an empty node as a learner with its address and name. */
 async function wiped() {
-  const club = await started();
-  const old = follower(club);
-  club.cluster.kill(old);
-  const node = club.blank("x1", old.address);
-  await learns(club, node, old.id);
-  return { club, old, node };
+  const members = await started();
+  const old = follower(members);
+  members.cluster.kill(old);
+  const node = members.startEmpty("x1", old.address);
+  await joinAsLearner(members, node, old.id);
+  return { club: members, old, node };
 }
 
-const isIn = (club: Club, id: string) => club.leader !== undefined && club.voters.includes(id);
+const isVoter = (members: MembershipCluster, id: string) =>
+  members.leader !== undefined && members.voters.includes(id);
 
 Deno.test("an invitation survives its leader, and a snapshot", async () => {
-  const club = await started();
-  assertEquals(await club.change({ action: "add", name: "n4", address: "n4:1" }), "invited");
-  const former = club.leader!;
-  await club.cluster.level();
-  club.cluster.kill(former);
-  await club.cluster.until("another leads", () => club.leader !== undefined);
-  assertEquals(club.invitations(club.leader!).get("n4")?.address, "n4:1");
-  const node = club.blank("n4");
-  await club.asks(node, "n4", () => isIn(club, "n4"));
+  const members = await started();
+  assertEquals(await members.change({ action: "add", name: "n4", address: "n4:1" }), "invited");
+  const former = members.leader!;
+  await members.cluster.untilCaughtUp();
+  members.cluster.kill(former);
+  await members.cluster.until("another leads", () => members.leader !== undefined);
+  assertEquals(members.invitations(members.leader!).get("n4")?.address, "n4:1");
+  const node = members.startEmpty("n4");
+  await members.requestJoinUntil(node, "n4", () => isVoter(members, "n4"));
   const copy = new SessionMachine(new Register());
-  copy.restore(club.replica.machine.snapshot() as Uint8Array);
+  copy.restore(members.replica.machine.snapshot() as Uint8Array);
   assertEquals(copy.invitations.get("n4")?.address, "n4:1");
 });
 
-Deno.test("an invitation ends after ten minutes also where nothing is written, and can be repeated", async () => {
-  const club = await started();
+Deno.test("an invitation expires after ten minutes even without writes, and can be renewed", async () => {
+  const members = await started();
   const invite = { action: "add", name: "n4", address: "n4:1" } as const;
-  assertEquals(await club.change(invite), "invited");
-  await club.cluster.run(11 * 60_000);
-  const node = club.blank("n4");
+  assertEquals(await members.change(invite), "invited");
+  await members.cluster.run(11 * 60_000);
+  const node = members.startEmpty("n4");
   let refusal = "";
-  await club.asks(node, "n4", () => (refusal = club.ask(node, "n4")?.message ?? "") !== QUIESCENT);
+  await members.requestJoinUntil(
+    node,
+    "n4",
+    () => (refusal = members.requestJoin(node, "n4")?.message ?? "") !== QUIESCENT,
+  );
   assertMatch(refusal, /no member has that name; add n4=n4:1 first/);
-  assertEquals(await club.change(invite), "invited");
-  await club.asks(node, "n4", () => isIn(club, "n4"));
+  assertEquals(await members.change(invite), "invited");
+  await members.requestJoinUntil(node, "n4", () => isVoter(members, "n4"));
 });
 
-Deno.test("processes with empty disks that end one after the other leave one identity in the end", async () => {
+Deno.test("several empty processes that exit one after another leave only one identity", async () => {
   for (const ids of [["x1", "x2", "x3"], ["a3", "a2", "a1"], ["x2", "a1", "x1"]]) {
-    const club = await started();
-    const old = follower(club);
+    const members = await started();
+    const old = follower(members);
     const { address } = old;
-    club.cluster.kill(old);
+    members.cluster.kill(old);
     for (const [at, id] of ids.entries()) {
-      const node = club.blank(id, address);
+      const node = members.startEmpty(id, address);
       if (at === ids.length - 1) {
-        await club.asks(node, old.id, () => isIn(club, id));
+        await members.requestJoinUntil(node, old.id, () => isVoter(members, id));
         break;
       }
-      await learns(club, node, old.id);
-      club.cluster.kill(node);
+      await joinAsLearner(members, node, old.id);
+      members.cluster.kill(node);
     }
-    await club.isSettled();
-    assertEquals(club.voters.length, 3, `${ids}`);
-    assertEquals(club.identities(old.id), [ids[2]]);
+    await members.isSettled();
+    assertEquals(members.voters.length, 3, `${ids}`);
+    assertEquals(members.identities(old.id), [ids[2]]);
   }
 });
 
 Deno.test("a holder that returns before the swap keeps its vote and gets its name back", async () => {
-  const club = await started();
-  const old = follower(club);
-  club.cluster.isolate(old);
-  const node = club.blank("x1");
+  const members = await started();
+  const old = follower(members);
+  members.cluster.isolate(old);
+  const node = members.startEmpty("x1");
   const replace = { action: "replace", name: old.id, address: "x1:1", replaces: old.id } as const;
-  await club.change(replace).catch(() => {});
-  await club.cluster.run(1_000);
-  await club.change(replace);
-  await learns(club, node, old.id);
-  club.cluster.kill(node);
-  club.cluster.network.heal();
-  await club.asks(old, old.id, () => club.replica.raft.membership.nodes[old.id].name === old.id);
-  await club.isSettled();
-  assertEquals(club.identities(old.id), [old.id]);
-  assertEquals(club.voters.length, 3);
+  await members.change(replace).catch(() => {});
+  await members.cluster.run(1_000);
+  await members.change(replace);
+  await joinAsLearner(members, node, old.id);
+  members.cluster.kill(node);
+  members.cluster.network.heal();
+  await members.requestJoinUntil(
+    old,
+    old.id,
+    () => members.replica.raft.membership.nodes[old.id].name === old.id,
+  );
+  await members.isSettled();
+  assertEquals(members.identities(old.id), [old.id]);
+  assertEquals(members.voters.length, 3);
 });
 
-Deno.test("a node that asks while the members are changing is not bound to the cluster yet", async () => {
-  const club = await started();
-  const old = follower(club);
-  club.cluster.kill(old);
-  const node = club.blank("x1", old.address);
-  await club.cluster.run(1_000);
-  const { voters, learners, nodes } = club.replica.raft.membership;
+Deno.test("a node that asks to join during a membership change is not bound to the cluster yet", async () => {
+  const members = await started();
+  const old = follower(members);
+  members.cluster.kill(old);
+  const node = members.startEmpty("x1", old.address);
+  await members.cluster.run(1_000);
+  const { voters, learners, nodes } = members.replica.raft.membership;
   const moved = { ...nodes, [old.id]: { name: old.id, address: "elsewhere:1" } };
-  const change = club.replica.changeMembers({ voters, learners, nodes: moved });
-  assertMatch(club.ask(node, old.id)?.message ?? "", /the members are changing/);
-  await club.cluster.settle(change);
+  const change = members.replica.changeMembers({ voters, learners, nodes: moved });
+  assertMatch(
+    members.requestJoin(node, old.id)?.message ?? "",
+    /a membership change is in progress/,
+  );
+  await members.cluster.settle(change);
 });
 
-Deno.test("the next leader goes on with a learner that asks again", async () => {
-  const { club, old, node } = await wiped();
-  club.cluster.network.cut(club.leader!.id, node.id);
-  const former = club.leader!;
-  const next = club.cluster.running.find((other) => other !== former && other !== node)!;
-  await club.cluster.run(100);
-  club.cluster.replica(former).transferLeadership(next.id);
-  await club.cluster.until("another leads", () => club.leader === next);
-  await club.cluster.elected();
-  await club.asks(node, old.id, () => isIn(club, "x1"));
-  await club.isSettled();
-  assertEquals(club.identities(old.id), ["x1"]);
+Deno.test("the next leader continues with a learner that repeats its request", async () => {
+  const { club: members, old, node } = await wiped();
+  members.cluster.network.cut(members.leader!.id, node.id);
+  const former = members.leader!;
+  const next = members.cluster.running.find((other) => other !== former && other !== node)!;
+  await members.cluster.run(100);
+  members.cluster.replica(former).transferLeadership(next.id);
+  await members.cluster.until("another leads", () => members.leader === next);
+  await members.cluster.elected();
+  await members.requestJoinUntil(node, old.id, () => isVoter(members, "x1"));
+  await members.isSettled();
+  assertEquals(members.identities(old.id), ["x1"]);
 });
 
-Deno.test("a paused holder keeps its name from a process elsewhere until a long silence", async () => {
-  const club = await started();
-  const old = follower(club);
+Deno.test("a paused holder keeps its name against a process at another address until the long timeout", async () => {
+  const members = await started();
+  const old = follower(members);
   old.process.pause();
-  const node = club.blank("x1");
-  const askedMs = club.cluster.nowMs;
-  const isLearning = () => club.identities(old.id).includes("x1");
-  const refusals = await club.asks(node, old.id, isLearning, 2 * TAKEOVER_MS);
-  assert(club.cluster.nowMs - askedMs >= TAKEOVER_MS);
-  assertMatch(refusals.join(), /silent, and is replaced after 10 s/);
+  const node = members.startEmpty("x1");
+  const askedMs = members.cluster.nowMs;
+  const isLearning = () => members.identities(old.id).includes("x1");
+  const refusals = await members.requestJoinUntil(node, old.id, isLearning, 2 * TAKEOVER_MS);
+  assert(members.cluster.nowMs - askedMs >= TAKEOVER_MS);
+  assertMatch(refusals.join(), /unreachable and will be replaced after 10 s/);
 });
 
 Deno.test("a name is removed with all its identities, whichever node is asked", async () => {
-  const { club, old, node } = await wiped();
-  club.cluster.kill(node);
-  assertEquals(await club.change({ action: "remove", name: old.id }, follower(club)), "removed");
-  assertEquals(club.identities(old.id), []);
-  assertEquals(club.voters.length, 2);
+  const { club: members, old, node } = await wiped();
+  members.cluster.kill(node);
+  assertEquals(
+    await members.change({ action: "remove", name: old.id }, follower(members)),
+    "removed",
+  );
+  assertEquals(members.identities(old.id), []);
+  assertEquals(members.voters.length, 2);
 });
 
-Deno.test("a command that waits for a learner does not hold its removal up", async () => {
-  const club = await started();
-  const node = club.blank("n4");
-  await club.change({ action: "add", name: "n4", address: node.address }).catch(() => {});
-  await learns(club, node, "n4");
-  club.cluster.kill(node);
-  const adding = club.begin({ action: "add", name: "n4", address: node.address }).catch(() => {});
-  // Its looks fall between those of the removal.
-  await club.cluster.run(12);
-  assertEquals(await club.change({ action: "remove", name: "n4" }), "removed");
-  await club.cluster.settle(adding);
+Deno.test("a command that waits for a learner does not block its removal", async () => {
+  const members = await started();
+  const node = members.startEmpty("n4");
+  await members.change({ action: "add", name: "n4", address: node.address }).catch(() => {});
+  await joinAsLearner(members, node, "n4");
+  members.cluster.kill(node);
+  const adding = members.begin({ action: "add", name: "n4", address: node.address }).catch(
+    () => {},
+  );
+  // This makes the command's checks fall between those of the removal.
+  await members.cluster.run(12);
+  assertEquals(await members.change({ action: "remove", name: "n4" }), "removed");
+  await members.cluster.settle(adding);
 });
 
 Deno.test("a voter that is busy for a second does not have a removal refused", async () => {
-  const club = await started();
-  const [leaving, busy] = club.cluster.nodes.filter((node) => node !== club.leader);
+  const members = await started();
+  const [leaving, busy] = members.cluster.nodes.filter((node) => node !== members.leader);
   busy.process.pause();
-  club.cluster.scheduler.after(1_000, "resume", () => busy.process.resume());
-  assertEquals(await club.change({ action: "remove", name: leaving.id }), "removed");
+  members.cluster.scheduler.after(1_000, "resume", () => busy.process.resume());
+  assertEquals(await members.change({ action: "remove", name: leaving.id }), "removed");
 });
 
-Deno.test("a leader that is to be removed hands over, and its invitation ends with it", async () => {
-  const club = await started();
-  await club.change({ action: "add", name: "n4", address: "n4:1" });
-  const node = club.blank("n4");
-  await club.asks(node, "n4", () => isIn(club, "n4"));
-  club.replica.transferLeadership("n4");
-  await club.cluster.until("n4 leads", () => club.leader?.id === "n4");
-  await club.cluster.elected();
-  assertEquals(await club.change({ action: "remove", name: "n4" }), "removed");
-  await club.cluster.until("another leads", () => club.leader !== undefined);
-  assertEquals(club.invitations(club.leader!).get("n4"), undefined);
-  assertMatch(club.ask(node, "n4")?.message ?? "", /no member has that name; add n4=n4:1 first/);
+Deno.test("a leader that is to be removed transfers leadership, and its invitation is revoked", async () => {
+  const members = await started();
+  await members.change({ action: "add", name: "n4", address: "n4:1" });
+  const node = members.startEmpty("n4");
+  await members.requestJoinUntil(node, "n4", () => isVoter(members, "n4"));
+  members.replica.transferLeadership("n4");
+  await members.cluster.until("n4 leads", () => members.leader?.id === "n4");
+  await members.cluster.elected();
+  assertEquals(await members.change({ action: "remove", name: "n4" }), "removed");
+  await members.cluster.until("another leads", () => members.leader !== undefined);
+  assertEquals(members.invitations(members.leader!).get("n4"), undefined);
+  assertMatch(
+    members.requestJoin(node, "n4")?.message ?? "",
+    /no member has that name; add n4=n4:1 first/,
+  );
 });
 
-Deno.test("a repeat of a replacement is recognised, and a member replaces none", async () => {
-  const club = await started();
-  const old = follower(club).id;
+Deno.test("a retried replacement is recognised, and an existing member cannot replace another", async () => {
+  const members = await started();
+  const old = follower(members).id;
   const replace = { action: "replace", name: "n4", address: "n4:1", replaces: old } as const;
-  assertEquals(await club.change(replace), "invited");
-  const node = club.blank("n4");
-  await club.asks(node, "n4", () => isIn(club, "n4"));
-  assertEquals(await club.change(replace), "voter", "the old one is still there");
-  assertEquals(await club.change({ action: "remove", name: old }), "removed");
-  assertEquals(await club.change(replace), "voter", "the old one is gone");
-  const present = club.voters.find((id) => id !== "n4" && id !== club.leader!.id)!;
-  const wrong = { ...replace, replaces: club.leader!.id };
+  assertEquals(await members.change(replace), "invited");
+  const node = members.startEmpty("n4");
+  await members.requestJoinUntil(node, "n4", () => isVoter(members, "n4"));
+  assertEquals(await members.change(replace), "voter", "the old one is still there");
+  assertEquals(await members.change({ action: "remove", name: old }), "removed");
+  assertEquals(await members.change(replace), "voter", "the old one is gone");
+  const present = members.voters.find((id) => id !== "n4" && id !== members.leader!.id)!;
+  const wrong = { ...replace, replaces: members.leader!.id };
   for (const name of ["n4", present]) {
     const change = { ...wrong, name, address: `${name}:1` };
-    await rejectsWith("invalid_membership", () => club.change(change), "a member already");
+    await rejectsWith("invalid_membership", () => members.change(change), "a member already");
   }
-  assertEquals(club.voters.length, 3);
+  assertEquals(members.voters.length, 3);
 });
 
-Deno.test("an equal server replaces a member whether it joins before or after the command", async () => {
+Deno.test("an interchangeable server replaces a member whether it joins before or after the command", async () => {
   for (const joinsFirst of [true, false]) {
-    const club = await started({ replaceAfterMs: 600_000, mayFound: false });
-    const old = follower(club).id;
+    const members = await started({ replaceAfterMs: 600_000, mayBootstrap: false });
+    const old = follower(members).id;
     const replace = { action: "replace", name: "n4", address: "n4:1", replaces: old } as const;
-    if (!joinsFirst) assertEquals(await club.change(replace), "invited");
-    await learns(club, club.blank("n4"), "n4");
+    if (!joinsFirst) assertEquals(await members.change(replace), "invited");
+    await joinAsLearner(members, members.startEmpty("n4"), "n4");
     const elsewhere = { ...replace, address: "n4:2" };
-    await rejectsWith("invalid_membership", () => club.change(elsewhere), "a member already");
-    assertEquals(await club.change(replace), "voter");
-    assertEquals(await club.change({ action: "remove", name: old }), "removed");
-    assertEquals(await club.change(replace), "voter", "a repeat changes nothing");
-    assertEquals(club.voters.length, 3);
-    assert(isIn(club, "n4"));
+    await rejectsWith("invalid_membership", () => members.change(elsewhere), "a member already");
+    assertEquals(await members.change(replace), "voter");
+    assertEquals(await members.change({ action: "remove", name: old }), "removed");
+    assertEquals(await members.change(replace), "voter", "a repeat changes nothing");
+    assertEquals(members.voters.length, 3);
+    assert(isVoter(members, "n4"));
   }
 });
 
 Deno.test("a dead member's name goes to another address by command, and a living one's does not", async () => {
-  const club = await started();
-  const old = follower(club);
-  const node = club.blank("x1");
+  const members = await started();
+  const old = follower(members);
+  const node = members.startEmpty("x1");
   const replace = { action: "replace", name: old.id, address: "x1:1", replaces: old.id } as const;
-  await assertRejects(() => club.change(replace), TrilogError, "is alive; stop it first");
-  club.cluster.kill(old);
-  await club.cluster.run(1_000);
-  assertEquals(await club.change(replace), "invited");
-  await club.asks(node, old.id, () => isIn(club, "x1"), 3_000);
-  await club.isSettled();
-  assertEquals(await club.change(replace), "voter", "a repeat replaces nothing");
-  assertEquals(club.identities(old.id), ["x1"]);
+  await assertRejects(() => members.change(replace), TrilogError, "is alive; stop it first");
+  members.cluster.kill(old);
+  await members.cluster.run(1_000);
+  assertEquals(await members.change(replace), "invited");
+  await members.requestJoinUntil(node, old.id, () => isVoter(members, "x1"), 3_000);
+  await members.isSettled();
+  assertEquals(await members.change(replace), "voter", "a repeat replaces nothing");
+  assertEquals(members.identities(old.id), ["x1"]);
 });

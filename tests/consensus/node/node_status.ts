@@ -1,4 +1,4 @@
-/** A node's status as it might be, for tests. */
+/** This module provides a sample node status for tests. */
 
 import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
 

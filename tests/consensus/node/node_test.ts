@@ -1,4 +1,7 @@
-/** Nodes of a replicated machine on real sockets and directories: what they do with their groups. */
+/**
+ * These tests check how nodes on real sockets and directories handle lost logs, corrupt logs and
+ * changed addresses.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { join } from "@std/path";
@@ -13,9 +16,9 @@ import { GROUPS_DIRECTORY } from "../../../lib/consensus/storage/layout.ts";
 import { freePort } from "../../e2e/ports.ts";
 import { Nodes } from "./nodes.ts";
 
-Deno.test("a node whose groups are gone returns blank under a new identity, and is rebuilt", async () => {
+Deno.test("a node whose groups are gone restarts empty under a new identity and is rebuilt", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
+  await nodes.bootstrap();
   await nodes.put("k2", "b");
   const { replicaId } = readIdentity(nodes.disk("k3"))!;
   await nodes.kill("k3");
@@ -32,10 +35,10 @@ Deno.test("a node whose groups are gone returns blank under a new identity, and 
   await nodes.until("k3 has everything", () => nodes.applied("k3") === 2);
 });
 
-Deno.test("nodes that have all set their groups aside found no empty cluster", async () => {
+Deno.test("nodes that have all set their groups aside do not bootstrap an empty cluster", async () => {
   await using nodes = new Nodes(3);
   const names = nodes.peers.map(({ name }) => name);
-  await nodes.found();
+  await nodes.bootstrap();
   for (const name of names) await nodes.kill(name);
   for (const name of names) {
     Deno.removeSync(join(nodes.directory(name), GROUPS_DIRECTORY), { recursive: true });
@@ -62,7 +65,7 @@ Deno.test("a node that is alone and whose group is gone refuses to start, and ch
   await nodes.until("k1 has its entries", () => nodes.applied("k1") === 1);
 });
 
-Deno.test("a node whose rotted log cannot be set aside ends all the same", async () => {
+Deno.test("a node whose corrupt log cannot be set aside still exits", async () => {
   await using nodes = new Nodes(3);
   const disk = nodes.disk("k1");
   nodes.disk = () => disk;
@@ -73,13 +76,13 @@ Deno.test("a node whose rotted log cannot be set aside ends all the same", async
   options.onFatal(new TrilogError("corrupt", "Cannot read entry 7: it has rotted"));
   await nodes.until("it has ended", () => nodes.fatals.length === 1);
   assert(nodes.fatals[0].includes("Cannot read entry 7"), nodes.fatals[0]);
-  // The node has closed it; a process that ends does not do so again.
+  // The node has already closed the directory, and an exiting process would not close it again.
   directory.close = () => {};
 });
 
-Deno.test("the only voter keeps its rotted log, although --peers names other nodes", async () => {
+Deno.test("the only voter keeps its corrupt log, although --peers names other nodes", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
+  await nodes.bootstrap();
   const leader = nodes.running.get(await nodes.leader())!;
   const replica = leader.replica!;
   const { name, replicaId } = leader.status();
@@ -93,7 +96,7 @@ Deno.test("the only voter keeps its rotted log, although --peers names other nod
 
 Deno.test("a node that is given another node's groups sets them aside", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
+  await nodes.bootstrap();
   await nodes.kill("k2");
   await nodes.kill("k3");
   const groups = (name: string) => join(nodes.directory(name), GROUPS_DIRECTORY);
@@ -108,10 +111,10 @@ Deno.test("a node that is given another node's groups sets them aside", async ()
 Deno.test("a member that returns at another address while there is no leader helps to elect one", async () => {
   await using nodes = new Nodes(3);
   const names = nodes.peers.map(({ name }) => name);
-  await nodes.found();
+  await nodes.bootstrap();
   const leader = await nodes.leader();
   const [present, moved] = names.filter((name) => name !== leader);
-  // What only one follower has keeps the other from being elected: the first must reach it.
+  // Only one follower has this entry, so the other cannot be elected and must be reachable to vote.
   await nodes.kill(moved);
   await nodes.put(leader, "b");
   await nodes.until("a follower has both", () => nodes.applied(present) === 2);
@@ -127,7 +130,7 @@ Deno.test("a member that returns at another address while there is no leader hel
 
 Deno.test("a member that waits for a leader keeps its connection to a peer that has two addresses", async () => {
   await using nodes = new Nodes(5);
-  await nodes.found();
+  await nodes.bootstrap();
   for (const name of ["k2", "k3", "k4", "k5"]) await nodes.kill(name);
   let dials = 0;
   const connect = (address: string, signal?: AbortSignal) => {
@@ -140,22 +143,26 @@ Deno.test("a member that waits for a leader keeps its connection to a peer that 
   });
   nodes.start("k2", listen, { peers, sockets: { ...tcpSockets, connect } });
   await sleep(systemClock, 2_500);
-  // One for messages, and one for calls to each address; more where the machine is slow.
+  // There is one dial for Raft messages and one for calls to each address, and more on a slow
+  // machine.
   assert(dials < 8, `${dials} dials`);
 });
 
-Deno.test("the leader of a group at rest goes on hearing its members, but not one that has ended", async () => {
+Deno.test("the leader of a quiescent group keeps reporting contact with live members, but not with a dead one", async () => {
   await using nodes = new Nodes(3);
-  await nodes.found();
-  /** The least silence of the others, and the most, where a leader has rested for a second. */
-  const silences = (): number[] => {
+  await nodes.bootstrap();
+  /**
+   * Returns the shortest and longest time since contact with the others, once the leader has been
+   * quiescent for a second.
+   */
+  const contactAges = (): number[] => {
     const leader = [...nodes.running.values()].find(({ replica }) => replica!.isLeader);
     const { quiescent = false, awakeSinceMs = 0, lastActiveMs = 0 } = leader?.replica ?? {};
     const restMs = systemClock.monotonicMs() - Math.max(awakeSinceMs, lastActiveMs);
     if (!quiescent || restMs < 1_000) return [];
     return leader!.status().members.flatMap(({ heardMs }) => heardMs ?? []).sort((a, b) => a - b);
   };
-  await nodes.until("both are heard", () => silences()[1] < 300);
+  await nodes.until("both are heard", () => contactAges()[1] < 300);
   const leader = await nodes.leader();
   await nodes.kill(nodes.peers.find(({ name }) => name !== leader)!.name);
   await nodes.until("one is silent", () => {

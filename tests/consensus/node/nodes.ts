@@ -1,4 +1,4 @@
-/** Nodes of a replicated machine on real sockets and directories. */
+/** This module runs nodes of a replicated state machine on real sockets and directories. */
 
 import { join } from "@std/path";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -6,15 +6,15 @@ import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { freePort, isFree } from "../../e2e/ports.ts";
-import { eventually, PATIENCE_MS, serverOptions } from "../../real_time.ts";
+import { eventually, serverOptions, TIMEOUT_MS } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { Register } from "../multiraft/cluster.ts";
 
-/** Nodes of one cluster in this process. */
+/** The nodes of one cluster, all in this process. */
 export class Nodes {
   readonly peers: readonly NodeInfo[];
   readonly running = new Map<string, Node>();
-  /** Why nodes asked to end, in order. */
+  /** The nodes' fatal errors, in order. */
   readonly fatals: string[] = [];
   readonly until = eventually;
   private readonly root = temporaryDirectory();
@@ -29,7 +29,7 @@ export class Nodes {
     for (const node of this.running.values()) await node.process.stop();
   }
 
-  /** `listen`: at another address than the first one, which the others do not hear of. */
+  /** Starts a node. `listen` can move it to another address without notifying the others. */
   start(
     name: string,
     listen = this.peers.find((peer) => peer.name === name)!.address,
@@ -53,14 +53,17 @@ export class Nodes {
     return node;
   }
 
-  /** Starts all, and waits until each has a first entry: a majority may found without the others. */
-  async found(more: Partial<NodeOptions> = {}): Promise<void> {
+  /**
+   * Starts all nodes and waits until each has an entry, because a majority may commit without the
+   * others.
+   */
+  async bootstrap(more: Partial<NodeOptions> = {}): Promise<void> {
     for (const { name } of this.peers) this.start(name, undefined, more);
     await this.put("k1", "a");
     await this.until("all have it", () => this.peers.every(({ name }) => this.applied(name) === 1));
   }
 
-  /** Waits for a node that leads, and gives its name. */
+  /** Waits for a leader and returns its name. */
   async leader(): Promise<string> {
     const leads = (name: string) => this.role(name) === "leader";
     return await eventually("a node leads", () => this.running.keys().find(leads));
@@ -84,7 +87,7 @@ export class Nodes {
 
   /** Sets the register through a node. */
   async put(name: string, value: string): Promise<void> {
-    await this.running.get(name)!.service.command(utf8(value), PATIENCE_MS);
+    await this.running.get(name)!.service.command(utf8(value), TIMEOUT_MS);
   }
 
   applied(name: string): number {

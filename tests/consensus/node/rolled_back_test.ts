@@ -1,10 +1,13 @@
-/** A data directory that was put back to an earlier state although its start counter looks right. */
+/**
+ * These tests check the detection of a data directory that was rolled back although its start
+ * counter looks correct.
+ */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { AppendResponse, HeartbeatResponse } from "../../../lib/consensus/raft/types.ts";
-import { Acknowledged } from "../../../lib/consensus/multiraft/acknowledged.ts";
+import { PromiseTracker } from "../../../lib/consensus/multiraft/acknowledged.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
-import { appended, granted } from "../raft/requests.ts";
+import { appendResponse, granted } from "../raft/requests.ts";
 import { rejectsWith } from "../../refusals.ts";
 
 type DiskState = ReturnType<Node["disk"]["snapshotState"]>;
@@ -13,8 +16,11 @@ async function put(cluster: TestCluster, leader: Node, count: number): Promise<v
   for (let at = 0; at < count; at += 1) await cluster.put(leader, `v${at}`);
 }
 
-/** Starts a node again on an earlier state of its disk; it must end as rolled back, in these words. */
-async function putBack(cluster: TestCluster, node: Node, copy: DiskState): Promise<string> {
+/**
+ * Restarts a node on an earlier copy of its disk, asserts that it fails as rolled back, and returns
+ * the message.
+ */
+async function restoreCopy(cluster: TestCluster, node: Node, copy: DiskState): Promise<string> {
   cluster.kill(node);
   node.disk.restoreState(copy);
   cluster.restart(node);
@@ -26,31 +32,34 @@ async function putBack(cluster: TestCluster, node: Node, copy: DiskState): Promi
   return message;
 }
 
-Deno.test("a copy taken while a follower ran and put back before its next start is refused", async () => {
+Deno.test("a copy taken while a follower ran and restored before its next start is refused", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
   const [follower] = cluster.others(leader);
   await put(cluster, leader, 10);
   const copy = follower.disk.snapshotState();
   await put(cluster, leader, 20);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const { index } = cluster.replica(follower).status().last;
-  assertStringIncludes(await putBack(cluster, follower, copy), `stored entry ${index} in term`);
+  assertStringIncludes(await restoreCopy(cluster, follower, copy), `stored entry ${index} in term`);
 });
 
-Deno.test("a copy taken while a leader ran and put back before its next start is refused", async () => {
+Deno.test("a copy taken while a leader ran and restored before its next start is refused", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
   await put(cluster, leader, 10);
   const copy = leader.disk.snapshotState();
   await put(cluster, leader, 20);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const { index } = cluster.replica(leader).status().last;
   await cluster.run(100);
-  assertStringIncludes(await putBack(cluster, leader, copy), `it stored entry ${index} in term`);
+  assertStringIncludes(
+    await restoreCopy(cluster, leader, copy),
+    `this replica stored entry ${index} in term`,
+  );
 });
 
-Deno.test("a former leader that is put back is refused by the next one, which had its vote", async () => {
+Deno.test("a rolled-back former leader is refused by the next leader, for which it voted", async () => {
   const cluster = new TestCluster(3);
   const old = await cluster.elected();
   const copy = old.disk.snapshotState();
@@ -59,13 +68,13 @@ Deno.test("a former leader that is put back is refused by the next one, which ha
   await cluster.until("another leads", () => cluster.leader() !== undefined);
   const next = await cluster.elected();
   cluster.restart(old);
-  await cluster.level();
+  await cluster.untilCaughtUp();
   await put(cluster, next, 5);
-  await cluster.level();
-  await putBack(cluster, old, copy);
+  await cluster.untilCaughtUp();
+  await restoreCopy(cluster, old, copy);
 });
 
-Deno.test("restarts after kills and power losses are no rolled-back directories", async () => {
+Deno.test("restarts after kills and power losses are not mistaken for rollbacks", async () => {
   const cluster = new TestCluster(3);
   for (let round = 0; round < 6; round += 1) {
     const leader = await cluster.elected();
@@ -73,43 +82,50 @@ Deno.test("restarts after kills and power losses are no rolled-back directories"
     const victim = round % 2 === 0 ? cluster.others(leader)[0] : leader;
     cluster.reboot([victim], round % 3 === 0 ? "power" : "kill");
     await cluster.run(500);
-    await cluster.level();
+    await cluster.untilCaughtUp();
   }
 });
 
 const between = { from: "f", to: "l" };
 
 function accepted(term: number, match: number): AppendResponse {
-  return appended("f", "l", { term, match });
+  return appendResponse("f", "l", { term, match });
 }
 
-const openedWith = (term: number, index: number) => new Acknowledged({ index, term });
+const openedWith = (term: number, index: number) => new PromiseTracker({ index, term });
 
 function synced(term: number, lastSynced: number): HeartbeatResponse {
   return { kind: "heartbeat_response", ...between, term, round: 1, lastSynced };
 }
 
-Deno.test("what was promised counts within its term, and against what the log was opened with", () => {
+Deno.test("a claim is checked within its term, against the log as it was opened", () => {
   const leader = openedWith(0, 0);
-  leader.heard(accepted(3, 50));
-  leader.heard(accepted(3, 40));
-  leader.heard(accepted(2, 90));
-  assertEquals(leader.of("f"), [{ index: 50, term: 3 }, { index: 90, term: 2 }]);
-  assertEquals([leader.heard(synced(3, 50)), leader.heard(synced(3, 49))], [false, true]);
-  assertEquals(leader.heard(synced(4, 10)), false, "another leader may have replaced them");
-  const [claim] = leader.of("f");
+  leader.recordReceived(accepted(3, 50));
+  leader.recordReceived(accepted(3, 40));
+  leader.recordReceived(accepted(2, 90));
+  assertEquals(leader.claimsOf("f"), [{ index: 50, term: 3 }, { index: 90, term: 2 }]);
+  assertEquals([leader.recordReceived(synced(3, 50)), leader.recordReceived(synced(3, 49))], [
+    false,
+    true,
+  ]);
+  assertEquals(
+    leader.recordReceived(synced(4, 10)),
+    false,
+    "another leader may have replaced them",
+  );
+  const [claim] = leader.claimsOf("f");
   assertEquals(openedWith(3, 50).isForgotten(claim), false);
   assertEquals(openedWith(3, 49).isForgotten(claim), true);
   assertEquals(openedWith(2, 90).isForgotten(claim), true, "it forgot a term");
   assertEquals(openedWith(4, 10).isForgotten(claim), false, "a later leader may replace them");
 });
 
-Deno.test("a claim about this start's own promises, or those of an earlier life, is no accusation", () => {
+Deno.test("a claim about promises of this start or of an earlier incarnation proves no rollback", () => {
   const follower = openedWith(3, 10);
-  follower.sent(accepted(3, 70));
+  follower.recordSent(accepted(3, 70));
   assertEquals(follower.isForgotten({ index: 70, term: 3 }), false);
   assertEquals(follower.isForgotten({ index: 71, term: 3 }), true);
-  const again = new Acknowledged({ index: 0, term: 0 }, { index: 60, term: 5 });
+  const again = new PromiseTracker({ index: 0, term: 0 }, { index: 60, term: 5 });
   assertEquals(again.isForgotten({ index: 59, term: 5 }), false);
   assertEquals(again.isForgotten({ index: 900, term: 4 }), false);
   assertEquals(again.isForgotten({ index: 61, term: 5 }), true);
@@ -118,40 +134,40 @@ Deno.test("a claim about this start's own promises, or those of an earlier life,
 Deno.test("a leader's heartbeat promises what it has stored, and nothing while its term is not durable", () => {
   const beat = { kind: "heartbeat_request", ...between, round: 1, leaseMs: 0, commit: 0 } as const;
   const follower = openedWith(0, 0);
-  follower.heard({ ...beat, term: 4, synced: 0 });
-  assertEquals(follower.of("f"), []);
-  follower.heard({ ...beat, term: 4, synced: 30 });
-  const [claim] = follower.of("f");
+  follower.recordReceived({ ...beat, term: 4, synced: 0 });
+  assertEquals(follower.claimsOf("f"), []);
+  follower.recordReceived({ ...beat, term: 4, synced: 30 });
+  const [claim] = follower.claimsOf("f");
   assertEquals(openedWith(4, 29).isForgotten(claim), true);
   assertEquals(openedWith(4, 30).isForgotten(claim), false);
   assertEquals(openedWith(5, 29).isForgotten(claim), false);
 });
 
-Deno.test("promises of a later term hide none of an earlier one", () => {
+Deno.test("promises of a later term do not hide those of an earlier term", () => {
   const member = openedWith(0, 0);
   const back = openedWith(3, 10);
-  member.heard(accepted(3, 50));
-  back.sent(accepted(4, 60));
-  member.heard(accepted(4, 60));
-  assertEquals(member.of("f").map((claim) => back.isForgotten(claim)), [true, false]);
+  member.recordReceived(accepted(3, 50));
+  back.recordSent(accepted(4, 60));
+  member.recordReceived(accepted(4, 60));
+  assertEquals(member.claimsOf("f").map((claim) => back.isForgotten(claim)), [true, false]);
 });
 
-Deno.test("promises of eight terms are remembered, and one that was forgotten is no accusation", () => {
+Deno.test("promises of eight terms are remembered, and a forgotten one proves no rollback", () => {
   const terms = [1, 2, 3, 4, 5, 6, 7, 8, 9];
   const member = openedWith(0, 0);
   const back = openedWith(1, 0);
   for (const term of terms) {
-    member.heard(accepted(term, term));
-    back.sent(accepted(term, term));
+    member.recordReceived(accepted(term, term));
+    back.recordSent(accepted(term, term));
   }
-  assertEquals(member.of("f").map(({ term }) => term), terms.slice(1));
+  assertEquals(member.claimsOf("f").map(({ term }) => term), terms.slice(1));
   assertEquals(back.isForgotten({ index: 1, term: 1 }), false);
 });
 
 Deno.test("a vote is remembered as well", () => {
   const candidate = openedWith(0, 0);
-  candidate.heard(granted("f", "l", { term: 7, preVote: false, requestTerm: 7 }));
-  const [claim] = candidate.of("f");
+  candidate.recordReceived(granted("f", "l", { term: 7, preVote: false, requestTerm: 7 }));
+  const [claim] = candidate.claimsOf("f");
   assertEquals(openedWith(6, 90).isForgotten(claim), true);
   assertEquals(openedWith(7, 90).isForgotten(claim), false);
 });

@@ -1,3 +1,5 @@
+/** These tests check the window of sequence numbers in a session. */
+
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -10,22 +12,26 @@ import { answerText } from "../multiraft/answer_text.ts";
 import { Echo, serviceOf } from "./echo.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-Deno.test("numbers are given out in order while the window has room", async () => {
+Deno.test("sequence numbers are assigned in order while the window has capacity", async () => {
   const window = new SessionWindow(new VirtualClock(), 3);
-  assertEquals([await window.take(10), await window.take(10), await window.take(10)], [1, 2, 3]);
+  assertEquals([await window.acquire(10), await window.acquire(10), await window.acquire(10)], [
+    1,
+    2,
+    3,
+  ]);
   assertEquals(window.lowest, 1);
   window.release(2);
   assertEquals(window.lowest, 1, "the window begins at the lowest number in use");
 });
 
-Deno.test("commands that find no room wait in order of arrival", async () => {
+Deno.test("commands that do not fit into the window wait in order of arrival", async () => {
   const clock = new VirtualClock();
   const window = new SessionWindow(clock, 2);
-  await window.take(1_000);
-  await window.take(1_000);
+  await window.acquire(1_000);
+  await window.acquire(1_000);
   const taken: [string, number][] = [];
   for (const name of ["a", "b", "c"]) {
-    void window.take(2_000).then((sequence) => taken.push([name, sequence]));
+    void window.acquire(2_000).then((sequence) => taken.push([name, sequence]));
   }
   window.release(2);
   await clock.run(0);
@@ -39,29 +45,29 @@ Deno.test("commands that find no room wait in order of arrival", async () => {
   assertEquals(clock.pendingTimers, 0);
 });
 
-Deno.test("a command that never finds room is refused for certain, and leaves its place", async () => {
+Deno.test("a command that times out waiting for the window fails for certain and leaves the queue", async () => {
   const clock = new VirtualClock();
   const window = new SessionWindow(clock, 1);
-  await window.take(1_000);
-  const late = () => clock.settle(window.take(clock.monotonicMs() + 50));
+  await window.acquire(1_000);
+  const late = () => clock.settle(window.acquire(clock.monotonicMs() + 50));
   assertEquals((await rejectsWith("overloaded", late)).outcomeUnknown, false);
   window.release(1);
-  assertEquals(await window.take(clock.monotonicMs() + 50), 2);
+  assertEquals(await window.acquire(clock.monotonicMs() + 50), 2);
 });
 
-Deno.test("a thousand commands in flight at one node are all carried out, each once", async () => {
+Deno.test("a thousand commands in flight at one node are each executed exactly once", async () => {
   const clock = new VirtualClock();
   const random = new Prng(11);
   const counter = new Echo();
   const machine = new SessionMachine(counter);
   let index = 0;
-  /** Commands reach the log in any order, and some answers are lost. */
+  /** Commands reach the log in any order, and some responses are lost. */
   const propose = async (command: Uint8Array) => {
     await sleep(clock, random.below(40));
     index += 1;
-    const answer = machine.apply(command, { index, term: 1, timeMs: index });
+    const response = machine.apply(command, { index, term: 1, timeMs: index });
     if (random.chance(0.1)) throw new TrilogError("outcome_unknown", "Cannot answer: lost");
-    return { answer };
+    return { response };
   };
   const service = serviceOf(clock, { propose }, { random });
   const texts = Array.from({ length: 1_024 }, (_, at) => `command ${at}`);

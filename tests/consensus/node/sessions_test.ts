@@ -1,3 +1,5 @@
+/** These tests check that sessions execute each command exactly once, also across snapshots. */
+
 import { assertEquals } from "@std/assert";
 import { equalBytes, textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -8,15 +10,15 @@ import {
   describeSessionCommand,
   openedSession,
   openSessionCommand,
-  sessionAnswers,
   sessionCommand,
   SessionMachine,
+  sessionResponses,
 } from "../../../lib/consensus/node/sessions.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { codeOf } from "../../refusals.ts";
 
-/** Appends every command to a text and answers with all of it. */
+/** A state machine that appends every command to a text and responds with the whole text. */
 class Journal implements StateMachine {
   text = "";
   apply(command: Uint8Array): Uint8Array {
@@ -34,7 +36,7 @@ class Journal implements StateMachine {
   }
 }
 
-/** A session machine with a log index of its own. */
+/** A session state machine with its own log index. */
 class Log {
   index = 0;
   readonly journal = new Journal();
@@ -57,7 +59,7 @@ class Log {
     return this.runAll(session, sequence, [text], lowestUnacknowledged)[0];
   }
 
-  /** An entry as it was before there were batches. */
+  /** Applies an entry in the format from before batching. */
   runOne(session: number, sequence: number, text: string): string {
     const answer = this.apply(pack([1, [session, sequence, 1, utf8(text)]]));
     return answerText((answer as readonly [number, readonly Packable[]])[1][0]);
@@ -66,11 +68,11 @@ class Log {
   runAll(session: number, sequence: number, texts: string[], lowestUnacknowledged = 1): string[] {
     const commands = texts.map((text) => utf8(text));
     const request = { session, sequence, lowestUnacknowledged, commands };
-    return sessionAnswers(this.apply(sessionCommand(request))).map(answerText);
+    return sessionResponses(this.apply(sessionCommand(request))).map(answerText);
   }
 }
 
-Deno.test("commands of one request are carried out in order, answered each, and repeated as one", () => {
+Deno.test("the commands of one request run in order, each gets a response, and they are retried as a unit", () => {
   const log = new Log();
   const session = log.open();
   assertEquals(log.runAll(session, 1, ["a", "b", "c"]), ["a", "ab", "abc"]);
@@ -90,7 +92,7 @@ Deno.test("an entry of one command, as it was written before there were batches,
   assertEquals(describeSessionCommand(entry, textOf), `c (session ${session}, request 3)`);
 });
 
-Deno.test("a repeated request gets the first answer and has no second effect", () => {
+Deno.test("a retried request gets the original response and has no second effect", () => {
   const log = new Log();
   const session = log.open();
   assertEquals(log.run(session, 1, "a"), "a");
@@ -115,7 +117,7 @@ Deno.test("two sessions do not share sequences", () => {
   assertEquals(log.journal.text, "ab");
 });
 
-Deno.test("an answer that was acknowledged is forgotten and never computed again", () => {
+Deno.test("an acknowledged response is discarded and never computed again", () => {
   const log = new Log();
   const session = log.open();
   log.run(session, 1, "a");
@@ -137,13 +139,13 @@ Deno.test("an unknown, closed or evicted session is refused and nothing is execu
   assertEquals(codeOf(() => log.run(first, 3, "x")), "session_expired");
 });
 
-Deno.test("a session with too many unfetched answers is refused until it acknowledges", () => {
+Deno.test("a session with too many unacknowledged responses is refused until it acknowledges them", () => {
   const log = new Log();
   const session = log.open();
-  for (let sequence = 1; sequence <= limits.sessionAnswers; sequence += 1) {
+  for (let sequence = 1; sequence <= limits.responsesPerSession; sequence += 1) {
     log.run(session, sequence, ".");
   }
-  const next = limits.sessionAnswers + 1;
+  const next = limits.responsesPerSession + 1;
   assertEquals(codeOf(() => log.run(session, next, "x")), "overloaded");
   log.run(session, next, "x", 2);
   assertEquals(log.journal.text.length, next);
@@ -160,7 +162,7 @@ Deno.test("malformed commands are refused, never thrown", () => {
     if (broken.length > 0) broken[random.below(broken.length)] ^= 1 << random.below(8);
     log.apply(broken);
   }
-  assertEquals(codeOf(() => sessionAnswers(log.apply(new Uint8Array([1])))), "malformed");
+  assertEquals(codeOf(() => sessionResponses(log.apply(new Uint8Array([1])))), "malformed");
 });
 
 Deno.test("sessions survive a snapshot: a retry after it is still a retry", () => {

@@ -1,4 +1,7 @@
-/** A node's directory that becomes that of a cluster of one, interrupted anywhere. */
+/**
+ * These tests check the recovery of a node as a single-member cluster, including interruptions at
+ * any step.
+ */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -26,7 +29,7 @@ const CLUSTER = "00000000000000c1";
 const SEGMENT_BYTES = 1_000;
 const members = membershipOf("r1", "r2", "r3");
 
-/** A disk that dies at its n-th rename, and removes nothing after that. */
+/** A disk that fails at its n-th rename and removes nothing after that. */
 class DyingDisk extends DenoDisk {
   private isDead = false;
 
@@ -51,7 +54,7 @@ class DyingDisk extends DenoDisk {
   }
 }
 
-/** The directory of `a1` with 50 entries in its log. */
+/** Creates the directory of `a1`, by default with 50 entries in its log. */
 function makeNode(group = "atm", root = temporaryDirectory(), count = 50): string {
   const disk = new DenoDisk(root);
   const directory = openDataDirectory(disk, { name: "a1", newReplicaId: () => "r1" });
@@ -109,16 +112,16 @@ Deno.test("the node is alone under a new identity in a new cluster, and the old 
   assertEquals([readIdentity(kept)!.replicaId, groupNumbers(kept)], ["r1", [1]]);
 });
 
-Deno.test("a group whose cluster's id others hold on to keeps it", async () => {
+Deno.test("a group keeps its cluster id if other data depends on it", async () => {
   const root = makeNode("metadata");
   await recoverSingleNode(new DenoDisk(root), options);
   assertRecovered(root, CLUSTER, "metadata");
 });
 
-Deno.test("interrupted anywhere, no node starts on half of it, and the same again finishes it", () =>
+Deno.test("after an interruption at any step no node starts on partial data, and a rerun completes the recovery", () =>
   interruptedAnywhere(makeNode));
 
-Deno.test("the same where an operator removed the first of two earlier set-aside directories", () =>
+Deno.test("an interrupted recovery also completes if an operator removed an earlier set-aside directory", () =>
   interruptedAnywhere(() => {
     const root = makeNode();
     makeNode("atm", `${root}/set-aside-00000002`, 20);
@@ -145,7 +148,7 @@ async function interruptedAnywhere(make: () => string): Promise<void> {
   assert(interrupted >= 5, `${interrupted} places to die`);
 }
 
-Deno.test("without room for the old files' new place it changes nothing, and leaves no copy", async () => {
+Deno.test("without space to set the old files aside, a recovery changes nothing and leaves no copy", async () => {
   const root = makeNode();
   const disk = new DenoDisk(root);
   const makeDirectory = disk.makeDirectory.bind(disk);
@@ -158,7 +161,7 @@ Deno.test("without room for the old files' new place it changes nothing, and lea
   assertEquals(readStoredNode(disk).identity.replicaId, "r1");
 });
 
-Deno.test("without room for the new identity it fails, and the same again finishes it", async () => {
+Deno.test("without space for the new identity a recovery fails, and a rerun completes it", async () => {
   const root = makeNode();
   const disk = new DenoDisk(root);
   const open = disk.open.bind(disk);
@@ -172,7 +175,7 @@ Deno.test("without room for the new identity it fails, and the same again finish
   assertRecovered(root);
 });
 
-Deno.test("a lost identity is no interrupted attempt: earlier files do not replace the log", async () => {
+Deno.test("a lost identity is not mistaken for an interrupted recovery, so older files do not replace the log", async () => {
   const root = makeNode();
   makeNode("atm", `${root}/set-aside-00000001`, 20);
   const disk = new DenoDisk(root);
@@ -182,7 +185,7 @@ Deno.test("a lost identity is no interrupted attempt: earlier files do not repla
   assertEquals(readStoredNode(disk).log.last.index, 50, "the log is still there");
 });
 
-/** The old node as it was, or a directory that no node starts on. */
+/** Asserts that the directory either holds the old node unchanged or cannot be started. */
 function assertWholeOrRefused(root: string): void {
   try {
     assertEquals(readIdentity(new DenoDisk(root))!.replicaId, "r1");
@@ -193,7 +196,7 @@ function assertWholeOrRefused(root: string): void {
   assertEquals(readStoredNode(new DenoDisk(root)).log.last.index, 50);
 }
 
-Deno.test("a blank directory, a broker's and a damaged one are refused", async () => {
+Deno.test("an empty directory, a broker's directory and a corrupt directory are refused", async () => {
   const root = temporaryDirectory();
   throwsWith("invalid_argument", () => readStoredNode(new DenoDisk(root)));
   makeNode("p/1/0@1", root);

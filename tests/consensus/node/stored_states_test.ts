@@ -1,4 +1,6 @@
-/** What a stored state may say: a committed membership, and nothing beyond its log. */
+/**
+ * These tests check that a checkpoint holds only a committed membership and nothing beyond its log.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -6,16 +8,16 @@ import { TestCluster } from "../multiraft/cluster.ts";
 
 const SEGMENT_BYTES = 4_096;
 
-Deno.test("a checkpoint that is taken behind an uncommitted membership stores the one before", async () => {
+Deno.test("a checkpoint taken while a membership is uncommitted stores the previous membership", async () => {
   const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: SEGMENT_BYTES });
   const leader = await cluster.elected();
   const replica = cluster.replica(leader);
   const { membership } = replica.raft;
-  // The next entry begins a segment, and with it a checkpoint of all that is applied.
+  // The next entry starts a new segment, which triggers a checkpoint of the applied state.
   while (replica.store.segmentStarts().at(-1)!.bytes < SEGMENT_BYTES) {
     await cluster.settle(replica.propose(utf8("x".repeat(500))));
   }
-  await cluster.level();
+  await cluster.untilCaughtUp();
   const applied = replica.appliedIndex;
   cluster.isolate(leader);
   const voters = membership.voters.slice(0, 2);
@@ -27,7 +29,7 @@ Deno.test("a checkpoint that is taken behind an uncommitted membership stores th
   assertEquals(stored()!.membership, membership);
 });
 
-Deno.test("a stored state beyond the end of its log is not restored, and goes", async () => {
+Deno.test("a checkpoint beyond the end of its log is removed instead of restored", async () => {
   const cluster = new TestCluster(1);
   const node = await cluster.elected();
   const replica = cluster.replica(node);
@@ -45,15 +47,15 @@ Deno.test("a stored state beyond the end of its log is not restored, and goes", 
   assertEquals(cluster.replica(node).store.snapshots(), []);
 });
 
-Deno.test("the log before a checkpoint is dropped when the record of its new beginning is durable", async () => {
+Deno.test("the log before a checkpoint is deleted only after the record of its new start is durable", async () => {
   const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: SEGMENT_BYTES });
   const replica = cluster.replica(await cluster.elected());
   const { store } = replica;
   const steps: string[] = [];
   const sync = store.sync.bind(store);
-  const noteBase = store.noteBase.bind(store);
+  const noteBase = store.recordBase.bind(store);
   const dropSegment = store.dropSegment.bind(store);
-  store.noteBase = (base) => {
+  store.recordBase = (base) => {
     steps.push("base");
     return noteBase(base);
   };

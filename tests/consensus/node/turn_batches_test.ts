@@ -1,16 +1,21 @@
+/** These tests check the batching of requests within one event-loop turn. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
-  answerOf,
   type BatchLimits,
   type Outcome,
+  responseOf,
   TurnBatches,
 } from "../../../lib/consensus/node/turn_batches.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 const BAD = 99;
 
-/** Answers each content with itself, but for the bad ones; notes each batch and its deadline. */
+/**
+ * Returns a batcher that echoes every request except the bad ones, and records each batch and its
+ * deadline.
+ */
 function batches(limits: BatchLimits = { bytes: 100, count: 4 }) {
   const clock = new VirtualClock();
   const runs: { contents: number[]; endMs: number }[] = [];
@@ -32,7 +37,7 @@ function resultsOf(outcomes: readonly Outcome[]): (number | string)[] {
   );
 }
 
-Deno.test("what a turn brings is one batch, and every caller gets its own outcomes", async () => {
+Deno.test("the requests of one event-loop turn make one batch, and every caller gets its own outcomes", async () => {
   const { clock, runs, add } = batches();
   const outcomes = await clock.settle(Promise.all([add(5_000, 1), add(5_001, 2, BAD), add(0)]));
   assertEquals(outcomes.map(resultsOf), [[1], [2, "overloaded"], []]);
@@ -41,7 +46,7 @@ Deno.test("what a turn brings is one batch, and every caller gets its own outcom
   assertEquals(runs.length, 2, "the next turn makes the next batch");
 });
 
-Deno.test("single contents share a batch with others, and get their answer or their error", async () => {
+Deno.test("single requests share a batch with others, and get their own response or error", async () => {
   const { clock, runs, turn, add, contentOf } = batches();
   const one = (first: number) =>
     turn.addOne(contentOf(first), 5_000).then((answer) => [answer], (error) => [error]);
@@ -50,9 +55,13 @@ Deno.test("single contents share a batch with others, and get their answer or th
   assertEquals(runs.map(({ contents }) => contents), [[1, 2, 3, BAD], [5]]);
 });
 
-Deno.test("many callers that ask again go on as two batches, each with its own answer", async () => {
+Deno.test("many callers that keep sending requests are split into two batches, each with its own response", async () => {
   const sizesWith = async (callers: number) => {
-    const { clock, runs, turn, contentOf } = batches({ bytes: 100, count: 100, halvedCallers: 6 });
+    const { clock, runs, turn, contentOf } = batches({
+      bytes: 100,
+      count: 100,
+      minCallersToSplit: 6,
+    });
     await clock.settle(Promise.all(Array.from({ length: callers }, async (_, at) => {
       for (const first of [at, at + 10]) {
         assertEquals(await turn.addOne(contentOf(first), 5_000), contentOf(first));
@@ -64,34 +73,34 @@ Deno.test("many callers that ask again go on as two batches, each with its own a
   assertEquals(await sizesWith(7), [7, 3, 4]);
 });
 
-Deno.test("a batch that fails as a whole is the error of each content", async () => {
+Deno.test("if a whole batch fails, each request gets its error", async () => {
   const { clock, add } = batches();
   const outcomes = await clock.settle(Promise.all([add(5_000, 1), add(5_000, BAD + 1)]));
   assertEquals(outcomes.map(resultsOf), [["overloaded"], ["overloaded"]]);
 });
 
-Deno.test("contents beyond the limits go in further batches, in order", async () => {
+Deno.test("requests beyond the limits go into further batches, in order", async () => {
   const { clock, runs, add } = batches();
   const all = Array.from({ length: 10 }, (_, at) => at);
   assertEquals(resultsOf(await clock.settle(add(5_000, ...all))), all);
   assertEquals(runs.map(({ contents }) => contents), [[0, 1, 2, 3], [4, 5, 6, 7], [8, 9]]);
 });
 
-Deno.test("a content above the limit of bytes goes alone", async () => {
+Deno.test("a request above the byte limit gets its own batch", async () => {
   const { clock, runs, turn, contentOf } = batches();
   const contents = [contentOf(1), contentOf(2, 500), contentOf(3)];
   assertEquals(resultsOf(await clock.settle(turn.add(contents, 5_000))), [1, 2, 3]);
   assertEquals(runs.map(({ contents }) => contents), [[1], [2], [3]]);
 });
 
-Deno.test("a content with little time left does not shorten that of others", async () => {
+Deno.test("a request with an early deadline does not shorten the deadlines of others", async () => {
   const { clock, runs, add } = batches();
   await clock.settle(Promise.all([add(5_000, 1), add(1_200, 2), add(5_010, 3)]));
   assertEquals(runs, [{ contents: [1, 3], endMs: 5_000 }, { contents: [2], endMs: 1_200 }]);
 });
 
-Deno.test("the answer of a single content is returned, its error thrown", () => {
-  assertEquals(answerOf([Uint8Array.of(1)]), Uint8Array.of(1));
+Deno.test("a single request's response is returned, and its error is thrown", () => {
+  assertEquals(responseOf([Uint8Array.of(1)]), Uint8Array.of(1));
   const error = new TrilogError("overloaded", "Cannot do it: so the test says");
-  assertEquals(assertThrows(() => answerOf([error])), error);
+  assertEquals(assertThrows(() => responseOf([error])), error);
 });

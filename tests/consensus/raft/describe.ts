@@ -1,4 +1,7 @@
-/** Canonical text of what goes in and out of a core: for golden tests, traces and logs. */
+/**
+ * This helper formats the inputs and outputs of a Raft core as canonical text, for golden tests,
+ * traces and logs.
+ */
 
 import { displayText } from "../../../lib/base/bytes.ts";
 import {
@@ -14,10 +17,10 @@ import {
   type SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
 
-/** Longest command data that is shown whole. */
+/** The longest command data that is shown in full. */
 const SHOWN_BYTES = 24;
 
-/** `index/term`. */
+/** Formats a log id as `index/term`. */
 function describeLogId(id: LogId): string {
   return `${id.index}/${id.term}`;
 }
@@ -39,7 +42,10 @@ function describeEntries(entries: readonly Entry[]): string {
   return `[${entries.map(describeEntry).join(", ")}]`;
 }
 
-/** `voters=(1 2)&&(1) learners=(3)`; the second list is the outgoing one. */
+/**
+ * Formats a membership as `voters=(1 2)&&(1) learners=(3)`. The second voter list is the outgoing
+ * one.
+ */
 export function describeMembership(membership: Membership): string {
   const { voters, outgoing, learners, learnersNext } = membership;
   let text = `voters=(${voters.join(" ")})`;
@@ -57,7 +63,9 @@ function describeSnapshot(meta: SnapshotMeta): string {
   return `${describeLogId(meta.last)} ${describeMembership(meta.membership)}`;
 }
 
-/** `1->2 kind term=1 field=value ...`; fields with their usual value are left out. */
+/**
+ * Formats a message as `1->2 kind term=1 field=value ...`. Fields with default values are omitted.
+ */
 export function describeMessage(message: Message): string {
   const { from, to, kind, term } = message;
   return `${from}->${to} ${kind} term=${term}${describeBody(message)}`;
@@ -119,7 +127,7 @@ function describeOutcome(outcome: Outcome): string {
   }
 }
 
-/** Some lines, without a newline at the end; parts that are empty are left out. */
+/** Formats a Ready as lines without a final newline. Empty parts are omitted. */
 export function describeReady(ready: Ready): string {
   const lines = [`ready ${ready.sequence}${flag("must_sync", ready.mustSync)}`];
   if (ready.hardState !== null) lines.push(`  hard_state ${describeHardState(ready.hardState)}`);
@@ -138,7 +146,7 @@ export function describeReady(ready: Ready): string {
   return lines.join("\n");
 }
 
-/** One line for the node and one for each replica that a leader tracks. */
+/** Formats a status with one line for the node and one for each replica that a leader tracks. */
 export function describeStatus(status: RaftStatus): string {
   const { id, role, term, vote, leader, commit, applied, last, synced, firstIndex } = status;
   const lines = [

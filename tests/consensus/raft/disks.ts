@@ -1,4 +1,4 @@
-/** Options, memberships and disks for cores under test. */
+/** This helper provides options, memberships and in-memory disks for Raft cores under test. */
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { decodeMembership } from "../../../lib/consensus/raft/membership.ts";
@@ -56,21 +56,24 @@ export function membershipOf(
   return { voters, outgoing: [], learners, learnersNext: [], nodes };
 }
 
-/** What a node's disk holds: a crash leaves this and nothing else. */
+/** The content of a node's disk, which is all that survives a crash. */
 export interface Durable {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
-  /** Entries after the snapshot. */
+  /** The entries after the snapshot. */
   entries: Entry[];
   baseMembership: Membership;
 }
 
-export function blankDisk(membership: Membership): Durable {
+export function emptyDisk(membership: Membership): Durable {
   const hardState = { term: 0, vote: null, commit: 0 };
   return { hardState, snapshot: null, entries: [], baseMembership: membership };
 }
 
-/** A disk whose log has these terms, from index 1 on; the term of the hard state is the last one. */
+/**
+ * Returns a disk whose log has these terms from index 1 on. The hard state has the last of these
+ * terms.
+ */
 export function diskOf(
   terms: readonly number[],
   changes: Partial<HardState> = {},
@@ -78,7 +81,7 @@ export function diskOf(
 ): Durable {
   const entries = terms.map((term, at) => commandAt(at + 1, term));
   const hardState = { term: terms[terms.length - 1] ?? 0, vote: null, commit: 0, ...changes };
-  return { ...blankDisk(membershipOf(voters)), hardState, entries };
+  return { ...emptyDisk(membershipOf(voters)), hardState, entries };
 }
 
 export function commandAt(index: Index, term: number): Entry {
@@ -95,7 +98,7 @@ export function lastOf(disk: Durable): LogId {
   return entry === undefined ? baseOf(disk) : { index: entry.index, term: entry.term };
 }
 
-/** What storage would recover from a disk. */
+/** Returns the state that storage would recover from a disk. */
 export function initialOf(disk: Durable, applied = baseOf(disk).index): InitialState {
   const { hardState, snapshot, entries, baseMembership } = disk;
   const base = baseOf(disk);
@@ -116,7 +119,7 @@ export function initialOf(disk: Durable, applied = baseOf(disk).index): InitialS
   };
 }
 
-/** Writes a Ready's content over what the disk holds. */
+/** Writes a Ready's content to the disk. */
 export function persist(disk: Durable, ready: Ready): void {
   if (ready.hardState !== null) disk.hardState = ready.hardState;
   if (ready.snapshot !== null) {

@@ -1,6 +1,7 @@
 /**
- * The quorum and membership cases of etcd's raft, where they lie beside the repository. Its
- * membership tests speak in operation lists; here they become targets and joint steps.
+ * These tests run the quorum and membership cases of etcd's raft, if that data is present next to
+ * the repository. etcd describes membership changes as lists of operations, which are converted to
+ * targets and joint steps here.
  */
 
 import { assertEquals } from "@std/assert";
@@ -11,7 +12,7 @@ import {
   isJoint,
   jointMembership,
   leaveMembership,
-  targetFault,
+  validateTarget,
 } from "../../../lib/consensus/raft/membership.ts";
 import { quorumValue, quorumVote } from "../../../lib/consensus/raft/quorum.ts";
 import type { Membership, ReplicaId } from "../../../lib/consensus/raft/types.ts";
@@ -26,7 +27,9 @@ interface Case {
   readonly expected: readonly string[];
 }
 
-/** Commands, `----`, and the expected lines up to an empty one. */
+/**
+ * Parses a file of cases. Each has commands, `----`, and the expected lines up to an empty line.
+ */
 function casesOf(folder: string, file: string): Case[] {
   const text = Deno.readTextFileSync(join(DATA, folder, file)).replace(/^#.*\n/gm, "");
   return [...text.matchAll(/(?<=^|\n)([^\n]+)\n((?:(?!----)[^\n]*\n)*)----\n((?:[^\n]+\n?)*)/g)]
@@ -37,13 +40,13 @@ function casesOf(folder: string, file: string): Case[] {
     }));
 }
 
-/** The list of an argument such as `cfg=(1, 2)`; null where it is not given. */
+/** Returns the list in an argument such as `cfg=(1, 2)`, or null if the argument is absent. */
 function listOf(command: string, name: string): string[] | null {
   const found = command.match(new RegExp(`\\b${name}=\\(([^)]*)\\)`));
   return found === null ? null : found[1].split(/[,\s]+/).filter((item) => item !== "");
 }
 
-/** Values in the order in which the voters are first named. */
+/** Assigns the values to the voters in the order in which they are first named. */
 function assign(voters: readonly ReplicaId[], values: readonly string[]): Map<ReplicaId, string> {
   const known = new Map<ReplicaId, string>();
   for (const id of new Set(voters)) {
@@ -70,7 +73,7 @@ function answerQuorum({ command }: Case): string {
 }
 
 Deno.test({
-  name: "all 127 quorum cases of etcd's raft are answered as there",
+  name: "all 127 quorum cases of etcd's raft give the same results",
   ignore: MISSING,
   fn() {
     let count = 0;
@@ -87,7 +90,10 @@ Deno.test({
   },
 });
 
-/** Where a list of operations leads: `v` voter, `l` learner, `r` removed, `u` nothing. */
+/**
+ * Returns the target of a list of operations, which are `v` (voter), `l` (learner), `r` (remove)
+ * and `u` (no change).
+ */
 function targetFrom(current: Membership, operations: string) {
   const voters = new Set(current.voters);
   const learners = new Set(current.learners);
@@ -101,17 +107,17 @@ function targetFrom(current: Membership, operations: string) {
   return targetOf([...voters], [...learners]);
 }
 
-/** The next membership, or null: refused. */
+/** Returns the next membership, or null if the change is refused. */
 function change(current: Membership, { command, operations }: Case): Membership | null {
   if (command.startsWith("leave-joint")) return isJoint(current) ? leaveMembership(current) : null;
   if (isJoint(current)) return null;
   const target = targetFrom(current, operations);
   if (command.startsWith("enter-joint")) {
-    if (current.voters.length === 0 || targetFault(target) !== null) return null;
+    if (current.voters.length === 0 || validateTarget(target) !== null) return null;
     return jointMembership(current, target);
   }
   const changed = new Set(current.voters).symmetricDifference(new Set(target.voters)).size;
-  if (targetFault(target) !== null || changed > 1) return null;
+  if (validateTarget(target) !== null || changed > 1) return null;
   const next = enterMembership(current, target);
   return isJoint(next) ? leaveMembership(next) : next;
 }

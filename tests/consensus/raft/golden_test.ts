@@ -1,8 +1,8 @@
 /**
- * Golden scripts: `golden/*.txt` hold commands and the canonical text of what they lead to, as
- * `command`, `----`, expected output, empty line. Lines beginning with `#` are comments. After a
- * wanted change: `deno test -A --no-check tests/consensus/raft/golden_test.ts -- --rewrite`, and read the
- * difference.
+ * These tests run the golden scripts in `golden/*.txt`. Each step of a script consists of a
+ * command, `----`, the expected output and an empty line. Lines that start with `#` are comments.
+ * After an intended change, run `deno test -A --no-check tests/consensus/raft/golden_test.ts --
+ * --rewrite` and review the diff.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -15,12 +15,12 @@ import { Cluster } from "./harness.ts";
 const FOLDER = join(import.meta.dirname!, "golden");
 const REWRITE = Deno.args.includes("--rewrite");
 
-/** A script that runs: the cluster it made and what its last command led to. */
+/** A running script, with its cluster and the output of its last command. */
 class Script {
   private cluster = new Cluster();
   private lines: string[] = [];
 
-  /** The canonical text of one command's effects. */
+  /** Runs one command and returns its effects as canonical text. */
   run(line: string): string {
     this.lines = [];
     const [command, ...words] = line.split(/\s+/);
@@ -75,11 +75,11 @@ class Script {
       const [name, value] = word.split("=");
       if (!["voters", "learners", "blanks"].includes(name)) options[name] = Number(value);
     }
-    const { voters, learners, blanks } = lists(words);
+    const { voters, learners, blanks: emptyNodes } = lists(words);
     this.cluster = new Cluster({
       voters: voters ?? ["1", "2", "3"],
       learners: learners ?? [],
-      blanks: blanks ?? [],
+      emptyNodes: emptyNodes ?? [],
       options: options as Partial<RaftOptions>,
     });
     this.cluster.onReady = (node, ready) => this.lines.push(`${node.id} ${describeReady(ready)}`);
@@ -92,7 +92,7 @@ class Script {
   }
 }
 
-/** `voters=1,2 learners=3` as lists. */
+/** Parses arguments such as `voters=1,2 learners=3` into lists. */
 function lists(words: readonly string[]): Record<string, ReplicaId[] | undefined> {
   return Object.fromEntries(words.map((word) => {
     const [name, value] = word.split("=");
@@ -100,7 +100,7 @@ function lists(words: readonly string[]): Record<string, ReplicaId[] | undefined
   }));
 }
 
-/** `1>2`, a kind, both or neither. */
+/** Returns a message filter for a link such as `1>2`, a message kind, both or neither. */
 function picker(words: readonly string[]): (message: Message) => boolean {
   const link = words.find((word) => word.includes(">"));
   const kind = words.find((word) => !word.includes(">"));
@@ -109,7 +109,7 @@ function picker(words: readonly string[]): (message: Message) => boolean {
     (kind === undefined || kind === message.kind);
 }
 
-/** The script with the outputs it leads to now. */
+/** Runs the script and returns it with the current outputs. */
 function replay(text: string): string {
   const script = new Script();
   const out: string[] = [];
@@ -127,7 +127,7 @@ function replay(text: string): string {
 }
 
 for (const { name } of [...Deno.readDirSync(FOLDER)].sort((a, b) => a.name < b.name ? -1 : 1)) {
-  Deno.test(`golden script ${name.replace(".txt", "")} leads to the text that it holds`, () => {
+  Deno.test(`golden script ${name.replace(".txt", "")} produces its expected output`, () => {
     const path = join(FOLDER, name);
     const text = Deno.readTextFileSync(path);
     const now = replay(text);

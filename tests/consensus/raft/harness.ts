@@ -1,7 +1,7 @@
 /**
- * Some cores in one process. Nothing happens by itself: the test moves the time, delivers
- * messages, answers for the disk and for the state machine, and crashes nodes. Every step of
- * every test runs through here, with all invariants checked before and after.
+ * This harness runs several Raft cores in one process. Nothing happens automatically. The test
+ * advances time, delivers messages, acts as the disk and the state machine, and crashes nodes. All
+ * invariants are checked before and after every step.
  */
 
 import { assert } from "@std/assert";
@@ -24,9 +24,9 @@ import type {
   SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
 import {
-  blankDisk,
   type Durable,
   ELECTION_MS,
+  emptyDisk,
   initialOf,
   membershipOf,
   optionsOf,
@@ -36,13 +36,13 @@ import {
 export class TestNode {
   readonly id: ReplicaId;
   raft!: Raft;
-  /** Readys taken whose content is not yet durable, oldest first. */
+  /** The Readys that were taken but are not yet durable, oldest first. */
   unsynced: Ready[] = [];
-  /** Entries handed out and not yet reported as applied. */
+  /** The committed entries that have not been reported as applied. */
   unapplied: Entry[] = [];
   fetches: Ready["fetches"][number][] = [];
   snapshotsToSend: ReplicaId[] = [];
-  /** Everything ever applied by this incarnation, in order. */
+  /** All entries that this incarnation has applied, in order. */
   applied: Entry[] = [];
   outcomes: Outcome[] = [];
   alive = true;
@@ -63,8 +63,8 @@ export class TestNode {
 export interface ClusterOptions {
   readonly voters?: readonly ReplicaId[];
   readonly learners?: readonly ReplicaId[];
-  /** Nodes that start blank, outside the membership. */
-  readonly blanks?: readonly ReplicaId[];
+  /** The nodes that start empty, outside the membership. */
+  readonly emptyNodes?: readonly ReplicaId[];
   readonly options?: Partial<RaftOptions>;
   readonly optionsById?: Readonly<Record<ReplicaId, Partial<RaftOptions>>>;
   readonly seed?: number;
@@ -74,28 +74,28 @@ export interface ClusterOptions {
 export class Cluster {
   nowMs = 0;
   readonly nodes: Map<ReplicaId, TestNode> = new Map();
-  /** Messages under way, oldest first. */
+  /** The messages in flight, oldest first. */
   network: Message[] = [];
   readonly invariants = new ClusterInvariants();
   readonly random: Prng;
-  /** Directed links that lose everything: `from>to`. */
+  /** The directed links that drop all messages, as `from>to`. */
   readonly cut: Set<string> = new Set();
-  /** How fast nodes' clocks go, where not at the speed of `nowMs`. */
+  /** The clock rates of the nodes whose clocks do not run at the speed of `nowMs`. */
   readonly clockRates: Map<ReplicaId, number> = new Map();
   onReady: (node: TestNode, ready: Ready) => void = () => {};
   onDeliver: (message: Message) => void = () => {};
   private requests = 0;
-  /** For every read asked for: the highest commit index that any node knew then. */
-  private readonly floors: Map<number, Index> = new Map();
+  /** For each read, the highest commit index of any node when the read was requested. */
+  private readonly commitAtRead: Map<number, Index> = new Map();
 
   constructor(setup: ClusterOptions = {}) {
     const voters = setup.voters ?? ["1", "2", "3"];
     const learners = setup.learners ?? [];
     const membership = membershipOf(voters, learners);
     this.random = new Prng(setup.seed ?? 1);
-    for (const id of [...voters, ...learners, ...(setup.blanks ?? [])]) {
+    for (const id of [...voters, ...learners, ...(setup.emptyNodes ?? [])]) {
       const disk = setup.disks?.[id] ??
-        blankDisk(setup.blanks?.includes(id) ? membershipOf([]) : membership);
+        emptyDisk(setup.emptyNodes?.includes(id) ? membershipOf([]) : membership);
       const options = optionsOf(id, { ...setup.options, ...setup.optionsById?.[id] });
       const node = new TestNode(options, disk);
       this.nodes.set(id, node);
@@ -104,10 +104,10 @@ export class Cluster {
     }
   }
 
-  /** Reports the logs that a test starts with to the observer, as if written before. */
+  /** Reports a node's initial log to the invariant checker, as if it had been written earlier. */
   private seedInvariants(node: TestNode): void {
     this.invariants.started(node.id, initialOf({ ...node.disk, entries: [] }));
-    this.invariants.took(node.id, {
+    this.invariants.onReady(node.id, {
       sequence: 0,
       hardState: null,
       mustSync: true,
@@ -137,7 +137,7 @@ export class Cluster {
     return this.node(id).status;
   }
 
-  /** One input to one node. */
+  /** Passes one input to one node. */
   step(id: ReplicaId, input: Input): void {
     const node = this.node(id);
     if (!node.alive) return;
@@ -149,7 +149,7 @@ export class Cluster {
     this.invariants.observe(after);
   }
 
-  /** Takes a node's Ready: messages go to the network, the rest waits for the test. */
+  /** Takes a node's Ready. Its messages go to the network, and the rest waits for the test. */
   take(id: ReplicaId): Ready | null {
     const node = this.node(id);
     if (!node.alive) return null;
@@ -158,7 +158,7 @@ export class Cluster {
     const status = node.status;
     checkState(status);
     checkReady(ready, status);
-    this.invariants.took(id, ready);
+    this.invariants.onReady(id, ready);
     this.invariants.observe(status);
     this.send(ready.messages);
     if (ready.mustSync) node.unsynced.push(ready);
@@ -179,11 +179,11 @@ export class Cluster {
     return ready;
   }
 
-  /** A linearizable read sees everything that was committed when it was asked for. */
+  /** Checks that each read sees everything that was committed when it was requested. */
   private checkReads(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
       if (outcome.kind !== "readable") continue;
-      const floor = this.floors.get(outcome.requestId)!;
+      const floor = this.commitAtRead.get(outcome.requestId)!;
       assert(outcome.index >= floor, `a read at ${outcome.index} misses commit ${floor}`);
     }
   }
@@ -194,7 +194,7 @@ export class Cluster {
     }
   }
 
-  /** The disk answers for the oldest `count` Readys. */
+  /** Completes the sync of the oldest `count` Readys. */
   sync(id: ReplicaId, count = Infinity): void {
     const node = this.node(id);
     const done = node.unsynced.splice(0, Math.min(count, node.unsynced.length));
@@ -207,7 +207,7 @@ export class Cluster {
     this.step(id, { kind: "synced", sequence: done[done.length - 1].sequence });
   }
 
-  /** The state machine applies all it was given. */
+  /** Applies all of a node's committed entries. */
   apply(id: ReplicaId): void {
     const node = this.node(id);
     const entries = node.unapplied.splice(0);
@@ -216,7 +216,7 @@ export class Cluster {
     this.step(id, { kind: "applied", index: entries[entries.length - 1].index });
   }
 
-  /** The store answers the fetches of a node. */
+  /** Completes a node's pending fetches. */
   fetch(id: ReplicaId): void {
     const node = this.node(id);
     for (const { to, from, maxBytes } of node.fetches.splice(0)) {
@@ -232,7 +232,7 @@ export class Cluster {
     }
   }
 
-  /** Snapshots that a node was to send arrive, or do not. */
+  /** Completes a node's snapshot transfers, which succeed if `ok` is true. */
   sendSnapshots(id: ReplicaId, ok = true): void {
     const node = this.node(id);
     for (const to of node.snapshotsToSend.splice(0)) {
@@ -255,31 +255,34 @@ export class Cluster {
     this.step(message.to, { kind: "message", message });
   }
 
-  /** Steps a message that the test made up. */
+  /** Delivers a message that the test fabricated. */
   receive(message: Message): void {
-    this.invariants.promised(message);
+    this.invariants.recordResponse(message);
     this.step(message.to, { kind: "message", message });
   }
 
-  /** The terms of a node's durable log, from its first index on. */
+  /** Returns the terms of a node's durable log, from its first index on. */
   terms(id: ReplicaId): number[] {
     return this.node(id).disk.entries.map((entry) => entry.term);
   }
 
-  /** Delivers the messages under way that `wanted` picks, in order; not what they cause. */
-  deliverAll(wanted: (message: Message) => boolean = () => true): number {
-    const now = this.network.filter(wanted);
-    this.network = this.network.filter((message) => !wanted(message));
+  /**
+   * Delivers the messages in flight that `filter` selects, in order, but not the messages that they
+   * cause.
+   */
+  deliverAll(filter: (message: Message) => boolean = () => true): number {
+    const now = this.network.filter(filter);
+    this.network = this.network.filter((message) => !filter(message));
     for (const message of now) this.deliver(message);
     return now.length;
   }
 
-  /** Loses the messages under way that `unwanted` picks. */
-  drop(unwanted: (message: Message) => boolean = () => true): void {
-    this.network = this.network.filter((message) => !unwanted(message));
+  /** Drops the messages in flight that `filter` selects. */
+  drop(filter: (message: Message) => boolean = () => true): void {
+    this.network = this.network.filter((message) => !filter(message));
   }
 
-  /** These nodes take one Ready each, and their disks answer for it. */
+  /** Takes one Ready from each of these nodes and syncs it. */
   store(...ids: readonly ReplicaId[]): void {
     for (const id of ids) {
       this.take(id);
@@ -287,16 +290,19 @@ export class Cluster {
     }
   }
 
-  /** Everything but time: Readys, disks, machines and messages, until nothing is left to do. */
+  /**
+   * Processes Readys, syncs, applies and messages until nothing is left to do. Time does not
+   * advance.
+   */
   settle(ids: readonly ReplicaId[] = [...this.nodes.keys()]): void {
     const among = (message: Message) => ids.includes(message.to);
     for (let turn = 0; turn < 10_000; turn += 1) {
       let busy = false;
       for (const id of ids) {
-        this.answer(id);
+        this.doHostWork(id);
         while (this.take(id) !== null) {
           busy = true;
-          this.answer(id);
+          this.doHostWork(id);
         }
       }
       if (this.deliverAll(among) === 0 && !busy) return;
@@ -304,15 +310,15 @@ export class Cluster {
     throw new Error("the cluster does not settle");
   }
 
-  /** All that the host of a node does for it. */
-  private answer(id: ReplicaId): void {
+  /** Performs all of the host's pending work for a node. */
+  private doHostWork(id: ReplicaId): void {
     this.sync(id);
     this.apply(id);
     this.fetch(id);
     this.sendSnapshots(id);
   }
 
-  /** Moves the time in steps of a tick, and settles after each. */
+  /** Advances time tick by tick, and settles the cluster after each tick. */
   advance(durationMs: number, ids?: readonly ReplicaId[], tickMs = 5): void {
     const end = this.nowMs + durationMs;
     while (this.nowMs < end) {
@@ -328,15 +334,15 @@ export class Cluster {
     return cluster;
   }
 
-  /** Time passes, and only this node notices. */
+  /** Advances time and ticks only this node. */
   tickAfter(delayMs: number, id: ReplicaId): void {
     this.nowMs += delayMs;
     this.step(id, { kind: "tick" });
   }
 
-  /** Makes a node leader by letting its timer run out first. */
+  /** Makes a node the leader by letting its timer expire first. */
   elect(id: ReplicaId): void {
-    for (let tries = 0; tries < 100 && this.status(id).role !== "leader"; tries += 1) {
+    for (let attempts = 0; attempts < 100 && this.status(id).role !== "leader"; attempts += 1) {
       this.tickAfter(2 * ELECTION_MS, id);
       this.settle();
     }
@@ -359,7 +365,7 @@ export class Cluster {
   read(id: ReplicaId): number {
     this.requests += 1;
     const commits = [...this.nodes.values()].map((node) => node.status.commit);
-    this.floors.set(this.requests, Math.max(...commits));
+    this.commitAtRead.set(this.requests, Math.max(...commits));
     this.step(id, { kind: "read", requestId: this.requests });
     return this.requests;
   }
@@ -370,7 +376,7 @@ export class Cluster {
     return this.requests;
   }
 
-  /** Cuts a node off from all others, both ways. */
+  /** Disconnects a node from all others in both directions. */
   isolate(id: ReplicaId): void {
     for (const other of this.nodes.keys()) {
       if (other === id) continue;
@@ -384,7 +390,7 @@ export class Cluster {
     this.cut.clear();
   }
 
-  /** Stops a node; what was not synced is gone. */
+  /** Stops a node and discards everything that was not synced. */
   crash(id: ReplicaId): void {
     const node = this.node(id);
     node.alive = false;
@@ -401,7 +407,7 @@ export class Cluster {
     this.boot(this.node(id));
   }
 
-  /** Cuts a node's log up to an applied and durable index. */
+  /** Compacts a node's log up to an applied and durable index. */
   compact(id: ReplicaId, index: Index): void {
     const node = this.node(id);
     const at = node.disk.entries.findIndex((entry) => entry.index === index);

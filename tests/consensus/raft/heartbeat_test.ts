@@ -1,3 +1,5 @@
+/** These tests check when a leader sends, postpones and stops its heartbeats. */
+
 import { assert, assertEquals } from "@std/assert";
 import type { RaftOptions } from "../../../lib/consensus/raft/types.ts";
 import { ELECTION_MS, HEARTBEAT_MS } from "./disks.ts";
@@ -8,14 +10,16 @@ const RUN_MS = 10 * ELECTION_MS;
 interface Run {
   readonly options?: Partial<RaftOptions>;
   readonly crowdMs?: number;
-  /** Time between two commands; null: only one. */
+  /** The interval between commands, or null for a single command. */
   readonly everyMs: number | null;
-  /** The followers' disks answer no more. */
+  /** Whether the followers' disks are stalled. */
   readonly isStalled?: boolean;
 }
 
-/** The heartbeats that one follower gets. Whatever their number, the leader stays. */
-function countHeartbeats({ options = {}, crowdMs = 0, everyMs, isStalled }: Run): number {
+/** Counts the heartbeats that one follower receives, and checks that the leader does not change. */
+function countHeartbeats(
+  { options = {}, crowdMs: loadExtensionMs = 0, everyMs, isStalled }: Run,
+): number {
   const cluster = Cluster.ledBy("1", { options });
   cluster.propose("1", "first");
   cluster.advance(ELECTION_MS / 2);
@@ -28,7 +32,10 @@ function countHeartbeats({ options = {}, crowdMs = 0, everyMs, isStalled }: Run)
     if (everyMs !== null && atMs % everyMs === 0) cluster.propose("1", "next");
     cluster.settle();
     // Only the leader's process has many groups.
-    cluster.step("1", { kind: "tick", starvation: { lateMs: 0, patienceMs: crowdMs, crowdMs } });
+    cluster.step("1", {
+      kind: "tick",
+      starvation: { pausedMs: 0, patienceMs: loadExtensionMs, loadExtensionMs },
+    });
     for (const id of ["2", "3"]) cluster.step(id, { kind: "tick" });
     cluster.settle();
     assertEquals(["1", "2", "3"].map((id) => cluster.status(id).leader), ["1", "1", "1"]);
@@ -42,12 +49,12 @@ function assertAbout(count: number, pauseMs: number): void {
   assert(count >= 0.8 * usual && count <= usual + 1, `${count} heartbeats, not about ${usual}`);
 }
 
-Deno.test("entries take the place of heartbeats, but for one in each timeout", () => {
+Deno.test("entries replace heartbeats, except for one per timeout", () => {
   assertAbout(countHeartbeats({ everyMs: null }), HEARTBEAT_MS);
   assertAbout(countHeartbeats({ everyMs: 5 }), ELECTION_MS);
 });
 
-Deno.test("a busy leader whose followers' disks stall goes on with heartbeats, and stays", () => {
+Deno.test("a busy leader whose followers' disks stall keeps sending heartbeats and remains leader", () => {
   const options = { maxInflightMessages: 1_000 };
   for (const everyMs of [5, HEARTBEAT_MS - 1]) {
     const count = countHeartbeats({ options, everyMs, isStalled: true });
@@ -55,7 +62,7 @@ Deno.test("a busy leader whose followers' disks stall goes on with heartbeats, a
   }
 });
 
-Deno.test("no heartbeat is spared that a lease needs, or that would be late for check-quorum", () => {
+Deno.test("a heartbeat is not postponed if a lease or check-quorum needs it", () => {
   assertAbout(
     countHeartbeats({ options: { leaseMs: 2 * HEARTBEAT_MS }, everyMs: 5 }),
     HEARTBEAT_MS,
@@ -65,20 +72,20 @@ Deno.test("no heartbeat is spared that a lease needs, or that would be late for 
   assertAbout(countHeartbeats(rare), heartbeatMs);
 });
 
-Deno.test("among many groups heartbeats are rarer, and in time for a follower with few", () => {
+Deno.test("with many groups, heartbeats are less frequent but still in time for a follower with few groups", () => {
   assertAbout(countHeartbeats({ crowdMs: 8 * ELECTION_MS, everyMs: null }), ELECTION_MS / 3);
 });
 
-Deno.test("heartbeats may end without a silent member only when it is gone", () => {
+Deno.test("heartbeats may stop despite an unresponsive member only if it is known to be down", () => {
   const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   const sinceMs = cluster.nowMs + 1;
   cluster.advance(3 * HEARTBEAT_MS);
-  const level = (isGone: boolean) => cluster.node("1").raft.levelMembers(sinceMs, () => isGone);
+  const level = (isGone: boolean) => cluster.node("1").raft.caughtUpMembers(sinceMs, () => isGone);
   assertEquals([level(false), level(true)], [null, ["2"]]);
 });
 
-Deno.test("a successor that ends before its first heartbeat is replaced without a timeout", () => {
+Deno.test("a new leader that dies before its first heartbeat is replaced without a timeout", () => {
   const cluster = Cluster.ledBy("1");
   cluster.onDeliver = ({ kind, to }) => {
     if (kind === "vote_response" && to === "2") cluster.crash("2");

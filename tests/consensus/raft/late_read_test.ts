@@ -1,11 +1,16 @@
+/** These tests check log reads that complete after the entries have been replaced. */
+
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { Raft } from "../../../lib/consensus/raft/raft.ts";
 import type { Fetch, Input, Message } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, initialOf, optionsOf } from "./disks.ts";
-import { append, appended, granted } from "./requests.ts";
+import { append, appendResponse, granted } from "./requests.ts";
 
-/** The core "a" of three, whose log has three entries of term 1; its reads end when the test says. */
+/**
+ * Node "a" of three, whose log has three entries of term 1. The test decides when its log reads
+ * complete.
+ */
 class Reader {
   readonly raft: Raft;
   readonly applied: [index: number, term: number][] = [];
@@ -17,7 +22,7 @@ class Reader {
     this.raft = new Raft(optionsOf("a"), initialOf(disk), new Prng(1));
   }
 
-  /** Takes what is to be done, and answers for the disk; returns the reads that were asked for. */
+  /** Steps the inputs, processes and syncs the Readys, and returns the requested fetches. */
   work(...inputs: Input[]): Fetch[] {
     const { raft, nowMs } = this;
     for (const input of inputs) raft.step(input, nowMs);
@@ -35,42 +40,44 @@ class Reader {
 }
 
 const OLD = [1, 2, 3].map((index) => commandAt(index, 1));
-const heard = (message: Message): Input => ({ kind: "message", message });
+const received = (message: Message): Input => ({ kind: "message", message });
 
-Deno.test("a read of the own log that ends after its tail was replaced applies nothing of that tail", () => {
+Deno.test("a local log read that completes after its tail was replaced applies nothing from that tail", () => {
   const node = new Reader(1);
   assertEquals(node.work({ kind: "tick" }).map(({ from }) => from), [1]);
   // Meanwhile a new leader replaces the entries 2 and 3, and they are committed.
   const entries = [commandAt(2, 2), commandAt(3, 2)];
-  node.work(heard(append("c", "a", { term: 2, prev: { index: 1, term: 1 }, entries, commit: 3 })));
+  node.work(
+    received(append("c", "a", { term: 2, prev: { index: 1, term: 1 }, entries, commit: 3 })),
+  );
   assertEquals(node.applied, []);
   node.work({ kind: "fetched", to: "a", entries: OLD });
   node.work({ kind: "fetched", to: "a", entries });
   assertEquals(node.applied, [[1, 1], [2, 2], [3, 2]]);
 });
 
-Deno.test("a read for a follower that ends after the tail was replaced sends nothing of that tail", () => {
+Deno.test("a log read for a follower that completes after the tail was replaced sends nothing from that tail", () => {
   const node = new Reader(0);
   const { raft, sent } = node;
   const electedBy = (id: string, term: number): void => {
     for (const preVote of [true, false]) {
       node.nowMs += 2 * ELECTION_MS;
       if (preVote) node.work({ kind: "tick" });
-      node.work(heard(granted(id, "a", { term: term - 1, preVote, requestTerm: term })));
+      node.work(received(granted(id, "a", { term: term - 1, preVote, requestTerm: term })));
     }
     assertEquals([raft.role, raft.term], ["leader", term]);
   };
   const answer = (match: number | null, prevIndex: number): Input => {
     const hint = match === null ? { index: 0, term: 0 } : null;
-    return heard(appended("c", "a", { term: raft.term, prevIndex, match, hint }));
+    return received(appendResponse("c", "a", { term: raft.term, prevIndex, match, hint }));
   };
   node.work({ kind: "tick" });
   electedBy("b", 2);
-  // Nothing of c's log matches, and what it lacks is not in memory.
+  // None of c's log matches, and the entries that it lacks are not cached.
   node.work(answer(null, 3));
   assertEquals(node.work(answer(0, 0)).map(({ to }) => to), ["c"]);
   // Meanwhile b replaces the whole log, and this replica leads again.
-  node.work(heard(append("b", "a", { term: 3, entries: [commandAt(1, 3), commandAt(2, 3)] })));
+  node.work(received(append("b", "a", { term: 3, entries: [commandAt(1, 3), commandAt(2, 3)] })));
   electedBy("c", 4);
   sent.length = 0;
   node.work(answer(null, 2));

@@ -1,3 +1,5 @@
+/** This test checks the safety of leader leases under random faults and clock drift. */
+
 import { assert } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { ReplicaId } from "../../../lib/consensus/raft/types.ts";
@@ -7,8 +9,11 @@ const SEEDS = 80;
 const STEPS = 400;
 const IDS: readonly ReplicaId[] = ["1", "2", "3"];
 
-/** One act of a world in which leaders are cut off, restarted, paused and replaced in a hurry. */
-function act(cluster: Cluster, random: Prng): void {
+/**
+ * Performs one random action, such as disconnecting, restarting, pausing or quickly replacing a
+ * leader.
+ */
+function randomAction(cluster: Cluster, random: Prng): void {
   const leader = cluster.leader()?.id;
   const dice = random.below(100);
   if (dice < 60) {
@@ -25,19 +30,19 @@ function act(cluster: Cluster, random: Prng): void {
   } else cluster.restart(random.pick(IDS));
 }
 
-/** Ids of the nodes that would answer reads alone at this moment, each by its own clock. */
+/** Returns the ids of the nodes whose own clocks say that they hold a lease now. */
 function holders(cluster: Cluster): ReplicaId[] {
   return IDS.filter((id) =>
     cluster.node(id).raft.leaseValid(cluster.nowMs * cluster.clockRates.get(id)!)
   );
 }
 
-Deno.test("a node with a lease has all that is committed, with clocks of different rates and hasty candidates", () => {
+Deno.test("a node with a lease has all committed entries, despite clock drift and early campaigns", () => {
   let held = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = new Prng(seed);
     const leaseMs = random.pick([40, 90, 150]);
-    // In half of the worlds leases are being switched off, node by node.
+    // In half of the runs, some nodes have leases disabled.
     const changed = seed % 2 === 0 ? IDS.filter(() => random.chance(0.5)) : [];
     const without = { leaseMs: 0, formerLeaseMs: leaseMs };
     const cluster = new Cluster({
@@ -48,7 +53,7 @@ Deno.test("a node with a lease has all that is committed, with clocks of differe
     for (const id of IDS) cluster.clockRates.set(id, 1 + random.next() * 0.0099);
     cluster.elect("1");
     for (let step = 0; step < STEPS; step += 1) {
-      act(cluster, random);
+      randomAction(cluster, random);
       for (const id of holders(cluster)) {
         held += 1;
         const commits = IDS.map((other) => cluster.status(other).commit);

@@ -1,5 +1,7 @@
+/** These tests check the core's in-memory view of the log, and the send times of rounds. */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { InvariantError } from "../../../lib/base/assert.ts";
+import { AssertionError } from "@std/assert/assertion-error";
 import { Log } from "../../../lib/consensus/raft/log.ts";
 import { Rounds } from "../../../lib/consensus/raft/rounds.ts";
 import { commandAt, diskOf, initialOf } from "./disks.ts";
@@ -11,7 +13,7 @@ function logOf(terms: readonly number[], commit = 0): Log {
   return log;
 }
 
-/** The terms that a log has from index 0 to one beyond its last. */
+/** Returns the log's terms from index 0 to one beyond its last index. */
 function termsOf(log: Log): (number | null)[] {
   return Array.from({ length: log.last.index + 2 }, (_, index) => log.termAt(index));
 }
@@ -44,7 +46,7 @@ Deno.test("truncating below the cache leaves the log without entries in memory",
 });
 
 Deno.test("committed entries cannot be truncated", () => {
-  assertThrows(() => logOf([1, 1, 2], 2).truncate(2), InvariantError);
+  assertThrows(() => logOf([1, 1, 2], 2).truncate(2), AssertionError);
 });
 
 Deno.test("compacting keeps the term of the last compacted entry and all that follow", () => {
@@ -61,7 +63,7 @@ Deno.test("compacting keeps the term of the last compacted entry and all that fo
   }
 });
 
-Deno.test("where two logs may still match is found a whole term further down per question", () => {
+Deno.test("the search for a matching entry skips a whole term per probe", () => {
   const log = logOf([1, 1, 2, 2, 5, 5]);
   assertEquals(log.lastAtMost(6, 5), { index: 6, term: 5 });
   assertEquals(log.lastAtMost(6, 4), { index: 4, term: 2 });
@@ -70,7 +72,7 @@ Deno.test("where two logs may still match is found a whole term further down per
   assertEquals(log.lastAtMost(6, 0), { index: 0, term: 0 });
 });
 
-Deno.test("entries leave the memory once they are durable, applied and beyond the cache's size", () => {
+Deno.test("entries are evicted once they are durable, applied and beyond the cache size", () => {
   const log = logOf(new Array(5_000).fill(1), 5_000);
   log.takeUnstored();
   log.evict(5_000, 1, 1_000);
@@ -94,19 +96,19 @@ Deno.test("a slice holds at least one entry, then as many as fit", () => {
   assertEquals(log.slice(2, 3, Infinity).length, 2);
 });
 
-Deno.test("a log that claims more applied than it holds is refused", () => {
+Deno.test("a log whose applied index exceeds its last index is refused", () => {
   const initial = initialOf(diskOf([1, 1]));
-  assertThrows(() => new Log({ ...initial, applied: 3 }), InvariantError);
+  assertThrows(() => new Log({ ...initial, applied: 3 }), AssertionError);
 });
 
-Deno.test("a commit hint beyond the recovered log counts up to its end", () => {
+Deno.test("a commit hint beyond the recovered log is limited to its last index", () => {
   assertEquals(new Log(initialOf(diskOf([1, 1], { commit: 9 }))).commit, 2);
 });
 
-Deno.test("a round's moment is known until it is forgotten, and never later than it was sent", () => {
+Deno.test("a round's send time is available until it is discarded, and is never too late", () => {
   const rounds = new Rounds();
   for (const sentMs of [10, 10.4, 12, 30]) rounds.open(sentMs);
   assertEquals([1, 2, 3, 4, 5].map((round) => rounds.sentMs(round)), [10, 10, 12, 30, -Infinity]);
-  rounds.forget(29);
+  rounds.discardBefore(29);
   assertEquals([2, 3, 4].map((round) => rounds.sentMs(round)), [-Infinity, -Infinity, 30]);
 });

@@ -1,3 +1,5 @@
+/** These tests check the encoding and validation of Raft messages. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -8,7 +10,7 @@ import { EntryKind, type Message } from "../../../lib/consensus/raft/types.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { membershipOf } from "./disks.ts";
 import { throwsWith } from "../../refusals.ts";
-import { appended, ask, granted } from "./requests.ts";
+import { appendResponse, granted, voteRequest } from "./requests.ts";
 
 const envelope = { from: "a", to: "b", term: 7 };
 function entry(index: number, kind: EntryKind, data: Uint8Array) {
@@ -16,7 +18,7 @@ function entry(index: number, kind: EntryKind, data: Uint8Array) {
 }
 
 const MESSAGES: readonly Message[] = [
-  ask("a", "b", { term: 7, preVote: true, last: { index: 3, term: 2 } }),
+  voteRequest("a", "b", { term: 7, preVote: true, last: { index: 3, term: 2 } }),
   { ...granted("a", "b", { term: 7, preVote: false, requestTerm: 6 }), remainingLeaseMs: 9 },
   {
     kind: "append_request",
@@ -31,9 +33,9 @@ const MESSAGES: readonly Message[] = [
     round: 8,
     leaseMs: 50,
   },
-  appended("a", "b", { term: 7, prevIndex: 3, match: 5 }),
-  appended("a", "b", { term: 7, prevIndex: 3, match: null, hint: { index: 2, term: 1 } }),
-  appended("a", "b", { term: 7, prevIndex: 3, match: null }),
+  appendResponse("a", "b", { term: 7, prevIndex: 3, match: 5 }),
+  appendResponse("a", "b", { term: 7, prevIndex: 3, match: null, hint: { index: 2, term: 1 } }),
+  appendResponse("a", "b", { term: 7, prevIndex: 3, match: null }),
   { kind: "heartbeat_request", ...envelope, commit: 4, round: 9, leaseMs: 0, synced: 5 },
   { kind: "heartbeat_response", ...envelope, round: 9, lastSynced: 4 },
   { kind: "removal_notice", ...envelope, membership: { index: 4, term: 2 } },
@@ -43,7 +45,7 @@ const MESSAGES: readonly Message[] = [
   { kind: "timeout_now", ...envelope },
 ];
 
-Deno.test("every message returns from its wire form", () => {
+Deno.test("every message survives a round trip through its wire form", () => {
   for (const message of MESSAGES) {
     const wire = unpack(pack(messageToWire(message)));
     assertEquals(messageFromWire("a", "b", wire), message);
@@ -90,7 +92,7 @@ Deno.test("entries that do not follow each other or the term are refused as malf
   ) assertThrows(() => messageFromWire("a", "b", wire), TrilogError);
 });
 
-Deno.test("damaged frames end in a message or a malformed error, never in anything else", () => {
+Deno.test("corrupt frames decode to a message or throw malformed, and nothing else", () => {
   const random = new Prng(5);
   for (let round = 0; round < 3_000; round += 1) {
     const bytes = pack(messageToWire(random.pick(MESSAGES)));

@@ -1,14 +1,14 @@
 /**
- * Classic mistakes in Raft implementations, with members, reads, leases and needless elections. Each
- * test fails where the mistake is made.
+ * These tests detect classic mistakes in Raft implementations that concern membership, reads,
+ * leases and unnecessary elections.
  */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { diskOf, ELECTION_MS, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { ask, heartbeatAnswer, sent, speak } from "./requests.ts";
+import { flushNode, heartbeatResponse, sent, voteRequest } from "./requests.ts";
 
-Deno.test("no membership change before the own no-op is committed", () => {
+Deno.test("no membership change is accepted before the leader's no-op is committed", () => {
   const fresh = new Cluster({ voters: ["1", "2"] });
   fresh.onReady = (node, ready) => {
     if (node.id === "1" && ready.entries.length > 0) fresh.cut.add("1>2");
@@ -21,8 +21,8 @@ Deno.test("no membership change before the own no-op is committed", () => {
   assertEquals(outcome?.kind === "rejected" && outcome.reason, "not_ready");
 });
 
-Deno.test("no second membership change while one is under way", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
+Deno.test("no second membership change is accepted while one is in progress", () => {
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4"] });
   const first = cluster.change("1", targetOf(["1", "2", "4"]));
   const second = cluster.change("1", targetOf(["1", "2"]));
   cluster.take("1");
@@ -33,8 +33,8 @@ Deno.test("no second membership change while one is under way", () => {
   assertEquals(cluster.status("1").membership.outgoing, []);
 });
 
-Deno.test("a membership counts from its append, on leaders and followers, and falls with it", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["4", "5"] });
+Deno.test("a membership takes effect when appended, on leaders and followers, and is reverted when truncated", () => {
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4", "5"] });
   cluster.isolate("1");
   cluster.change("1", targetOf(["1", "4", "5"]));
   assertEquals(cluster.status("1").membership.voters, ["1", "4", "5"]);
@@ -55,11 +55,11 @@ Deno.test("no read is answered before the leader's no-op is committed", () => {
   };
   cluster.elect("1");
   const read = cluster.read("1");
-  // Round 1 is answered, and so is every later one; the append is not.
+  // Round 1 and all later rounds are answered, but the append is not.
   const { term } = cluster.status("1");
   for (let round = 1; round <= 3; round += 1) {
     cluster.take("1");
-    cluster.receive(heartbeatAnswer("2", "1", term, round));
+    cluster.receive(heartbeatResponse("2", "1", term, round));
     cluster.tickAfter(20, "1");
   }
   cluster.take("1");
@@ -69,7 +69,7 @@ Deno.test("no read is answered before the leader's no-op is committed", () => {
   assertEquals(cluster.node("1").outcome(read)?.kind, "readable");
 });
 
-Deno.test("an answer to a round that was sent before the read confirms nothing", () => {
+Deno.test("a response to a round that was sent before the read confirms nothing", () => {
   const cluster = Cluster.ledBy("1");
   cluster.tickAfter(20, "1");
   cluster.take("1");
@@ -83,7 +83,7 @@ Deno.test("an answer to a round that was sent before the read confirms nothing",
   assertEquals(cluster.node("1").outcome(read)?.kind, "readable");
 });
 
-Deno.test("after a pause the lease is not trusted, whatever answers were waiting", () => {
+Deno.test("after a pause, queued responses do not renew the lease", () => {
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 60 } });
   cluster.advance(100);
   const leader = cluster.node("1");
@@ -92,7 +92,7 @@ Deno.test("after a pause the lease is not trusted, whatever answers were waiting
   cluster.take("1");
   cluster.deliverAll();
   for (const id of ["2", "3"]) cluster.take(id);
-  // The process stops here for a while; the answers wait in its sockets.
+  // The process is paused here while the responses wait in its sockets.
   cluster.nowMs += 70;
   assertEquals(leader.raft.leaseValid(cluster.nowMs), false);
   cluster.deliverAll((message) => message.to === "1");
@@ -103,7 +103,7 @@ Deno.test("after a pause the lease is not trusted, whatever answers were waiting
   assertEquals(leader.status.role, "follower");
 });
 
-Deno.test("a lease is shorter by the assumed clock error, and counts from the sending", () => {
+Deno.test("a lease is shortened by the assumed clock error and starts at the send time", () => {
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 60, clockErrorRatio: 0.1 } });
   cluster.advance(100);
   cluster.nowMs += 20;
@@ -115,7 +115,10 @@ Deno.test("a lease is shorter by the assumed clock error, and counts from the se
   assertEquals(cluster.status("1").leaseUntilMs, sentMs + 54);
 });
 
-/** Leader 1 is cut off while it holds a lease, and the others know; gives the lease's end too. */
+/**
+ * Disconnects leader 1 while it holds a lease, and notifies the others. Also returns the lease's
+ * expiry.
+ */
 function cutOffWithLease() {
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 90 } });
   cluster.advance(150);
@@ -135,7 +138,7 @@ Deno.test("a new leader commits nothing while the old one may still hold its lea
   assert(cluster.nowMs <= until + 10, "and it waits no longer than it must");
 });
 
-Deno.test("a new leader does not hand over while the old one may still hold its lease", () => {
+Deno.test("a new leader does not transfer leadership while the old one may still hold its lease", () => {
   const { cluster, until } = cutOffWithLease();
   const handOver = () => {
     const leader = ["2", "3"].find((id) => cluster.status(id).role === "leader");
@@ -147,7 +150,7 @@ Deno.test("a new leader does not hand over while the old one may still hold its 
   assert(cluster.nowMs >= until, `handed over at ${cluster.nowMs}, lease until ${until}`);
 });
 
-Deno.test("a transfer gives the lease up first and for the rest of the term, so the next leader need not wait", () => {
+Deno.test("a transfer releases the lease for the rest of the term, so the next leader need not wait", () => {
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 90 } });
   cluster.advance(150);
   cluster.isolate("3");
@@ -165,13 +168,13 @@ Deno.test("a transfer gives the lease up first and for the rest of the term, so 
   assertEquals(cluster.status("2").readReady, true, "in no time");
 });
 
-Deno.test("a node waits for the whole lease from its start, since it may have forgotten one", () => {
+Deno.test("a restarted node waits for a full lease, because it may have forgotten a promise", () => {
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 60 } });
   cluster.advance(100);
   cluster.restart("2");
   cluster.step("2", { kind: "tick" });
-  cluster.receive(ask("3", "2", { term: 9 }));
-  speak(cluster, "2");
+  cluster.receive(voteRequest("3", "2", { term: 9 }));
+  flushNode(cluster, "2");
   assertEquals(
     sent(cluster, "vote_response", "2").map(({ remainingLeaseMs }) => remainingLeaseMs),
     [60],
@@ -179,7 +182,7 @@ Deno.test("a node waits for the whole lease from its start, since it may have fo
 });
 
 Deno.test("a voter that was just added and has answered nothing grants no lease", () => {
-  const cluster = new Cluster({ voters: ["1"], blanks: ["2", "3"], options: { leaseMs: 60 } });
+  const cluster = new Cluster({ voters: ["1"], emptyNodes: ["2", "3"], options: { leaseMs: 60 } });
   cluster.step("1", { kind: "tick" });
   cluster.advance(100);
   assertNotEquals(cluster.status("1").leaseUntilMs, null);
@@ -200,7 +203,7 @@ Deno.test("a low term with a long log and a high term with a short log agree on 
   assertEquals(cluster.status("2").last, cluster.status("1").last);
 });
 
-Deno.test("a leader that sends but cannot hear does not stay leader", () => {
+Deno.test("a leader that can send but not receive steps down", () => {
   const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
   cluster.cut.add("2>1").add("3>1");
@@ -210,7 +213,7 @@ Deno.test("a leader that sends but cannot hear does not stay leader", () => {
   assert(others.some((status) => status.role === "leader" && status.term > term));
 });
 
-Deno.test("in a bridge partition the leader stays and no term moves", () => {
+Deno.test("in a bridge partition, the leader and the term do not change", () => {
   const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
   cluster.cut.add("1>3").add("3>1");
@@ -219,8 +222,8 @@ Deno.test("in a bridge partition the leader stays and no term moves", () => {
   assertEquals(cluster.status("3").term, term);
 });
 
-Deno.test("a removed node and a stranger disturb no member", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["9"] });
+Deno.test("a removed node and an unknown node do not disrupt the members", () => {
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["9"] });
   cluster.isolate("3");
   cluster.change("1", targetOf(["1", "2"]));
   cluster.settle();
@@ -229,8 +232,8 @@ Deno.test("a removed node and a stranger disturb no member", () => {
   cluster.advance(1_000);
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["leader", term]);
   for (const preVote of [true, false]) {
-    cluster.receive(ask("9", "2", { term: 50, preVote }));
-    cluster.receive(ask("9", "1", { term: 50, preVote }));
+    cluster.receive(voteRequest("9", "2", { term: 50, preVote }));
+    cluster.receive(voteRequest("9", "1", { term: 50, preVote }));
   }
   cluster.settle();
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["leader", term]);
@@ -260,7 +263,7 @@ Deno.test("a node without leases waits for those that its voters promised", () =
   }
 });
 
-Deno.test("a node that gave up leases honours from its start what it may have promised", () => {
+Deno.test("a node whose leases were disabled still honors what it may have promised before its restart", () => {
   const former = { leaseMs: 0, formerLeaseMs: 3 * ELECTION_MS };
   const optionsById = { "2": former, "3": former };
   const cluster = Cluster.ledBy("1", { options: { leaseMs: 3 * ELECTION_MS }, optionsById });

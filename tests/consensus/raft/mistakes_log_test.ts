@@ -1,45 +1,50 @@
-/**
- * Classic mistakes in Raft implementations, with votes and logs. Each test fails where the mistake is
- * made.
- */
+/** These tests detect classic mistakes in Raft implementations that concern votes and logs. */
 
 import { assertEquals } from "@std/assert";
 import type { Message, ReplicaId, VoteRequest } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, membershipOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { append, appended, ask, granted, sent, speak, timeOut } from "./requests.ts";
+import {
+  append,
+  appendResponse,
+  flushNode,
+  granted,
+  sent,
+  timeOut,
+  voteRequest,
+} from "./requests.ts";
 
-Deno.test("an entry of an old term is not committed by counting copies (figure 8)", () => {
+Deno.test("an entry of an old term is not committed by counting replicas (figure 8)", () => {
   const three = new Cluster({ disks: { "1": diskOf([1, 2], { term: 3 }) } });
   timeOut(three, "1");
   while (three.status("1").role !== "leader") {
-    for (const id of ["1", "2", "3"]) speak(three, id);
+    for (const id of ["1", "2", "3"]) flushNode(three, id);
     three.deliverAll();
   }
   const { term } = three.status("1");
-  const held = (match: number) => three.receive(appended("2", "1", { term, match }));
+  const held = (match: number) => three.receive(appendResponse("2", "1", { term, match }));
   held(2);
   assertEquals(three.status("1").commit, 0, "two of three hold entry 2, and it is not committed");
-  speak(three, "1");
+  flushNode(three, "1");
   held(3);
   assertEquals(three.status("1").commit, 3, "it is committed with the entry of this term");
 });
 
 Deno.test("nothing is answered before term and vote are durable", () => {
   const cluster = new Cluster();
-  cluster.receive(ask("2", "1", { term: 5 }));
+  cluster.receive(voteRequest("2", "1", { term: 5 }));
   cluster.take("1");
   assertEquals(sent(cluster, "vote_response", "1"), []);
   cluster.restart("1");
   assertEquals([cluster.status("1").term, cluster.status("1").vote], [0, null]);
-  cluster.receive(ask("3", "1", { term: 5 }));
-  speak(cluster, "1");
+  cluster.receive(voteRequest("3", "1", { term: 5 }));
+  flushNode(cluster, "1");
   const [answer] = sent(cluster, "vote_response", "1");
   assertEquals([answer.to, answer.granted], ["3", true]);
   assertEquals(cluster.node("1").disk.hardState.vote, "3");
 });
 
-Deno.test("a candidate's own vote counts, and its request leaves, only when they are durable", () => {
+Deno.test("a candidate counts its own vote and sends its requests only after the sync", () => {
   const cluster = new Cluster({ voters: ["1"] });
   cluster.step("1", { kind: "tick" });
   cluster.take("1");
@@ -58,7 +63,7 @@ Deno.test("a candidate's own vote counts, and its request leaves, only when they
   assertEquals(sent(three, "vote_request", "1").filter(real).length, 2);
 });
 
-Deno.test("an append is acknowledged when it is durable, a repeat of it no sooner", () => {
+Deno.test("an append and its duplicate are acknowledged only when the entries are durable", () => {
   const cluster = new Cluster();
   const request = append("1", "2", { entries: [commandAt(1, 1)] });
   cluster.receive(request);
@@ -77,15 +82,15 @@ Deno.test("stepping down within a term keeps the vote", () => {
   cluster.tickAfter(2 * ELECTION_MS, "1");
   assertEquals([cluster.status("1").role, cluster.status("1").vote], ["follower", "1"]);
   cluster.heal();
-  cluster.receive(ask("3", "1", { term }));
-  speak(cluster, "1");
+  cluster.receive(voteRequest("3", "1", { term }));
+  flushNode(cluster, "1");
   assertEquals(sent(cluster, "vote_response", "1").map((answer) => answer.granted), [false]);
 });
 
-Deno.test("a pre-vote is no vote: it is not stored, binds no voter and elects no leader", () => {
+Deno.test("a pre-vote is not stored, binds no voter and elects no leader", () => {
   const cluster = new Cluster();
-  cluster.receive(ask("2", "1", { preVote: true }));
-  cluster.receive(ask("3", "1", { preVote: true }));
+  cluster.receive(voteRequest("2", "1", { preVote: true }));
+  cluster.receive(voteRequest("3", "1", { preVote: true }));
   const ready = cluster.take("1")!;
   assertEquals([ready.mustSync, ready.hardState], [false, null]);
   assertEquals(sent(cluster, "vote_response", "1").map((answer) => answer.granted), [true, true]);
@@ -95,7 +100,7 @@ Deno.test("a pre-vote is no vote: it is not stored, binds no voter and elects no
   timeOut(cluster, "2");
   cluster.take("2");
   cluster.deliverAll((message) => message.to === "1");
-  speak(cluster, "1");
+  flushNode(cluster, "1");
   cluster.deliverAll((message) => message.from === "1" && message.to === "2");
   cluster.store("2");
   assertEquals(cluster.status("2").role, "candidate");
@@ -117,28 +122,28 @@ Deno.test("a vote that arrives twice counts once, and one of an older campaign n
   assertEquals(cluster.status("1").role, "pre_candidate");
   cluster.receive(answer("3", true, 1));
   assertEquals(cluster.status("1").role, "candidate");
-  speak(cluster, "1");
+  flushNode(cluster, "1");
   cluster.receive(answer("2", false, 1));
   cluster.receive(answer("2", false, 1));
   assertEquals(cluster.status("1").role, "candidate");
-  // The next campaign starts from nothing.
+  // The next campaign starts without any votes.
   cluster.receive({ ...answer("5", false, 1), granted: false } as Message);
   cluster.tickAfter(2 * ELECTION_MS, "1");
   cluster.receive(answer("2", true, 2));
   cluster.receive(answer("3", true, 2));
-  speak(cluster, "1");
+  flushNode(cluster, "1");
   cluster.receive(answer("3", false, 1));
   cluster.receive(answer("4", false, 1));
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["candidate", 2]);
 });
 
-Deno.test("a candidate that nobody refuses asks again in its term, so that late votes count", () => {
+Deno.test("a candidate that nobody refuses retries in the same term, so that late votes count", () => {
   const cluster = new Cluster();
   timeOut(cluster, "1");
   cluster.receive(granted("2", "1", { term: 0, preVote: true, requestTerm: 1 }));
-  speak(cluster, "1");
+  flushNode(cluster, "1");
   cluster.tickAfter(2 * ELECTION_MS, "1");
-  speak(cluster, "1");
+  flushNode(cluster, "1");
   const asked = sent(cluster, "vote_request", "1").filter(({ preVote }) => !preVote);
   assertEquals(asked.map(({ to, term }) => [to, term]), [["2", 1], ["3", 1], ["2", 1], ["3", 1]]);
   cluster.receive(granted("2", "1", { term: 0, preVote: false, requestTerm: 1 }));
@@ -152,10 +157,11 @@ for (const commit of [0, 4]) {
     cluster.receive(append("1", "2", { entries, commit }));
     cluster.receive(append("1", "2", { entries: entries.slice(0, 2), commit: 0 }));
     cluster.receive(append("1", "2", { commit: 0 }));
-    speak(cluster, "2");
+    flushNode(cluster, "2");
     assertEquals(cluster.status("2").last, { index: 4, term: 1 });
     assertEquals(cluster.status("2").commit, commit);
-    // What follows the late message is not proved to match: only what it covers is acknowledged.
+    // Entries after the late message are not proven to match, so only the entries that it covers
+    // are acknowledged.
     const matches = commit === 0 ? [4, 2, 0] : [4, 4, 4];
     assertEquals(sent(cluster, "append_response", "2").map(({ match }) => match), matches);
   });
@@ -172,7 +178,7 @@ Deno.test("a previous index that is compacted is no conflict", () => {
     prev: { index: 2, term: 1 },
     entries: [3, 4, 5, 6].map((index) => commandAt(index, 1)),
   }));
-  speak(cluster, "2");
+  flushNode(cluster, "2");
   assertEquals(sent(cluster, "append_response", "2").map(({ match }) => match), [6]);
   assertEquals(cluster.status("2").last.index, 6);
 });
@@ -186,17 +192,19 @@ Deno.test("a follower commits up to the last matched entry, not up to the leader
   assertEquals(cluster.status("2").commit, 3, "never beyond the own last entry");
 });
 
-Deno.test("a late answer of another term moves no progress", () => {
+Deno.test("a late response from another term does not change progress", () => {
   const cluster = Cluster.ledBy("1");
   const { term, last } = cluster.status("1");
   cluster.propose("1", "a");
   cluster.store("1");
-  cluster.receive(appended("2", "1", { term: term - 1, match: last.index + 1 }));
+  cluster.receive(appendResponse("2", "1", { term: term - 1, match: last.index + 1 }));
   assertEquals(cluster.status("1").commit, last.index);
   const before = cluster.status("1").progress;
-  cluster.receive(appended("2", "1", { term: term - 1, match: null, hint: { index: 0, term: 0 } }));
+  cluster.receive(
+    appendResponse("2", "1", { term: term - 1, match: null, hint: { index: 0, term: 0 } }),
+  );
   assertEquals(cluster.status("1").progress, before);
-  cluster.receive(appended("2", "1", { term, match: last.index + 1 }));
+  cluster.receive(appendResponse("2", "1", { term, match: last.index + 1 }));
   assertEquals(cluster.status("1").commit, last.index + 1);
 });
 
@@ -204,12 +212,15 @@ Deno.test("a late rejection of the same term does not undo what is known to matc
   const cluster = Cluster.ledBy("1");
   const { term, progress } = cluster.status("1");
   cluster.receive(
-    appended("2", "1", { term, prevIndex: 1, match: null, hint: { index: 0, term: 0 } }),
+    appendResponse("2", "1", { term, prevIndex: 1, match: null, hint: { index: 0, term: 0 } }),
   );
   assertEquals(cluster.status("1").progress, progress);
 });
 
-/** Node 2 has installed a snapshot up to index 3 of `lastTerm`, which node 1 sent in `term`. */
+/**
+ * Returns the input by which node 2 installs a snapshot up to index 3 of `lastTerm`, sent by node 1
+ * in `term`.
+ */
 function installed(term: number, lastTerm: number): Message {
   const last = { index: 3, term: lastTerm };
   const meta = { last, timeMs: 9, membership: membershipOf(["1", "2", "3"]) };
@@ -227,7 +238,7 @@ for (
     cluster.receive(installed(3, 2));
     const { last, commit, firstIndex } = cluster.status("2");
     assertEquals([last.index, commit, firstIndex], [lastIndex, 3, 4]);
-    speak(cluster, "2");
+    flushNode(cluster, "2");
     assertEquals(cluster.node("2").disk.entries.length, lastIndex - 3);
   });
 }
@@ -240,10 +251,10 @@ Deno.test("a snapshot that is not newer than the commit index changes nothing", 
   assertEquals(sent(cluster, "append_response", "2").map(({ match }) => match), [3]);
 });
 
-Deno.test("a candidate whose log an installed snapshot cuts gives its campaign up", () => {
+Deno.test("a candidate whose log is truncated by an installed snapshot abandons its campaign", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 1, 1, 1, 1]) } });
   cluster.receive({ kind: "timeout_now", from: "1", to: "2", term: 1 });
-  speak(cluster, "2");
+  flushNode(cluster, "2");
   cluster.receive(installed(2, 2));
   // A vote for the log that ended at 5/1 must not elect the log that ends at 3/2.
   cluster.receive(granted("3", "2", { term: 2, preVote: false, requestTerm: 2 }));

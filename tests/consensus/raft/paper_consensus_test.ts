@@ -1,12 +1,24 @@
-/** The Raft paper (extended version), figure 2 and section 5, sentence by sentence: a test's name is what it says. */
+/**
+ * These tests check figure 2 and section 5 of the Raft paper (extended version). Each test is named
+ * after the statement that it checks.
+ */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { EntryKind, type ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, HEARTBEAT_MS } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { answers, append, askEmpty, heartbeatAnswer, votes } from "./requests.ts";
+import {
+  append,
+  emptyLogVoteRequest,
+  grantsVote,
+  heartbeatResponse,
+  takeResponses,
+} from "./requests.ts";
 
-/** From 1 in term 9: entries of these terms behind the entry `index` of `term`. */
+/**
+ * Returns an AppendEntries from node 1 in term 9, with entries of these terms after the entry at
+ * `index` and `term`.
+ */
 function appendOf(to: ReplicaId, index: number, term: number, entryTerms: readonly number[]) {
   const entries = entryTerms.map((entryTerm, at) => commandAt(index + 1 + at, entryTerm));
   return append("1", to, { term: 9, prev: { index, term }, entries });
@@ -14,22 +26,22 @@ function appendOf(to: ReplicaId, index: number, term: number, entryTerms: readon
 
 Deno.test("figure 2, RequestVote 1: reply false if term < currentTerm", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([], { term: 10 }) } });
-  cluster.receive(askEmpty("1", "2"));
-  const [answer] = answers(cluster, "vote_response", "2");
+  cluster.receive(emptyLogVoteRequest("1", "2"));
+  const [answer] = takeResponses(cluster, "vote_response", "2");
   assertEquals([answer.granted, answer.term], [false, 10]);
 });
 
 Deno.test("figure 2, RequestVote 2: if votedFor is null or candidateId and the candidate's log is at least as up-to-date, grant the vote", () => {
   const cluster = new Cluster();
-  assertEquals(votes(cluster, askEmpty("1", "2")), true);
-  assertEquals(votes(cluster, askEmpty("1", "2")), true);
-  assertEquals(votes(cluster, askEmpty("3", "2")), false);
+  assertEquals(grantsVote(cluster, emptyLogVoteRequest("1", "2")), true);
+  assertEquals(grantsVote(cluster, emptyLogVoteRequest("1", "2")), true);
+  assertEquals(grantsVote(cluster, emptyLogVoteRequest("3", "2")), false);
 });
 
 Deno.test("figure 2, AppendEntries 1: reply false if term < currentTerm", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([], { term: 10 }) } });
   cluster.receive(appendOf("2", 0, 0, [9]));
-  const [answer] = answers(cluster, "append_response", "2");
+  const [answer] = takeResponses(cluster, "append_response", "2");
   assertEquals([answer.match, answer.term], [null, 10]);
   assertEquals(cluster.terms("2"), []);
 });
@@ -38,21 +50,21 @@ Deno.test("figure 2, AppendEntries 2: reply false if the log has no entry at pre
   const cluster = new Cluster({ disks: { "2": diskOf([1, 1]) } });
   cluster.receive(appendOf("2", 2, 2, [9]));
   cluster.receive(appendOf("2", 3, 1, [9]));
-  const match = answers(cluster, "append_response", "2").map((answer) => answer.match);
+  const match = takeResponses(cluster, "append_response", "2").map((answer) => answer.match);
   assertEquals(match, [null, null]);
 });
 
 Deno.test("figure 2, AppendEntries 3: an entry that conflicts with a new one is deleted, and all that follow it", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 2, 2, 2]) } });
   cluster.receive(appendOf("2", 1, 1, [3]));
-  answers(cluster, "append_response", "2");
+  takeResponses(cluster, "append_response", "2");
   assertEquals(cluster.terms("2"), [1, 3]);
 });
 
 Deno.test("figure 2, AppendEntries 4: entries not already in the log are appended", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 2]) } });
   cluster.receive(appendOf("2", 1, 1, [2, 2, 3]));
-  assertEquals(answers(cluster, "append_response", "2")[0].match, 4);
+  assertEquals(takeResponses(cluster, "append_response", "2")[0].match, 4);
   assertEquals(cluster.terms("2"), [1, 2, 2, 3]);
 });
 
@@ -75,7 +87,7 @@ Deno.test("figure 2, all servers: if commitIndex > lastApplied, the log is appli
 
 Deno.test("figure 2, all servers: a request or response with a higher term makes a follower of that term", () => {
   const cluster = Cluster.ledBy("1");
-  cluster.receive(heartbeatAnswer("2", "1", 7, 1));
+  cluster.receive(heartbeatResponse("2", "1", 7, 1));
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["follower", 7]);
   cluster.receive(appendOf("3", 0, 0, []));
   assertEquals([cluster.status("3").role, cluster.status("3").term], ["follower", 9]);
@@ -104,7 +116,7 @@ Deno.test("figure 2, leaders: heartbeats go out at once when the term is won, an
   assertEquals(sentMs, [0, 1, 2, 3].map((beat) => electedMs + beat * HEARTBEAT_MS));
 });
 
-Deno.test("5.2: servers start up as followers, and stay so while they hear from a leader", () => {
+Deno.test("5.2: servers start as followers, and remain followers while they receive messages from a leader", () => {
   const cluster = new Cluster();
   assert([...cluster.nodes.values()].every((node) => node.status.role === "follower"));
   cluster.elect("1");
@@ -114,7 +126,7 @@ Deno.test("5.2: servers start up as followers, and stay so while they hear from 
   assertEquals(cluster.status("2").role, "follower");
 });
 
-Deno.test("5.2: a follower that hears nothing until its timer runs out becomes a candidate", () => {
+Deno.test("5.2: a follower that receives nothing before its timer expires becomes a candidate", () => {
   const cluster = new Cluster();
   cluster.step("1", { kind: "tick" });
   cluster.tickAfter(ELECTION_MS - 1, "1");
@@ -126,7 +138,9 @@ Deno.test("5.2: a follower that hears nothing until its timer runs out becomes a
 
 Deno.test("5.2: each server votes for at most one candidate in a term, first come first served", () => {
   const cluster = new Cluster({ voters: ["1", "2", "3", "4", "5"] });
-  const granted = ["2", "3", "4", "5"].map((from) => votes(cluster, askEmpty(from, "1")));
+  const granted = ["2", "3", "4", "5"].map((from) =>
+    grantsVote(cluster, emptyLogVoteRequest(from, "1"))
+  );
   assertEquals(granted, [true, false, false, false]);
 });
 
@@ -162,7 +176,7 @@ Deno.test("5.3: a command is committed when the leader has replicated it on a ma
   assertEquals(cluster.status("1").commit, 2);
 });
 
-Deno.test("5.3: if followers crash or packets are lost, the leader tries again without end", () => {
+Deno.test("5.3: if followers crash or packets are lost, the leader retries indefinitely", () => {
   const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   for (const text of ["a", "b", "c"]) cluster.propose("1", text);
@@ -224,14 +238,26 @@ Deno.test("5.3: with the hint of the conflicting term, one rejected AppendEntrie
 
 Deno.test("5.4.1: a voter denies its vote if its own log is more up-to-date: the later last term wins", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 3]) } });
-  assertEquals(votes(cluster, askEmpty("1", "2", { last: { index: 9, term: 2 } })), false);
-  assertEquals(votes(cluster, askEmpty("1", "2", { term: 10, last: { index: 1, term: 4 } })), true);
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("1", "2", { last: { index: 9, term: 2 } })),
+    false,
+  );
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("1", "2", { term: 10, last: { index: 1, term: 4 } })),
+    true,
+  );
 });
 
 Deno.test("5.4.1: if the logs end with the same term, the longer log is more up-to-date", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 3]) } });
-  assertEquals(votes(cluster, askEmpty("1", "2", { last: { index: 1, term: 3 } })), false);
-  assertEquals(votes(cluster, askEmpty("1", "2", { term: 10, last: { index: 2, term: 3 } })), true);
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("1", "2", { last: { index: 1, term: 3 } })),
+    false,
+  );
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("1", "2", { term: 10, last: { index: 2, term: 3 } })),
+    true,
+  );
 });
 
 Deno.test("5.4.2: a leader commits entries of older terms with one of its own", () => {

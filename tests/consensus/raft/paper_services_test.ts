@@ -1,14 +1,17 @@
-/** The Raft paper (extended version), sections 6 to 8, sentence by sentence: a test's name is what it says. */
+/**
+ * These tests check sections 6 to 8 of the Raft paper (extended version). Each test is named after
+ * the statement that it checks.
+ */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { Core } from "../../../lib/consensus/raft/core.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { diskOf, ELECTION_MS, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { askEmpty, votes } from "./requests.ts";
+import { emptyLogVoteRequest, grantsVote } from "./requests.ts";
 
 Deno.test("6: in joint consensus both majorities are needed to win a term and to commit", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["4", "5"] });
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4", "5"] });
   for (const id of ["4", "5"]) cluster.isolate(id);
   cluster.change("1", targetOf(["1", "4", "5"]));
   cluster.settle();
@@ -22,7 +25,7 @@ Deno.test("6: in joint consensus both majorities are needed to win a term and to
 });
 
 Deno.test("6: new servers join as non-voting members and do not count before they are voters", () => {
-  const cluster = Cluster.ledBy("1", { voters: ["1"], blanks: ["2", "3"] });
+  const cluster = Cluster.ledBy("1", { voters: ["1"], emptyNodes: ["2", "3"] });
   cluster.change("1", targetOf(["1"], ["2", "3"]));
   cluster.settle();
   for (const id of ["2", "3"]) cluster.isolate(id);
@@ -42,7 +45,10 @@ Deno.test("6: a learner never campaigns, and grants its vote when asked", () => 
   cluster.advance(10 * ELECTION_MS);
   assertEquals(cluster.status("4").role, "follower");
   cluster.heal();
-  assertEquals(votes(cluster, askEmpty("2", "4", { last: { index: 9, term: 9 } })), true);
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("2", "4", { last: { index: 9, term: 9 } })),
+    true,
+  );
 });
 
 Deno.test("6: a leader that is not in the new configuration steps down once that is committed", () => {
@@ -61,8 +67,8 @@ Deno.test("6: a leader that is not in the new configuration steps down once that
   assert(["2", "3"].includes(cluster.leader()!.id));
 });
 
-Deno.test("6: a change is carried on by the next leader, which leaves the joint configuration itself", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
+Deno.test("6: the next leader completes a change by leaving the joint configuration", () => {
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4"] });
   cluster.advance(40);
   cluster.change("1", targetOf(["1", "2", "4"]));
   cluster.store("1", "2", "3");
@@ -105,11 +111,14 @@ Deno.test("6: a leader outside of an uncommitted configuration leads until that 
 Deno.test("6: servers disregard RequestVote when they believe a current leader exists", () => {
   const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("2");
-  assertEquals(votes(cluster, askEmpty("3", "2", { last: { index: 9, term: 9 } })), false);
+  assertEquals(
+    grantsVote(cluster, emptyLogVoteRequest("3", "2", { last: { index: 9, term: 9 } })),
+    false,
+  );
   assertEquals(cluster.status("2").term, term);
 });
 
-Deno.test("7: the leader sends a snapshot to a follower that needs discarded entries, and goes on behind it", () => {
+Deno.test("7: the leader sends a snapshot to a follower that needs discarded entries, and continues after it", () => {
   const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   for (let count = 0; count < 10; count += 1) cluster.propose("1", "a");
@@ -124,7 +133,7 @@ Deno.test("7: the leader sends a snapshot to a follower that needs discarded ent
 });
 
 Deno.test("7: a snapshot carries the latest configuration at its last included index", () => {
-  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4"] });
   cluster.isolate("4");
   cluster.change("1", targetOf(["1", "2", "3"], ["4"]));
   cluster.settle();
@@ -158,7 +167,7 @@ Deno.test("8: before a read-only request a leader checks that it was not deposed
   assertEquals(outcome?.kind === "rejected" && outcome.reason, "leadership_lost");
 });
 
-Deno.test("thesis 3.10: leadership goes to a server of choice without waiting for a timer to run out", () => {
+Deno.test("thesis 3.10: leadership is transferred to a chosen server without waiting for a timeout", () => {
   const cluster = Cluster.ledBy("1");
   cluster.advance(40);
   const before = cluster.nowMs;
@@ -205,7 +214,7 @@ Deno.test("a node that restarts with a log far larger than its cache applies all
   assertEquals(cluster.status("1").last.index, 1_001);
 });
 
-Deno.test("a group keeps no entries in memory that were sent and applied, also without a member", () => {
+Deno.test("a group caches no entries that were sent and applied, even if a member is down", () => {
   const cluster = new Cluster();
   const cached = (id: string) =>
     (cluster.node(id).raft as unknown as { core: Core }).core.log.cacheBytes;

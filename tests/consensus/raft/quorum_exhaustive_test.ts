@@ -1,6 +1,6 @@
 /**
- * Quorums and membership changes against their definitions, for every configuration of a few
- * voters: what a majority is, in a simple and in a joint configuration, is counted here naively.
+ * These tests compare quorums and membership changes with naive implementations of their
+ * definitions, for every simple and joint configuration of a few voters.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -11,29 +11,33 @@ import {
   jointMembership,
   leaveMembership,
   membersOf,
-  targetFault,
+  validateTarget,
 } from "../../../lib/consensus/raft/membership.ts";
-import { type Electorate, quorumValue, quorumVote } from "../../../lib/consensus/raft/quorum.ts";
+import { quorumValue, quorumVote, type VoterConfig } from "../../../lib/consensus/raft/quorum.ts";
 import type { Membership, MembershipTarget, ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { targetOf } from "./disks.ts";
 
-/** Most voters in one half. */
+/** The maximum number of voters in one half of a joint configuration. */
 const HALF = 4;
 
-/** Indexes that voters may have reached: as many as half of the voters has ranks. */
+/**
+ * The indexes that voters may have reached. There are enough for every voter of one half to have a
+ * different one.
+ */
 const indexes = [0, 1, 2, 3];
 
-/** Every list of `length` values out of `values`. */
+/** Yields every list of `length` elements from `values`. */
 function* lists<T>(values: readonly T[], length: number): Generator<T[]> {
   if (length === 0) yield [];
   else for (const rest of lists(values, length - 1)) for (const one of values) yield [...rest, one];
 }
 
 /**
- * Every configuration up to the names of its voters: how many vote in the incoming half only, in
- * the outgoing half only, and in both. The order of a list must not matter, so ids are spread.
+ * Yields every configuration, up to renaming of voters, by the number of voters that are only
+ * incoming, only outgoing or both. The ids are interleaved, because the order of a list must not
+ * matter.
  */
-function* electorates(): Generator<{ electorate: Electorate; ids: ReplicaId[] }> {
+function* voterConfigs(): Generator<{ electorate: VoterConfig; ids: ReplicaId[] }> {
   for (const [incoming, outgoing, both] of lists([0, 1, 2, 3, 4], 3)) {
     const simple = outgoing === 0 && both === 0;
     if (incoming + both === 0 || incoming + both > HALF || outgoing + both > HALF) continue;
@@ -49,15 +53,15 @@ function* electorates(): Generator<{ electorate: Electorate; ids: ReplicaId[] }>
   }
 }
 
-/** The definition: more than half of each list that decides. */
-function isQuorum({ voters, outgoing }: Electorate, agrees: (id: ReplicaId) => boolean): boolean {
+/** Implements the definition of a quorum, which is more than half of each non-empty voter list. */
+function isQuorum({ voters, outgoing }: VoterConfig, agrees: (id: ReplicaId) => boolean): boolean {
   return [voters, outgoing].filter((half) => half.length > 0)
     .every((half) => 2 * half.filter(agrees).length > half.length);
 }
 
 Deno.test("a quorum's value is the highest that a majority of both halves has reached", () => {
   let cases = 0;
-  for (const { electorate, ids } of electorates()) {
+  for (const { electorate, ids } of voterConfigs()) {
     for (const values of lists(indexes, ids.length)) {
       const valueOf = (id: ReplicaId) => values[ids.indexOf(id)];
       const expected = indexes.findLast((index) =>
@@ -72,9 +76,9 @@ Deno.test("a quorum's value is the highest that a majority of both halves has re
   assert(cases > 10_000, `${cases} cases`);
 });
 
-Deno.test("votes win by a majority of both halves, and lose when that cannot come any more", () => {
+Deno.test("a vote is won with a majority of both halves, and lost once that is impossible", () => {
   let cases = 0;
-  for (const { electorate, ids } of electorates()) {
+  for (const { electorate, ids } of voterConfigs()) {
     for (const votes of lists([true, false, undefined], ids.length)) {
       const voteOf = (id: ReplicaId) => votes[ids.indexOf(id)];
       const won = isQuorum(electorate, (id) => voteOf(id) === true);
@@ -89,16 +93,16 @@ Deno.test("votes win by a majority of both halves, and lose when that cannot com
   assert(cases > 10_000, `${cases} cases`);
 });
 
-type Place = "voter" | "learner" | "outside";
+type MemberRole = "voter" | "learner" | "outside";
 
-/** Every target among four nodes that is valid. */
-function* targets(): Generator<{ target: MembershipTarget; places: Map<ReplicaId, Place> }> {
+/** Yields every valid target among four nodes. */
+function* targets(): Generator<{ target: MembershipTarget; roles: Map<ReplicaId, MemberRole> }> {
   const ids = ["1", "2", "3", "4"];
-  for (const list of lists<Place>(["voter", "learner", "outside"], ids.length)) {
-    const places = new Map(ids.map((id, at) => [id, list[at]]));
-    const of = (place: Place) => ids.filter((id) => places.get(id) === place);
+  for (const list of lists<MemberRole>(["voter", "learner", "outside"], ids.length)) {
+    const roles = new Map(ids.map((id, at) => [id, list[at]]));
+    const of = (place: MemberRole) => ids.filter((id) => roles.get(id) === place);
     const target = targetOf(of("voter"), of("learner"));
-    if (of("voter").length > 0) yield { target, places };
+    if (of("voter").length > 0) yield { target, roles };
   }
 }
 
@@ -106,10 +110,10 @@ function simpleOf({ voters, learners, nodes }: MembershipTarget): Membership {
   return { voters, outgoing: [], learners, learnersNext: [], nodes };
 }
 
-Deno.test("a change of members goes through the joint configuration of its two ends", () => {
+Deno.test("a membership change goes through the joint configuration of the old and new memberships", () => {
   let joints = 0;
-  for (const { target: from, places: before } of targets()) {
-    for (const { target: to, places: after } of targets()) {
+  for (const { target: from, roles: before } of targets()) {
+    for (const { target: to, roles: after } of targets()) {
       const where = `${[...before.values()]} -> ${[...after.values()]}`;
       const first = enterMembership(simpleOf(from), to);
       const sameVoters = from.voters.join() === to.voters.join();
@@ -122,7 +126,7 @@ Deno.test("a change of members goes through the joint configuration of its two e
       assertEquals([first.voters, first.outgoing], [to.voters, from.voters], where);
       for (const id of before.keys()) {
         const [was, is] = [before.get(id)!, after.get(id)!];
-        // A member of either end, and what it may do until the joint configuration is left.
+        // Check what a member of either membership may do until the joint configuration is left.
         const votes = was === "voter" || is === "voter";
         const learns = is === "learner";
         assertEquals(isVoter(first, id), votes, where);
@@ -160,12 +164,12 @@ Deno.test("any two quorums of a configuration and its successor share a replica"
 });
 
 Deno.test("a target without voters, or with a member named twice, is refused", () => {
-  assertEquals(targetFault(targetOf(["1"], ["2"])), null);
-  assert(targetFault(targetOf([], ["2"])) !== null);
-  assert(targetFault(targetOf(["1"], ["1"])) !== null);
-  assert(targetFault(targetOf(["1", "1"])) !== null);
+  assertEquals(validateTarget(targetOf(["1"], ["2"])), null);
+  assert(validateTarget(targetOf([], ["2"])) !== null);
+  assert(validateTarget(targetOf(["1"], ["1"])) !== null);
+  assert(validateTarget(targetOf(["1", "1"])) !== null);
   const { nodes } = targetOf(["1", "2"]);
-  assert(targetFault({ voters: ["1", "3"], learners: [], nodes }) !== null);
+  assert(validateTarget({ voters: ["1", "3"], learners: [], nodes }) !== null);
   const twins = { ...nodes, "2": { ...nodes["2"], name: nodes["1"].name } };
-  assert(targetFault({ voters: ["1", "2"], learners: [], nodes: twins }) !== null);
+  assert(validateTarget({ voters: ["1", "2"], learners: [], nodes: twins }) !== null);
 });

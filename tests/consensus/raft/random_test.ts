@@ -1,3 +1,5 @@
+/** This test runs Raft clusters under random schedules and faults, with all invariants checked. */
+
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Message, ReplicaId } from "../../../lib/consensus/raft/types.ts";
@@ -7,7 +9,7 @@ import { Cluster, type TestNode } from "./harness.ts";
 const SEEDS = 200;
 const STEPS = 3_000;
 
-/** A cluster under random orders, with the faults and the load that its seed picks. */
+/** A cluster with a random schedule, whose faults and load depend on the seed. */
 class Schedule {
   readonly random: Prng;
   readonly cluster: Cluster;
@@ -22,7 +24,7 @@ class Schedule {
     const leased = this.random.chance(0.3);
     this.cluster = new Cluster({
       voters: this.ids.slice(0, size),
-      blanks: this.ids.slice(size),
+      emptyNodes: this.ids.slice(size),
       seed,
       options: {
         leaseMs: leased ? 60 : 0,
@@ -109,19 +111,19 @@ class Schedule {
     else this.cluster.cut.add(`${id}>${this.other()}`);
   }
 
-  /** All faults end: everything must come to one leader that serves all clients. */
+  /** Ends all faults. The cluster must then elect one leader that serves all clients. */
   recover(): void {
     const { cluster } = this;
     cluster.heal();
     for (const node of cluster.nodes.values()) if (!node.alive) cluster.restart(node.id);
     for (let waited = 0; waited < 5_000; waited += 100) {
       cluster.advance(100);
-      if (this.isWhole()) return;
+      if (this.isRecovered()) return;
     }
     throw new Error("no leader serves all clients after the faults ended");
   }
 
-  private isWhole(): boolean {
+  private isRecovered(): boolean {
     const leader = this.cluster.leader();
     if (leader === undefined || !leader.status.readReady) return false;
     const { progress, last, commit } = leader.status;
@@ -141,7 +143,7 @@ class Schedule {
   }
 }
 
-Deno.test("under random orders, loss, repeats, crashes and membership changes every invariant holds, and the group recovers", () => {
+Deno.test("under reordering, loss, duplicates, crashes and membership changes, every invariant holds and the group recovers", () => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     try {
       const schedule = new Schedule(seed);

@@ -1,9 +1,11 @@
+/** These tests check how a replica that missed its removal is notified. */
+
 import { assert, assertEquals } from "@std/assert";
 import { ELECTION_MS, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
 
-/** 3 is removed while it is cut off, so that it never receives the final configuration. */
-function removedUnheard(): Cluster {
+/** Removes node 3 while it is disconnected, so that it never receives the final configuration. */
+function removedWhileIsolated(): Cluster {
   const cluster = Cluster.ledBy("1");
   cluster.advance(40);
   cluster.isolate("3");
@@ -23,8 +25,8 @@ function voteRequestsOf(cluster: Cluster, id: string, durationMs: number): numbe
   return asked;
 }
 
-Deno.test("a replica that missed its removal hears of it when it asks for votes, and asks no more", () => {
-  const cluster = removedUnheard();
+Deno.test("a replica that missed its removal is notified when it requests votes, and stops campaigning", () => {
+  const cluster = removedWhileIsolated();
   cluster.heal();
   const terms = ["1", "2"].map((id) => cluster.status(id).term);
   assert(voteRequestsOf(cluster, "3", 5 * ELECTION_MS) > 0);
@@ -34,8 +36,8 @@ Deno.test("a replica that missed its removal hears of it when it asks for votes,
   assertEquals(cluster.status("1").role, "leader");
 });
 
-Deno.test("a restarted replica asks again and hears of its removal again", () => {
-  const cluster = removedUnheard();
+Deno.test("a restarted replica campaigns again and is notified again", () => {
+  const cluster = removedWhileIsolated();
   cluster.heal();
   cluster.advance(5 * ELECTION_MS);
   cluster.restart("3");
@@ -45,7 +47,7 @@ Deno.test("a restarted replica asks again and hears of its removal again", () =>
 });
 
 Deno.test("a replica that is added again follows its leader and may campaign again", () => {
-  const cluster = removedUnheard();
+  const cluster = removedWhileIsolated();
   cluster.heal();
   cluster.advance(5 * ELECTION_MS);
   cluster.change("1", targetOf(["1", "2", "3"]));
@@ -59,8 +61,8 @@ Deno.test("a replica that is added again follows its leader and may campaign aga
 });
 
 Deno.test("a notice of a replica that lags behind a later membership is ignored", () => {
-  // 4 was added after 2 was cut off: as far as 2 knows it is no member.
-  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
+  // Node 4 was added after node 2 was disconnected, so node 2 does not know it as a member.
+  const cluster = Cluster.ledBy("1", { emptyNodes: ["4"] });
   cluster.advance(40);
   cluster.isolate("2");
   cluster.change("1", targetOf(["1", "2", "3", "4"]));
@@ -82,8 +84,8 @@ Deno.test("a notice of a replica that lags behind a later membership is ignored"
   assertEquals(cluster.status("4").removed, false);
 });
 
-Deno.test("the notice counts the position of a compacted membership, too", () => {
-  const cluster = removedUnheard();
+Deno.test("the notice also works for a membership that has been compacted", () => {
+  const cluster = removedWhileIsolated();
   cluster.propose("1", "later");
   cluster.advance(100);
   for (const id of ["1", "2"]) cluster.compact(id, cluster.status(id).commit);

@@ -1,14 +1,14 @@
 /**
- * A scripted run is stopped before each of its writes, syncs, renames and removals; the medium
- * then holds what it may hold, and the log is opened again. What was acknowledged must be there,
- * and the whole must be a state that the log passed through.
+ * These tests crash a scripted run before each of its writes, syncs, renames and removals, and
+ * reopen the log from every possible disk content. Everything that was acknowledged must be
+ * present, and the log must be in a state that it had at some point.
  */
 
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { change, command, commands, directory, membershipOf, openLog } from "./fixtures.ts";
-import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
-import { comparable, mayBe, Recorder, stateOf } from "./recorder.ts";
+import { type CrashMode, type Image, JournalDisk } from "./journal_disk.ts";
+import { comparable, isValidAfterCrash, Recorder, stateOf } from "./recorder.ts";
 
 const SEGMENT_BYTES = 900;
 
@@ -76,17 +76,22 @@ function stepsScript(run: Recorder): void {
   }
 }
 
-/** Opens what a crash left and checks that it is a state between the acknowledged and the last. */
-function check(run: Run, count: number, image: Image, what: string): JournalDisk {
+/**
+ * Opens the disk after a crash and checks that its state lies between the last acknowledged one and
+ * the latest one.
+ */
+function check(run: Run, count: number, image: Image, description: string): JournalDisk {
   const disk = new JournalDisk(image);
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
   const found = stateOf(log);
-  assert(mayBe(run, count, found), `${what}: found ${comparable(found)}`);
+  assert(isValidAfterCrash(run, count, found), `${description}: found ${comparable(found)}`);
   return disk;
 }
 
-/** The log goes on after a crash, and what is synced then is there after the next one. */
-function checkGoesOn(image: Image, what: string): void {
+/**
+ * Checks that the log is usable after a crash, and that newly synced data survives the next crash.
+ */
+function checkUsable(image: Image, description: string): void {
   const disk = new JournalDisk(image);
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
   const next = command(log.lastIndex() + 1, 99);
@@ -94,8 +99,8 @@ function checkGoesOn(image: Image, what: string): void {
   log.syncNow();
   const expected = stateOf(log).entries;
   const again = openLog(disk.afterPowerLoss());
-  assertEquals(stateOf(again).entries, expected, what);
-  assertEquals(again.recovered.hardState.vote, "r9", what);
+  assertEquals(stateOf(again).entries, expected, description);
+  assertEquals(again.recovered.hardState.vote, "r9", description);
 }
 
 const scripts: Readonly<Record<string, (run: Recorder) => void>> = {
@@ -115,17 +120,17 @@ Deno.test("unfinished files are removed by the next opening, and only those", ()
   assertEquals(unfinished(), 0);
 });
 
-const kept: Fate = { kind: "kept" };
-const lost: Fate = { kind: "lost" };
+const kept: CrashMode = { kind: "kept" };
+const lost: CrashMode = { kind: "lost" };
 
 for (const [name, script] of Object.entries(scripts)) {
   Deno.test(`a crash anywhere in ${name}: unsynced changes kept or lost`, () => {
     const run = record(script);
     for (let count = 0; count <= run.disk.count; count += 1) {
-      for (const fate of [kept, lost]) {
-        const image = run.disk.imageAfter(count, fate);
-        check(run, count, image, `${fate.kind} after ${count}`);
-        checkGoesOn(image, `${fate.kind} after ${count}`);
+      for (const mode of [kept, lost]) {
+        const image = run.disk.imageAfter(count, mode);
+        check(run, count, image, `${mode.kind} after ${count}`);
+        checkUsable(image, `${mode.kind} after ${count}`);
       }
     }
   });
@@ -142,7 +147,7 @@ for (const [name, script] of Object.entries(scripts)) {
     }
   });
 
-  Deno.test(`a crash anywhere in ${name}: sectors and names land in any order`, () => {
+  Deno.test(`a crash anywhere in ${name}: sectors and names reach the disk in any order`, () => {
     const run = record(script);
     const random = new Prng(20_261);
     for (let count = 0; count <= run.disk.count; count += 1) {
@@ -160,9 +165,9 @@ for (const [name, script] of Object.entries(scripts)) {
       const image = run.disk.imageAfter(count, { kind: "shuffled", random });
       const recovering = check(run, count, image, `first crash after ${count}`);
       for (let again = 0; again <= recovering.count; again += 1) {
-        for (const fate of [kept, lost, { kind: "shuffled", random } as const]) {
-          const what = `crash after ${count}, then ${fate.kind} after ${again}`;
-          check(run, count, recovering.imageAfter(again, fate), what);
+        for (const mode of [kept, lost, { kind: "shuffled", random } as const]) {
+          const description = `crash after ${count}, then ${mode.kind} after ${again}`;
+          check(run, count, recovering.imageAfter(again, mode), description);
         }
       }
     }

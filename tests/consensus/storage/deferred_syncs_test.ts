@@ -1,3 +1,5 @@
+/** These tests check syncs that are deferred and performed together. */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { DeferredSyncs } from "../../../lib/consensus/storage/deferred_syncs.ts";
@@ -11,7 +13,7 @@ function after(disk: JournalDisk): string[] {
     .map(([path, content]) => `${path} ${content.length}`).sort();
 }
 
-Deno.test("what was put off is durable after settle, and not before", async () => {
+Deno.test("deferred syncs are durable after a flush, and not before", async () => {
   const disk = new JournalDisk();
   const syncs = new DeferredSyncs(disk);
   syncs.defer(() => replaceFile(syncs, "", "a", bytes));
@@ -19,16 +21,16 @@ Deno.test("what was put off is durable after settle, and not before", async () =
   syncs.defer(() => replaceFile(syncs, "", "gone", bytes));
   syncs.remove("gone");
   assertEquals(after(disk).includes("a 3"), false);
-  await syncs.settle();
+  await syncs.flush();
   assertEquals(after(disk), ["a 3", "b 3"]);
 });
 
-Deno.test("a sync that fails later is reported by settle, once", async () => {
+Deno.test("a deferred sync that fails is reported once by the flush", async () => {
   const disk = new JournalDisk();
   const syncs = new DeferredSyncs(disk);
   syncs.defer(() => replaceFile(syncs, "", "a", bytes));
   disk.failSyncs = true;
-  await assertRejects(() => syncs.settle(), TrilogError);
+  await assertRejects(() => syncs.flush(), TrilogError);
   disk.failSyncs = false;
-  await syncs.settle();
+  await syncs.flush();
 });

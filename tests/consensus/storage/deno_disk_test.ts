@@ -1,4 +1,7 @@
-/** The real disk: what the operating system says becomes what the `Disk` interface promises. */
+/**
+ * These tests check that the real disk translates the operating system's behavior to the contract
+ * of `Disk`.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { fromFileUrl, join } from "@std/path";
@@ -8,7 +11,7 @@ import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
 
-Deno.test("a file system that cannot sync directories is warned of once, and used", () => {
+Deno.test("a file system that cannot sync directories causes one warning and is still used", () => {
   const root = temporaryDirectory();
   const { prototype } = Deno.FsFile;
   const { syncSync } = prototype;
@@ -32,7 +35,7 @@ Deno.test("a file system that cannot sync directories is warned of once, and use
   assertEquals(warnings, ["EINVAL"]);
 });
 
-Deno.test("a file is written, extended, read, cut and renamed", async () => {
+Deno.test("a file is written, extended, read, truncated and renamed", async () => {
   const disk = new DenoDisk(temporaryDirectory());
   disk.makeDirectory("a/b");
   const file = disk.open("a/b/one", "create");
@@ -66,7 +69,7 @@ Deno.test("creating a file that exists and opening one that does not are failure
   throwsWith("disk_failed", () => disk.open("missing", "read"), "open missing");
 });
 
-Deno.test("a write goes on after the system took only a part", () => {
+Deno.test("a write continues after a short write", () => {
   const taken: number[] = [];
   const bytes = Uint8Array.from({ length: 100 }, (_, at) => at);
   writeFully((part) => {
@@ -75,10 +78,10 @@ Deno.test("a write goes on after the system took only a part", () => {
     return count;
   }, bytes);
   assertEquals(taken, [...bytes]);
-  assertThrows(() => writeFully(() => 0, bytes), Error, "took no bytes");
+  assertThrows(() => writeFully(() => 0, bytes), Error, "wrote no bytes");
 });
 
-Deno.test("a file in the place of the directory is refused in plain words", () => {
+Deno.test("a file at the path of the data directory is refused with a clear message", () => {
   const root = temporaryDirectory();
   const file = join(root, "file");
   Deno.writeTextFileSync(file, "");
@@ -88,7 +91,7 @@ Deno.test("a file in the place of the directory is refused in plain words", () =
   assertEquals(below.message, `Cannot create ${join(file, "m1")}: Not a directory`);
 });
 
-Deno.test("a lock excludes others in the same process and is given back", () => {
+Deno.test("a lock excludes others in the same process until it is released", () => {
   const root = temporaryDirectory();
   const disk = new DenoDisk(root);
   const path = join(root, "lock");
@@ -128,7 +131,7 @@ Deno.test("a lock excludes another process, until that is killed", async () => {
   disk.lock("lock").release();
 });
 
-Deno.test("a failure to sync is final even where the system calls it a full disk", async () => {
+Deno.test("a failed sync is fatal even if the system reports a full disk", async () => {
   const disk = new DenoDisk(temporaryDirectory());
   const file = disk.open("file", "create");
   file.close();
@@ -136,7 +139,10 @@ Deno.test("a failure to sync is final even where the system calls it a full disk
   await rejectsWith("disk_failed", () => file.sync(), "Cannot sync file");
 });
 
-/** A file system of 1 MiB, or null where this user may not mount one. */
+/**
+ * Mounts a file system of 1 MiB and returns a function that unmounts it, or null if this user may
+ * not mount one.
+ */
 function mountSmall(at: string): (() => void) | null {
   const command = (name: string, ...args: string[]) => {
     try {
@@ -155,7 +161,8 @@ unmountProbe?.();
 Deno.removeSync(probe);
 
 Deno.test({
-  name: "a full file system: entries are refused whole, term and vote are not, then all goes on",
+  name: "a full file system refuses entries but accepts term and vote, and recovers when space " +
+    "is freed",
   ignore: unmountProbe === null,
   fn: () => {
     const root = temporaryDirectory();

@@ -1,4 +1,4 @@
-/** A disk that is full or fails, as the log meets it. */
+/** These tests check how a log handles a full or failing disk. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -10,7 +10,7 @@ import {
   command,
   commands,
   directory,
-  founders,
+  initialMembership,
   openLog,
   pathsOf,
   storeSnapshot,
@@ -22,7 +22,7 @@ import { before, refuseSyncs } from "./hooks.ts";
 
 const vote = (term: number) => ({ term, vote: "r2", commit: 0 });
 
-/** A log with a vote and the entries up to `last`, none of them synced. */
+/** Returns a log with a vote and the entries up to `last`, none of them synced. */
 function started(last = 5, settings: Parameters<typeof openLog>[1] = {}) {
   const disk = new JournalDisk();
   const log = openLog(disk, settings);
@@ -30,7 +30,7 @@ function started(last = 5, settings: Parameters<typeof openLog>[1] = {}) {
   return { disk, log };
 }
 
-Deno.test("on a full disk an append is refused whole and later ones succeed by themselves", () => {
+Deno.test("on a full disk an append is refused atomically, and later appends succeed once there is space", () => {
   const { disk, log } = started();
   disk.fill(100);
   assertEquals(codeOf(() => log.append(null, commands(6, 9, 1))), "disk_full");
@@ -58,14 +58,14 @@ Deno.test("term and vote are written on a full disk, a hundred times, and entrie
   assert(disk.exists(`${directory}/reserve`), "the reserve is full again");
 });
 
-Deno.test("a log with spare room takes small entries on a full disk, beside others that wait for room", () => {
+Deno.test("a log with spare space accepts small entries on a full disk, while other writers compete for space", () => {
   const settings = { spareBytes: 256 * 1024, segmentBytes: 4_000 };
   const { disk, log } = started(5, settings);
   disk.fill(0);
   let last = 5;
   for (; codeOf(() => log.append(null, [command(last + 1, 1, 200)])) === "none"; last += 1) {
     log.syncNow();
-    // Others take at once what was given up and not used.
+    // Other writers immediately take any space that was released and not used.
     disk.fill(0);
   }
   assert(last > 20, `${last} entries`);
@@ -92,7 +92,7 @@ Deno.test("a full disk at a segment roll leaves the log as it was", () => {
   assertEquals(again.lastIndex(), 6);
 });
 
-Deno.test("trimming and adopting a snapshot work on a full disk, since they make room", () => {
+Deno.test("trimming and adopting a snapshot work on a full disk, because they free space", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 1_000 });
   for (let index = 1; index <= 20; index += 1) log.append(null, [command(index, 1, 100)]);
@@ -113,7 +113,7 @@ Deno.test("a snapshot that does not fit leaves nothing behind and harms nothing"
   const writer = log.beginSnapshot({
     last: { index: 3, term: 1 },
     timeMs: 1,
-    membership: founders,
+    membership: initialMembership,
   });
   assertEquals(codeOf(() => writer.write(new Uint8Array(200_000))), "disk_full");
   writer.abort();
@@ -156,10 +156,12 @@ Deno.test("a failed sync is final: every later call fails with the same error", 
   await assertRejects(() => log.sync(), TrilogError, "fails on purpose");
   const append = () => log.append(null, [command(2, 1)]);
   const acts = [() => log.syncNow(), append, () => log.mark(), () => log.read(1, 1)];
-  for (const act of [...acts, () => log.close()]) assertEquals(codeOf(act), "disk_failed");
+  for (const operation of [...acts, () => log.close()]) {
+    assertEquals(codeOf(operation), "disk_failed");
+  }
 });
 
-Deno.test("a log ends when its new base cannot be synced: files before it could go", () => {
+Deno.test("a log fails permanently if its new base cannot be synced", () => {
   const disk = new JournalDisk();
   const shortage = refuseSyncs(disk);
   const log = openLog(disk, { segmentBytes: 500 });
@@ -170,7 +172,7 @@ Deno.test("a log ends when its new base cannot be synced: files before it could 
   assertEquals(codeOf(() => log.dropSegment()), "disk_failed");
 });
 
-Deno.test("a failed sync while the caller waits is final too", () => {
+Deno.test("a failed synchronous sync is also final", () => {
   const { disk, log } = started(1);
   disk.failSyncs = true;
   assertEquals(codeOf(() => log.syncNow()), "disk_failed");
@@ -178,14 +180,14 @@ Deno.test("a failed sync while the caller waits is final too", () => {
   assertEquals(codeOf(() => log.append(null, [command(2, 1)])), "disk_failed");
 });
 
-Deno.test("after a failed sync a restart writes again what the page cache only shows", () => {
+Deno.test("after a failed sync, a restart rewrites the data that exists only in the page cache", () => {
   const { disk, log } = started(3);
   disk.failSyncs = true;
   assertThrows(() => log.syncNow(), TrilogError);
   const restarted = new JournalDisk(disk.image());
   const again = openLog(restarted);
   assertEquals(allEntries(again), commands(1, 3, 1));
-  // The file with those records is a new one: every byte of them went to the disk again.
+  // Those records are in a new file, so all their bytes were written to the disk again.
   const durable = restarted.imageAfter(restarted.count, { kind: "lost" });
   const segments = pathsOf(durable, ".segment");
   assertEquals(segments.length, 2);
@@ -213,7 +215,7 @@ Deno.test("group commit: one flush in flight, and one more for all later callers
   assertEquals([flushes, commit.inFlight()], [2, false]);
 });
 
-Deno.test("a sync that is asked for in the moment between two others is no third one", async () => {
+Deno.test("a sync that is requested between two others does not cause a third flush", async () => {
   let running = 0;
   let most = 0;
   const commit = new GroupCommit(async () => {
@@ -244,9 +246,9 @@ Deno.test("a log is trimmed on a disk without a free byte and without its reserv
   log.append(null, [command(201, 1, 100)]);
   log.syncNow();
   assert(log.firstIndex() > 100, `entries from ${log.firstIndex()} on are left`);
-  for (const { after, what } of disk.crashes(begun)) {
+  for (const { after, description } of disk.crashes(begun)) {
     const left = allEntries(openLog(after, { segmentBytes: 4_000 }));
-    assert(left.at(-1)!.index >= 200 && left[0].index <= base.last.index + 1, what);
+    assert(left.at(-1)!.index >= 200 && left[0].index <= base.last.index + 1, description);
   }
 });
 
@@ -261,9 +263,9 @@ Deno.test("a new leader's first entry is written on a full disk, a command is no
   assertEquals(openLog(new JournalDisk(disk.image())).lastIndex(), 6);
 });
 
-Deno.test("a snapshot that a failing disk can not even remove ends with the first error", () => {
+Deno.test("a snapshot that a failing disk cannot even remove reports the first error", () => {
   const { disk, log } = started(3);
-  const meta = { last: { index: 3, term: 1 }, timeMs: 1, membership: founders };
+  const meta = { last: { index: 3, term: 1 }, timeMs: 1, membership: initialMembership };
   const writer = log.beginSnapshot(meta);
   writer.write(new Uint8Array(10));
   disk.remove = (path) => disk.failIf(true, "remove", path);

@@ -1,4 +1,7 @@
-/** Logs whose superfluous commands a release has emptied are read, repaired and passed on. */
+/**
+ * These tests check that logs in which an earlier release emptied superseded commands can be read,
+ * repaired and replicated.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
@@ -8,7 +11,7 @@ import {
   RecordKind,
   type StoredRecord,
 } from "../../../lib/consensus/storage/record.ts";
-import { finish } from "../../../lib/consensus/storage/file_format.ts";
+import { runToCompletion } from "../../../lib/consensus/storage/file_format.ts";
 import { openSegment, recordsIn, rewriteSegment } from "../../../lib/consensus/storage/segment.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
@@ -25,25 +28,31 @@ import {
 import { JournalDisk } from "./journal_disk.ts";
 
 const settings = { segmentBytes: 2_000 };
-/** Commands of this length stand for positions, which a later one makes superfluous. */
-const POSITION_BYTES = 75;
-const isPosition = (command: Uint8Array) => command.length === POSITION_BYTES;
+/** Commands of this length represent committed offsets, which a later one supersedes. */
+const OFFSET_COMMAND_BYTES = 75;
+const isOffsetCommand = (command: Uint8Array) => command.length === OFFSET_COMMAND_BYTES;
 
-/** A log in which three of four entries are positions, with a membership and two terms. */
+/**
+ * Returns a log in which three of four entries are committed offsets, with a membership and two
+ * terms.
+ */
 function written(disk: JournalDisk): LogStore {
   const log = openLog(disk, settings);
   for (let index = 1; index <= 80; index += 1) {
     const term = index < 30 ? 1 : 2;
     const entry = index === 9
       ? change(9, 1, membershipOf("r1", "r2"))
-      : command(index, term, index % 4 === 0 ? 24 : POSITION_BYTES);
+      : command(index, term, index % 4 === 0 ? 24 : OFFSET_COMMAND_BYTES);
     log.append({ term, vote: "r1", commit: index - 1 }, [entry]);
   }
   log.syncNow();
   return log;
 }
 
-/** The same after a release has emptied the positions before an entry in its closed segments. */
+/**
+ * Returns that log after the offsets before the entry `before` have been emptied in its closed
+ * segments.
+ */
 function emptied(disk: JournalDisk, before: number): LogStore {
   written(disk).close();
   for (const place of listSegments(disk, directory).slice(0, -1)) {
@@ -51,7 +60,7 @@ function emptied(disk: JournalDisk, before: number): LogStore {
     const bytes = old.file.size();
     const entries = [...recordsIn(old, bytes, () => {})]
       .filter(({ kind }) => kind === RecordKind.entry);
-    const isGone = ({ index, payload }: StoredRecord) => index < before && isPosition(payload);
+    const isGone = ({ index, payload }: StoredRecord) => index < before && isOffsetCommand(payload);
     let count = 0;
     const records = entries.flatMap((entry, at) => {
       if (!isGone(entry)) return [entry];
@@ -61,13 +70,16 @@ function emptied(disk: JournalDisk, before: number): LogStore {
       count = 0;
       return [emptied];
     });
-    finish(rewriteSegment({ disk, directory, identity }, old, bytes, records, () => {}));
+    runToCompletion(rewriteSegment({ disk, directory, identity }, old, bytes, records, () => {}));
   }
   return openLog(disk, settings);
 }
 
-/** Emptied entries have the stamp of the last one of their row. */
-function withoutStamps(entries: readonly Entry[]) {
+/**
+ * Removes the timestamps of emptied entries, which all get the timestamp of the last one in their
+ * run.
+ */
+function withoutTimestamps(entries: readonly Entry[]) {
   return entries.map(({ timeMs, ...entry }) => {
     return entry.kind === EntryKind.emptied ? entry : { timeMs, ...entry };
   });
@@ -77,7 +89,7 @@ Deno.test("every entry of an emptied log has its index and term, also one by one
   const whole = written(new JournalDisk());
   const lastStart = whole.segmentStarts().at(-1)!.first;
   const expected = allEntries(whole).map((entry) => {
-    const isGone = entry.index < Math.min(61, lastStart) && isPosition(entry.data);
+    const isGone = entry.index < Math.min(61, lastStart) && isOffsetCommand(entry.data);
     return isGone ? { ...entry, kind: EntryKind.emptied, data: new Uint8Array(0) } : entry;
   });
   const disk = new JournalDisk();
@@ -85,7 +97,7 @@ Deno.test("every entry of an emptied log has its index and term, also one by one
   assert(log.bytes() < whole.bytes() / 2);
   for (let start = 0; start < 2; start += 1) {
     const found = allEntries(log);
-    assertEquals(withoutStamps(found), withoutStamps(expected as Entry[]));
+    assertEquals(withoutTimestamps(found), withoutTimestamps(expected as Entry[]));
     const stamps = found.map(({ timeMs }) => timeMs);
     assertEquals(stamps, stamps.toSorted((left, right) => left - right), "stamps never go back");
     for (let from = 1; from <= 80; from += 1) {
@@ -97,7 +109,7 @@ Deno.test("every entry of an emptied log has its index and term, also one by one
   }
 });
 
-Deno.test("a log that is fed with emptied entries gives them back", () => {
+Deno.test("emptied entries that are appended to a log can be read back", () => {
   const from = emptied(new JournalDisk(), 100);
   const disk = new JournalDisk();
   const to = openLog(disk, settings);
@@ -106,7 +118,7 @@ Deno.test("a log that is fed with emptied entries gives them back", () => {
   assertEquals(allEntries(openLog(new JournalDisk(disk.image()), settings)), allEntries(from));
 });
 
-Deno.test("a lost end and rot in an emptied segment are found, and rot is mended", () => {
+Deno.test("truncation and corruption of an emptied segment are detected, and corruption is repaired", () => {
   const disk = new JournalDisk();
   const log = emptied(disk, 100);
   const entries = allEntries(log);
@@ -122,6 +134,6 @@ Deno.test("a lost end and rot in an emptied segment are found, and rot is mended
   const damaged = opened(rotten);
   assertThrows(() => allEntries(damaged), CorruptFileError);
   const damage = damaged.findDamage(1)!;
-  assertEquals(damaged.mend(damage, entries.slice(damage.first - 1, damage.last)), null);
-  assertEquals(withoutStamps(allEntries(damaged)), withoutStamps(entries));
+  assertEquals(damaged.repairWith(damage, entries.slice(damage.first - 1, damage.last)), null);
+  assertEquals(withoutTimestamps(allEntries(damaged)), withoutTimestamps(entries));
 });

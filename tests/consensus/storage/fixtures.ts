@@ -1,4 +1,4 @@
-/** Entries, memberships and logs that the storage tests share. */
+/** This helper provides the entries, memberships and logs that the storage tests share. */
 
 import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
 import {
@@ -24,7 +24,7 @@ export function membershipOf(...voters: string[]): Membership {
   return { voters, outgoing: [], learners: [], learnersNext: [], nodes };
 }
 
-export const founders = membershipOf("r1", "r2", "r3");
+export const initialMembership = membershipOf("r1", "r2", "r3");
 
 export function command(index: number, term: number, bytes = 24): Entry {
   const data = new Uint8Array(bytes).fill(index * 7 + term);
@@ -44,14 +44,14 @@ type LogSettings = Partial<SegmentLogOptions & Pick<GroupIdentity, "group" | "re
 
 export function openLog(disk: Disk, settings: LogSettings = {}): LogStore {
   const { group = identity.group, replica } = settings;
-  const usual = { directory, bootstrap: founders, segmentBytes: 64 * 1024 };
+  const usual = { directory, bootstrap: initialMembership, segmentBytes: 64 * 1024 };
   return openSegmentLog(disk, { identity: { ...identity, group, replica }, ...usual, ...settings });
 }
 
-/** How the tests' node opens its data directory. */
+/** The options with which the tests open a data directory. */
 export const opening = { name: "a1", newReplicaId: () => "r1" };
 
-/** Paths of the files with that ending, ascending. */
+/** Returns the sorted paths of the files with this suffix. */
 export function pathsOf(image: ReadonlyMap<string, Uint8Array>, ending: string): string[] {
   return [...image.keys()].filter((path) => path.endsWith(ending)).sort();
 }
@@ -62,7 +62,7 @@ export function storeSnapshot(
   index: number,
   term: number,
   state = new Uint8Array(100).fill(index),
-  membership = founders,
+  membership = initialMembership,
 ) {
   const meta = { last: { index, term }, timeMs: command(index, term).timeMs, membership };
   const writer = log.beginSnapshot(meta);
@@ -73,15 +73,15 @@ export function storeSnapshot(
 
 /** Drops the segments up to a stored snapshot. */
 export function trim(log: LogStore, base: SnapshotMeta): void {
-  if (!log.noteBase(base)) return;
+  if (!log.recordBase(base)) return;
   log.syncNow();
   while (log.dropSegment());
 }
 
-/** Everything above the base that a log holds. */
+/** Returns all entries of a log from `from` on. */
 export function allEntries(log: LogStore, from = log.firstIndex()): Entry[] {
   const entries: Entry[] = [];
-  // A read ends before bytes that have rotted; the next one throws.
+  // A read stops before corrupt bytes, and the next read throws.
   for (let next = from; next <= log.lastIndex(); next = from + entries.length) {
     entries.push(...log.read(next, Number.MAX_SAFE_INTEGER));
   }

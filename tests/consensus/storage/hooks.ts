@@ -1,4 +1,4 @@
-/** Ways for a test to watch the calls of a disk or another object, or to make them fail. */
+/** This helper lets a test observe the calls of a disk or another object, or make them fail. */
 
 import {
   type Disk,
@@ -8,7 +8,10 @@ import {
 
 type Method = (...args: never[]) => unknown;
 
-/** Calls `hook` before each call of a method, which throws what it throws. The result ends that. */
+/**
+ * Calls `hook` before each call of a method, so that an error from the hook fails the call. Returns
+ * a function that removes the hook.
+ */
 export function before<Name extends string, T extends Record<Name, Method>>(
   target: T,
   name: Name,
@@ -23,7 +26,7 @@ export function before<Name extends string, T extends Record<Name, Method>>(
   return () => target[name] = original;
 }
 
-/** Gives `prepare` each file that is opened from now on and whose path includes `part`. */
+/** Calls `prepare` for each file that is opened from now on and whose path includes `part`. */
 export function onOpened(
   disk: Disk,
   part: string,
@@ -38,31 +41,35 @@ export function onOpened(
   return () => disk.open = open;
 }
 
-/** A lack of descriptors, which counts the calls that it refuses. */
+/** A simulated shortage of file descriptors, which counts the calls that it refuses. */
 export class Shortage {
   refused = 0;
 
   constructor(public isOn: boolean) {}
 
-  strike(act: string, path: string): void {
+  failIfActive(operation: string, path: string): void {
     if (!this.isOn) return;
     this.refused += 1;
-    throw new NoDescriptorError(act, path, null);
+    throw new NoDescriptorError(operation, path, null);
   }
 }
 
-/** From now on no file with that ending can be opened in that mode. */
+/** Makes opening files with this suffix in this mode fail from now on. */
 export function refuseOpens(disk: Disk, refusedMode: string, ending: string): Shortage {
   const shortage = new Shortage(true);
   before(disk, "open", (path, mode) => {
-    if (mode === refusedMode && path.endsWith(ending)) shortage.strike("open", path);
+    if (mode === refusedMode && path.endsWith(ending)) shortage.failIfActive("open", path);
   });
   return shortage;
 }
 
-/** Files that are opened from now on cannot be synced at once, when the shortage is switched on. */
+/** Makes synchronous syncs fail during the shortage, for files that are opened from now on. */
 export function refuseSyncs(disk: Disk): Shortage {
   const shortage = new Shortage(false);
-  onOpened(disk, "", (file, path) => before(file, "syncNow", () => shortage.strike("sync", path)));
+  onOpened(
+    disk,
+    "",
+    (file, path) => before(file, "syncNow", () => shortage.failIfActive("sync", path)),
+  );
   return shortage;
 }

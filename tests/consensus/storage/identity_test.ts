@@ -1,28 +1,31 @@
-/** Identity of a data directory, over restarts, crashes, rot and rollbacks. */
+/**
+ * These tests check the identity of a data directory across restarts, crashes, corruption and
+ * rollbacks.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { SimDisk } from "../../../lib/tools/sim/disk.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
+import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { preamble } from "../../../lib/consensus/storage/file_format.ts";
 import {
   openDataDirectory,
   readIdentity,
   setAside,
 } from "../../../lib/consensus/storage/identity.ts";
-import { takeCensus } from "../../../lib/consensus/storage/groups.ts";
+import { compareGroups } from "../../../lib/consensus/storage/groups.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { throwsWith } from "../../refusals.ts";
-import { commands, founders, opening, openLog } from "./fixtures.ts";
+import { commands, initialMembership, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
 function open(disk: JournalDisk, newId = "r1") {
   return openDataDirectory(disk, { newReplicaId: () => newId, name: "a1" });
 }
 
-/** A disk that a node has been started on once. */
+/** Returns a disk on which a node has been started once. */
 function used(): JournalDisk {
   const disk = new JournalDisk();
   open(disk).close();
@@ -33,7 +36,7 @@ Deno.test("a new directory gets an identity that every later start finds", () =>
   const disk = new JournalDisk();
   const first = open(disk);
   assertEquals([first.replicaId, first.name, first.cluster], ["r1", "a1", null]);
-  assertEquals([first.startCounter, first.isMember(), first.founding()], [1, false, null]);
+  assertEquals([first.startCounter, first.isMember(), first.bootstrapRecord()], [1, false, null]);
   first.close();
   const second = open(disk, "r2");
   assertEquals([second.replicaId, second.startCounter], ["r1", 2]);
@@ -87,17 +90,17 @@ Deno.test("a disk that failed once is reported once, and never used again", () =
   assertEquals(directory.peerRecord("r2").highestStartCounter, 0);
 });
 
-Deno.test("attack: invented identities fill what is remembered of peers", () => {
+Deno.test("attack: fabricated identities fill the table of known peers", () => {
   const directory = open(new JournalDisk());
   for (let at = 0; at < 4_200; at += 1) directory.rememberPeerStart(`r${at}`, 1);
   assertEquals(directory.stored.peerStarts.length, 4_096);
   assertEquals(directory.peerRecord("r4199").highestStartCounter, 1);
 });
 
-Deno.test("founding, cluster and what is known of peers outlive a power loss", () => {
+Deno.test("the bootstrap record, the cluster and the peer records survive a power loss", () => {
   const disk = new JournalDisk();
   const opened = open(disk);
-  const founding = { cluster: "c1", membership: founders };
+  const founding = { cluster: "c1", membership: initialMembership };
   opened.prepare(founding);
   const { count } = disk;
   opened.prepare(founding);
@@ -108,7 +111,7 @@ Deno.test("founding, cluster and what is known of peers outlive a power loss", (
   opened.supersede("r3");
   opened.becomeMember("c1");
   const again = open(disk.afterPowerLoss());
-  assertEquals([again.cluster, again.isMember(), again.founding()], ["c1", true, founding]);
+  assertEquals([again.cluster, again.isMember(), again.bootstrapRecord()], ["c1", true, founding]);
   assertEquals(again.peerRecord("r2"), { superseded: false, highestStartCounter: 4 });
   assertEquals(again.peerRecord("r3"), { superseded: true, highestStartCounter: 0 });
   assertEquals(again.peerRecord("r4"), { superseded: false, highestStartCounter: 0 });
@@ -120,10 +123,10 @@ Deno.test("a crash at any point of a start leaves the old or the new identity", 
   open(disk);
   for (let count = 0; count <= disk.count; count += 1) {
     for (let bytes = 0; bytes <= disk.bytesOfWrite(count); bytes += 1) {
-      for (const fate of [{ kind: "lost" }, { kind: "kept" }, { kind: "torn", bytes }] as const) {
-        const found = readIdentity(new JournalDisk(disk.imageAfter(count, fate)));
-        if (count >= created) assert(found !== null, `${fate.kind} after ${count}`);
-        assert(found === null || found.replicaId === "r1", `${fate.kind} after ${count}`);
+      for (const mode of [{ kind: "lost" }, { kind: "kept" }, { kind: "torn", bytes }] as const) {
+        const found = readIdentity(new JournalDisk(disk.imageAfter(count, mode)));
+        if (count >= created) assert(found !== null, `${mode.kind} after ${count}`);
+        assert(found === null || found.replicaId === "r1", `${mode.kind} after ${count}`);
       }
     }
   }
@@ -144,7 +147,7 @@ Deno.test("a damaged identity is an error and never a new identity", () => {
 Deno.test("groups without an identity are an error", () => {
   const disk = new JournalDisk();
   openLog(disk);
-  assertThrows(() => open(disk), CorruptFileError, "there are groups");
+  assertThrows(() => open(disk), CorruptFileError, "directory holds Raft groups");
 });
 
 Deno.test("an identity of a newer format version is refused", () => {
@@ -153,7 +156,7 @@ Deno.test("an identity of a newer format version is refused", () => {
   throwsWith("unsupported_version", () => open(new JournalDisk(new Map([["identity", bytes]]))));
 });
 
-Deno.test("a fenced directory keeps the old content aside and starts blank under a new id", () => {
+Deno.test("a quarantined directory keeps its old content aside and starts empty with a new id", () => {
   const disk = new JournalDisk();
   open(disk).becomeMember("c1");
   openLog(disk).append({ term: 3, vote: "r1", commit: 0 }, commands(1, 5, 1));
@@ -170,20 +173,23 @@ Deno.test("a fenced directory keeps the old content aside and starts blank under
   assert(at > 0, "there was something to set aside");
 });
 
-Deno.test("a fencing that a crash interrupts is finished, and never leaves the old id without its votes", () => {
+Deno.test("a quarantine that a crash interrupts is completed, and never leaves the old id without its votes", () => {
   const disk = used();
   openLog(disk).append({ term: 3, vote: "r1", commit: 0 }, []);
   const fencing = new JournalDisk(disk.image());
   setAside(fencing, { newReplicaId: () => "r2", name: "a1" });
-  for (const { after, what } of fencing.crashes()) {
+  for (const { after, description } of fencing.crashes()) {
     const { replicaId } = open(after, "r3");
     const hasLog = (path: string) => after.list(path).some((name) => name.endsWith(".segment"));
-    assertEquals(hasLog("groups/00000001"), replicaId === "r1", `${what}: ${replicaId}`);
-    assert(replicaId === "r1" || hasLog("set-aside-00000001/groups/00000001"), `${what}: kept`);
+    assertEquals(hasLog("groups/00000001"), replicaId === "r1", `${description}: ${replicaId}`);
+    assert(
+      replicaId === "r1" || hasLog("set-aside-00000001/groups/00000001"),
+      `${description}: kept`,
+    );
   }
 });
 
-Deno.test("a disk without a free byte starts the node, every time with a higher number", () => {
+Deno.test("a node starts on a completely full disk, each time with a higher start counter", () => {
   const disk = new JournalDisk();
   open(disk).becomeMember("c1");
   let image = disk.image();
@@ -205,17 +211,17 @@ Deno.test("a crash anywhere in a start on a full disk never lets a number be use
   const full = new JournalDisk(used().image());
   full.capacityBytes = 0;
   const last = open(full).startCounter;
-  for (const { after, count, what } of full.crashes()) {
+  for (const { after, count, description } of full.crashes()) {
     after.capacityBytes = 0;
     const next = open(after).startCounter;
     assert(
       next > last || (next === last && count < full.count),
-      `${what}: start ${next} after ${last}`,
+      `${description}: start ${next} after ${last}`,
     );
   }
 });
 
-Deno.test("what is learnt of peers on a full disk counts at once, and is stored when it has room", () => {
+Deno.test("peer records take effect at once on a full disk, and are stored when there is space", () => {
   const disk = new JournalDisk();
   const directory = open(disk);
   disk.capacityBytes = 0;
@@ -223,29 +229,29 @@ Deno.test("what is learnt of peers on a full disk counts at once, and is stored 
   directory.supersede("r3");
   assertEquals(directory.peerRecord("r2").highestStartCounter, 7);
   assertEquals(directory.peerRecord("r3").superseded, true);
-  directory.storeWaiting();
+  directory.storePending();
   assert(directory.hasUnstored, "there is no room yet");
   assertEquals(readIdentity(disk)!.peerStarts, []);
   disk.capacityBytes = Infinity;
-  directory.storeWaiting();
+  directory.storePending();
   assertEquals(directory.hasUnstored, false);
   const again = readIdentity(disk.afterPowerLoss())!;
   assertEquals(again.peerStarts, [{ peer: "r2", counter: 7 }]);
   assertEquals(again.superseded, ["r3"]);
 });
 
-Deno.test("a founding needs room: nothing that others count on waits in memory", () => {
+Deno.test("bootstrapping is refused on a full disk, because other nodes would rely on it", () => {
   const disk = new JournalDisk();
   const directory = open(disk);
   disk.capacityBytes = 0;
-  const founding = { cluster: "c1", membership: founders };
-  for (const act of [() => directory.prepare(founding), () => directory.becomeMember("c1")]) {
-    assertEquals(assertThrows(act, TrilogError).code, "disk_full");
+  const founding = { cluster: "c1", membership: initialMembership };
+  for (const operation of [() => directory.prepare(founding), () => directory.becomeMember("c1")]) {
+    assertEquals(assertThrows(operation, TrilogError).code, "disk_full");
   }
-  assertEquals([directory.founding(), directory.cluster], [null, null]);
+  assertEquals([directory.bootstrapRecord(), directory.cluster], [null, null]);
 });
 
-Deno.test("a damaged count of starts, or another replica's, costs nothing", () => {
+Deno.test("a start counter file that is corrupt or from another replica is ignored", () => {
   const disk = used();
   const sound = disk.image().get("starts")!;
   for (let position = 0; position < sound.length; position += 1) {
@@ -261,12 +267,12 @@ Deno.test("a damaged count of starts, or another replica's, costs nothing", () =
   assertEquals(open(new JournalDisk(image)).startCounter, 2);
 });
 
-Deno.test("a group's directory of another replica is foreign, not sound", () => {
+Deno.test("a group directory of another replica is reported as foreign", () => {
   const disk = new JournalDisk();
   const group = "p/1/0";
   openLog(disk, { identity: { cluster: "c1", group, replica: "r2" } }).close();
   const censusOf = (replicaId: string) =>
-    takeCensus(disk, { replicaId, cluster: "c1", groups: [{ number: 1, group }] });
-  assertEquals(censusOf("r2").sound.map(({ number }) => number), [1]);
+    compareGroups(disk, { replicaId, cluster: "c1", groups: [{ number: 1, group }] });
+  assertEquals(censusOf("r2").intact.map(({ number }) => number), [1]);
   assertEquals(censusOf("r1").lost.map(({ foreign }) => foreign), [true]);
 });

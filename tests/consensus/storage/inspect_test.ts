@@ -1,4 +1,4 @@
-/** What people are shown of a data directory, and how groups are found in it. */
+/** These tests check the inspection of a data directory and the discovery of its groups. */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
@@ -41,7 +41,7 @@ function twoGroups(): JournalDisk {
   return disk;
 }
 
-Deno.test("groups lie in numbered directories and are found by what their files say", () => {
+Deno.test("groups are stored in numbered directories and identified by their file headers", () => {
   const groups = listGroups(twoGroups());
   assertEquals(groups.map(({ directory, identity }) => [directory, identity?.group]), [
     ["groups/00000001", "p/1/0"],
@@ -95,7 +95,7 @@ Deno.test("verify names every damaged file with its offset", () => {
   const image = disk.image();
   const damaged: string[] = [];
   for (const [path, bytes] of image) {
-    // The mark vouches for the end of the log: it is the one that must not rot along with it.
+    // The sync mark is the evidence for the end of the log, so it must stay intact.
     if (/reserve|lock|synced|00000002\//.test(path)) continue;
     bytes[bytes.length >> 1] ^= 1;
     damaged.push(path);
@@ -117,7 +117,7 @@ Deno.test("a directory in use has no faults, whatever happens between two reads"
   const meta = storeSnapshot(log, 8, 1);
   storeSnapshot(log, 4, 1);
   const image = disk.image();
-  /** The server goes on: it trims, rolls, syncs and states how far. */
+  /** Simulates a running server, which trims, rolls, syncs and updates its sync mark. */
   const change = (busy: Disk) => {
     const running = openLog(busy, { segmentBytes: 600 });
     running.append(hardState, commands(23, 40, 2));
@@ -139,7 +139,7 @@ Deno.test("a directory in use has no faults, whatever happens between two reads"
   assert(reads > 20, "the change came at many places");
 });
 
-Deno.test("a check that is handed in is made in every group", () => {
+Deno.test("an additional check is run for every group", () => {
   const check: GroupCheck = (_, { directory }) => {
     throw new CorruptFileError(`${directory}/hosting`, 16, "it is not what was written");
   };

@@ -1,13 +1,13 @@
 /**
- * A disk in memory that keeps a journal of all changes, so that a test can ask what the medium
- * might hold after a crash at any of them, and that fails on request.
+ * This helper provides an in-memory disk that records all changes, so that a test can compute its
+ * possible content after a crash at any point. It can also fail on demand.
  */
 
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import type { Disk, DiskFile, DiskLock } from "../../../lib/consensus/storage/disk.ts";
 
-/** Content of a disk by path. */
+/** The content of a disk, by path. */
 export type Image = ReadonlyMap<string, Uint8Array>;
 
 interface FileNode {
@@ -15,21 +15,21 @@ interface FileNode {
 }
 
 type Change =
-  /** `directory`: whose sync makes it durable. */
+  /** The change is durable once `directory` is synced. */
   | { kind: "name"; directory: string; path: string; node: FileNode | null }
   | { kind: "write"; node: FileNode; position: number; bytes: Uint8Array }
   | { kind: "truncate"; node: FileNode; size: number }
   | { kind: "sync"; node: FileNode }
   | { kind: "sync_directory"; path: string };
 
-/** What becomes of changes that were not synced. */
-export type Fate =
-  /** All of them survive: the process died, the system did not. */
+/** What a crash does to unsynced changes. */
+export type CrashMode =
+  /** All of them survive, as when only the process dies. */
   | { readonly kind: "kept" }
   | { readonly kind: "lost" }
-  /** The last write is cut after some bytes, everything else survives. */
+  /** The last write is truncated after `bytes` bytes, and everything else survives. */
   | { readonly kind: "torn"; readonly bytes: number }
-  /** Sectors of 64 bytes of each write, and names, survive or not at random. */
+  /** Each 64-byte sector of a write, and each name, survives or is lost at random. */
   | { readonly kind: "shuffled"; readonly random: Prng };
 
 const SECTOR_BYTES = 64;
@@ -39,15 +39,15 @@ export class JournalDisk implements Disk {
   private readonly changes: Change[] = [];
   private readonly names = new Map<string, FileNode>();
   private readonly locks = new Set<string>();
-  /** Bytes that all files may take together. */
+  /** The maximum total size of all files. */
   capacityBytes = Infinity;
   /** Syncs fail while this is set. */
   failSyncs = false;
   /** Reads fail while this is set. */
   failReads = false;
-  /** Paths of the files that were synced, in order. */
+  /** The paths of the files that were synced, in order. */
   readonly syncedPaths: string[] = [];
-  /** Bytes that were read since the disk was made. */
+  /** The number of bytes read since the disk was created. */
   bytesRead = 0;
 
   constructor(image: Image = new Map()) {
@@ -58,24 +58,24 @@ export class JournalDisk implements Disk {
     });
   }
 
-  /** Changes made so far. */
+  /** The number of changes so far. */
   get count(): number {
     return this.changes.length;
   }
 
-  /** Bytes of the change made as number `count`; 0 if it was no write. */
+  /** Returns the size of change number `count`, or 0 if it was not a write. */
   bytesOfWrite(count: number): number {
     const change = this.changes[count - 1];
     return change?.kind === "write" ? change.bytes.length : 0;
   }
 
-  /** Current content. */
+  /** Returns the current content. */
   image(): Image {
     return new Map([...this.names].map(([path, node]) => [path, node.bytes.slice()]));
   }
 
-  /** What the medium may hold when the power fails after `count` changes. */
-  imageAfter(count: number, fate: Fate): Image {
+  /** Returns a possible content after a power failure that follows `count` changes. */
+  imageAfter(count: number, mode: CrashMode): Image {
     const journal = this.changes.slice(0, count);
     const content = new Map<FileNode, Uint8Array>();
     const names = new Map<string, FileNode>();
@@ -87,13 +87,13 @@ export class JournalDisk implements Disk {
     journal.forEach((change, at) => {
       const durable = durabilityOf[at];
       if (change.kind === "name") {
-        if (!durable && !survives(fate)) return;
+        if (!durable && !survives(mode)) return;
         if (change.node === null) names.delete(change.path);
         else names.set(change.path, change.node);
       } else if (change.kind === "write" || change.kind === "truncate") {
         const before = content.get(change.node) ?? new Uint8Array(0);
         const last = at === journal.length - 1;
-        const after = durable ? applied(before, change) : damaged(before, change, fate, last);
+        const after = durable ? applied(before, change) : damaged(before, change, mode, last);
         content.set(change.node, after);
       }
     });
@@ -102,22 +102,25 @@ export class JournalDisk implements Disk {
     );
   }
 
-  /** A disk with what is left when the power fails now and nothing unsynced survives. */
+  /** Returns a disk with the content after a power failure now, with all unsynced changes lost. */
   afterPowerLoss(): JournalDisk {
     return new JournalDisk(this.imageAfter(this.count, { kind: "lost" }));
   }
 
-  /** The disks after a crash at each change from `from` on, with unsynced changes lost and kept. */
-  *crashes(from = 0): Generator<{ after: JournalDisk; count: number; what: string }> {
+  /**
+   * Yields the disks after a crash at each change from `from` on, once with unsynced changes lost
+   * and once with them kept.
+   */
+  *crashes(from = 0): Generator<{ after: JournalDisk; count: number; description: string }> {
     for (let count = from; count <= this.count; count += 1) {
       for (const kind of ["lost", "kept"] as const) {
         const after = new JournalDisk(this.imageAfter(count, { kind }));
-        yield { after, count, what: `${kind} after ${count} of ${this.count}` };
+        yield { after, count, description: `${kind} after ${count} of ${this.count}` };
       }
     }
   }
 
-  /** Leaves `bytes` of space. */
+  /** Limits the capacity so that `bytes` remain free. */
   fill(bytes: number): this {
     this.capacityBytes = this.usedBytes + bytes;
     return this;
@@ -134,7 +137,7 @@ export class JournalDisk implements Disk {
     }
   }
 
-  /** Directories are there as soon as a file is. */
+  /** A directory exists implicitly as soon as it contains a file. */
   makeDirectory(_path: string): void {}
 
   list(path: string): string[] {
@@ -161,7 +164,7 @@ export class JournalDisk implements Disk {
   rename(from: string, to: string): void {
     for (const name of this.under(from)) {
       const node = this.names.get(name)!;
-      // A crash never shows the file under neither name.
+      // After a crash, the file always has at least one of the two names.
       const path = to + name.slice(from.length);
       this.change({ kind: "name", directory: directoryOf(to), path, node });
       this.change({ kind: "name", directory: directoryOf(from), path: name, node: null });
@@ -208,8 +211,8 @@ export class JournalDisk implements Disk {
   }
 
   /** @internal */
-  failIf(condition: boolean, act: string, path: string): void {
-    if (condition) throw failure(act, path);
+  failIf(condition: boolean, operation: string, path: string): void {
+    if (condition) throw failure(operation, path);
   }
 }
 
@@ -257,11 +260,11 @@ class JournalFile implements DiskFile {
   close(): void {}
 }
 
-function failure(act: string, path: string): TrilogError {
-  return new TrilogError("disk_failed", `Cannot ${act} ${path}: it fails on purpose`);
+function failure(operation: string, path: string): TrilogError {
+  return new TrilogError("disk_failed", `Cannot ${operation} ${path}: it fails on purpose`);
 }
 
-/** For each change whether it was synced within the journal. */
+/** Returns whether each change was synced by a later change in the list. */
 function durabilities(journal: readonly Change[]): boolean[] {
   const synced = new Set<FileNode | string>();
   const result: boolean[] = new Array(journal.length);
@@ -293,24 +296,24 @@ function applied(before: Uint8Array, change: Change): Uint8Array {
   return after;
 }
 
-function survives(fate: Fate): boolean {
-  return fate.kind === "shuffled" ? fate.random.chance(0.5) : fate.kind !== "lost";
+function survives(mode: CrashMode): boolean {
+  return mode.kind === "shuffled" ? mode.random.chance(0.5) : mode.kind !== "lost";
 }
 
-/** What an unsynced change leaves behind. */
-function damaged(before: Uint8Array, change: Change, fate: Fate, last: boolean): Uint8Array {
-  if (fate.kind === "lost") return before;
-  if (change.kind !== "write" || fate.kind === "kept") {
-    return survives(fate) ? applied(before, change) : before;
+/** Returns a file's content after a crash has affected an unsynced change. */
+function damaged(before: Uint8Array, change: Change, mode: CrashMode, last: boolean): Uint8Array {
+  if (mode.kind === "lost") return before;
+  if (change.kind !== "write" || mode.kind === "kept") {
+    return survives(mode) ? applied(before, change) : before;
   }
   const { node, position, bytes } = change;
-  if (fate.kind === "torn") {
-    const part = last ? bytes.subarray(0, fate.bytes) : bytes;
+  if (mode.kind === "torn") {
+    const part = last ? bytes.subarray(0, mode.bytes) : bytes;
     return applied(before, { kind: "write", node, position, bytes: part });
   }
   let after = before;
   for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
-    if (!fate.random.chance(0.6)) continue;
+    if (!mode.random.chance(0.6)) continue;
     const sector = bytes.subarray(at, at + SECTOR_BYTES);
     after = applied(after, { kind: "write", node, position: position + at, bytes: sector });
   }

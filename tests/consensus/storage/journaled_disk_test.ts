@@ -1,3 +1,5 @@
+/** These tests check the journal that lets many logs share one sync. */
+
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -42,14 +44,14 @@ function damage(disk: JournalDisk, path: string, page: number): void {
   disk.open(path, "write").writeAt(page * 4096 + 60, new Uint8Array([0x5a]));
 }
 
-/** Names of the files that were synced while `act` ran. */
-async function syncedBy(disk: JournalDisk, act: () => Promise<unknown>): Promise<string[]> {
+/** Returns the names of the files that were synced while `operation` ran. */
+async function syncedBy(disk: JournalDisk, operation: () => Promise<unknown>): Promise<string[]> {
   const earlier = disk.syncedPaths.length;
-  await act();
+  await operation();
   return disk.syncedPaths.slice(earlier).map((path) => path.split("/")[0]);
 }
 
-Deno.test("logs that write in one turn share one sync; a large write goes to its file alone", async () => {
+Deno.test("logs that write in one turn share one sync, and a large write is synced directly", async () => {
   const disk = new JournalDisk();
   const journaled = start(disk);
   const logs = [1, 2, 3, 4].map((number) => openAt(journaled, number));
@@ -64,7 +66,7 @@ Deno.test("logs that write in one turn share one sync; a large write goes to its
   assertEquals(await syncedBy(disk, writeOne(100)), ["journal"]);
 });
 
-Deno.test("what the journal alone holds is replayed, and shown by tools before that", async () => {
+Deno.test("data that only the journal holds is replayed, and is visible to tools before that", async () => {
   const disk = new JournalDisk();
   const log = openAt(start(disk), 1);
   log.append({ term: 3, vote: "r2", commit: 0 }, commands(1, 9, 3));
@@ -91,20 +93,20 @@ Deno.test("bytes that were synced directly in between are left as they are by a 
   }
 });
 
-Deno.test("a log is corrupt whose last bytes have rotted in the journal, and no other is", async () => {
+Deno.test("only a log whose last bytes are corrupt in the journal is reported as corrupt", async () => {
   const disk = new JournalDisk();
   const logs = openBoth(start(disk));
   await appendTo([logs[1]], 100);
   await appendTo([logs[0]], 100);
   await appendTo([logs[1]], 100);
-  const rotted = disk.afterPowerLoss();
-  damage(rotted, "journal/1", 2);
-  const next = start(rotted);
+  const corrupted = disk.afterPowerLoss();
+  damage(corrupted, "journal/1", 2);
+  const next = start(corrupted);
   assertThrows(() => openAt(next, 1), CorruptFileError, "bytes are missing");
   assertEquals(openAt(next, 2).lastIndex(), 2);
 });
 
-Deno.test("a journal whose making was interrupted is durable before it is used", async () => {
+Deno.test("a journal whose creation was interrupted is made durable before it is used", async () => {
   const interruptions: readonly ((disk: JournalDisk) => () => void)[] = [
     (disk) =>
       before(disk, "syncDirectory", (path) => {
@@ -128,7 +130,7 @@ Deno.test("a journal whose making was interrupted is durable before it is used",
   }
 });
 
-Deno.test("a file that cannot be synced for want of a descriptor is synced later", async () => {
+Deno.test("a file that cannot be synced for lack of a descriptor is synced later", async () => {
   const disk = new JournalDisk();
   const shortage = refuseSyncs(disk);
   const log = openAt(start(disk), 1);
@@ -140,7 +142,7 @@ Deno.test("a file that cannot be synced for want of a descriptor is synced later
   assertEquals(openAt(start(disk.afterPowerLoss()), 1).lastIndex(), 2);
 });
 
-Deno.test("a journal that cannot be synced for want of a descriptor makes nothing durable", async () => {
+Deno.test("a journal that cannot be synced for lack of a descriptor makes nothing durable", async () => {
   const disk = new JournalDisk();
   const shortage = refuseSyncs(disk);
   const log = openAt(start(disk), 1);
@@ -153,17 +155,17 @@ Deno.test("a journal that cannot be synced for want of a descriptor makes nothin
   await assertRejects(() => log.sync(), TrilogError, "the journal could not be synced");
 });
 
-Deno.test("batches of an earlier lap count for nothing, damaged or not", async () => {
+Deno.test("batches of an earlier lap are ignored, whether or not they are corrupt", async () => {
   const disk = new JournalDisk();
-  // A file holds six batches of a page each: the last one here overwrites the first.
+  // A file holds six one-page batches, so the last batch here overwrites the first.
   const logs = openBoth(start(disk, 2 * 7 * 4096));
   for (let batch = 1; batch <= 13; batch += 1) await appendTo(logs, 100);
-  const rotted = disk.afterPowerLoss();
-  for (const page of [3, 4]) damage(rotted, "journal/1", page);
-  for (const log of openBoth(start(rotted))) assertEquals(log.lastIndex(), 13);
+  const corrupted = disk.afterPowerLoss();
+  for (const page of [3, 4]) damage(corrupted, "journal/1", page);
+  for (const log of openBoth(start(corrupted))) assertEquals(log.lastIndex(), 13);
 });
 
-Deno.test("a power failure in the first write of a lap is no rot, however long the lap before was needed", async () => {
+Deno.test("a power failure during the first write of a lap is not reported as corruption", async () => {
   const disk = new JournalDisk();
   const settled = deferred<void>();
   onOpened(disk, ".segment", (file) => {
@@ -200,7 +202,7 @@ Deno.test("a removed group whose bytes are in the journal stays removed", async 
   assertEquals(openAt(next, 2).lastIndex(), 3);
 });
 
-Deno.test("a directory that moves takes with it what only the journal had made durable", async () => {
+Deno.test("data that only the journal had made durable survives a rename of its directory", async () => {
   const disk = new JournalDisk();
   const journaled = start(disk);
   const log = openAt(journaled, 1);
@@ -213,7 +215,7 @@ Deno.test("a directory that moves takes with it what only the journal had made d
   assertEquals(allEntries(moved), commands(1, 3, 1));
 });
 
-Deno.test("a full or small disk has no journal, and what is there is given back by a start", async () => {
+Deno.test("a full or small disk gets no journal, and a start frees an existing one", async () => {
   const disk = new JournalDisk();
   disk.capacityBytes = 4 * MIB;
   const small = openAt(start(disk), 1);
@@ -226,7 +228,7 @@ Deno.test("a full or small disk has no journal, and what is there is given back 
   assertEquals(full.exists("journal"), false);
 });
 
-/** Entries 1 to 5 of a log, the last ones in the journal only. */
+/** Returns a log with entries 1 to 5, of which the last ones are only in the journal. */
 async function withUnsyncedEntries(kind: "kept" | "lost"): Promise<Image> {
   const disk = new JournalDisk();
   const log = openAt(start(disk), 1);
@@ -235,7 +237,7 @@ async function withUnsyncedEntries(kind: "kept" | "lost"): Promise<Image> {
   return disk.imageAfter(disk.count, { kind });
 }
 
-Deno.test("after a failed sync of the journal nothing more is called durable", async () => {
+Deno.test("after a failed journal sync, nothing more is reported as durable", async () => {
   const disk = new JournalDisk();
   const logs = openBoth(start(disk));
   await appendTo(logs, 24);

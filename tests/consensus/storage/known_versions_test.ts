@@ -1,4 +1,6 @@
-/** A directory that a newer trilog has written to is refused, and nothing in it changes. */
+/**
+ * These tests check that a directory written by a newer trilog is refused without being changed.
+ */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
@@ -50,23 +52,25 @@ Deno.test("a file of a newer format is found before anything is written, whichev
   }
 });
 
-Deno.test("versions are looked at again once another trilog has started", () => {
-  let looks = 0;
-  const requireKnownState = () => looks += 1;
+Deno.test("versions are checked again after another trilog has started", () => {
+  let checks = 0;
+  const requireKnownState = () => checks += 1;
   const disk = new JournalDisk(written(new PartitionMachine().snapshot()));
   const start = () => openDataDirectory(disk, { ...opening, requireKnownState }).close();
   start();
   start();
-  assertEquals(looks, 1);
+  assertEquals(checks, 1);
   const opened = disk.image().get("opened")!;
   start();
-  // The other one counts its start, and leaves the file as it is.
+  // The other build increments the start counter and leaves the `opened` file unchanged.
   const after = new JournalDisk(new Map([...disk.image(), ["opened", opened]]));
   openDataDirectory(after, { ...opening, requireKnownState }).close();
-  assertEquals(looks, 2);
+  assertEquals(checks, 2);
 });
 
-/** Machines by name, each with the places in its blank state where versions are. */
+/**
+ * The state machines by name, each with the positions of the version numbers in its empty state.
+ */
 const machines: readonly [string, StateMachine, ...number[]][] = [
   ["partition", new PartitionMachine(), 1],
   ["managers", ...inSessions(new MetadataMachine(), 0)],

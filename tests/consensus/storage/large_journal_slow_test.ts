@@ -1,4 +1,4 @@
-/** A journal of more batches than a function can have arguments. */
+/** This test reads a journal with more batches than a function call can have arguments. */
 
 import { assertEquals } from "@std/assert";
 import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
@@ -14,7 +14,10 @@ import { journalFile } from "../../../lib/consensus/storage/layout.ts";
 import { directory, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
-/** A file of the journal of `r1`'s first start: each page is a batch with a byte for a segment. */
+/**
+ * Returns a journal file for the first start of `r1`, in which each page is a batch with one byte
+ * for a segment.
+ */
 function smallBatches(count: number): DiskFile {
   const seed = journalSeed({ replicaId: "r1", startCounter: 1 }, 1);
   const writer = new BatchWriter();

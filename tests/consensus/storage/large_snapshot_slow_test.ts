@@ -1,9 +1,9 @@
-/** Snapshots beyond 2 GiB: sizes and positions that do not fit in 31 bits. */
+/** This test checks snapshots beyond 2 GiB, whose sizes and positions do not fit into 31 bits. */
 
 import { assert, assertEquals } from "@std/assert";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
-import { directory, founders, openLog } from "./fixtures.ts";
+import { directory, initialMembership, openLog } from "./fixtures.ts";
 
 const GIB = 2 ** 30;
 const PART = new Uint8Array(256 * 1024).fill(7);
@@ -11,7 +11,7 @@ const PART = new Uint8Array(256 * 1024).fill(7);
 Deno.test("a state of more than 2 GiB is written, read back and read, part by part", async () => {
   const root = temporaryDirectory();
   const log = openLog(new DenoDisk(root));
-  const meta = { last: { index: 9, term: 2 }, timeMs: 1, membership: founders };
+  const meta = { last: { index: 9, term: 2 }, timeMs: 1, membership: initialMembership };
   const writer = log.beginSnapshot(meta);
   const size = 2 * GIB + 3 * PART.length + 5;
   while (writer.size + PART.length <= size) writer.write(PART);

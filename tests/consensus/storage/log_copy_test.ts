@@ -1,3 +1,5 @@
+/** These tests check copying a log into a new group for unclean recovery. */
+
 import { assertEquals } from "@std/assert";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { copyLog } from "../../../lib/consensus/storage/log_copy.ts";
@@ -21,19 +23,19 @@ function openCopy(disk: JournalDisk) {
   return openLog(disk, { ...place, bootstrap: alone, segmentBytes: 500 });
 }
 
-/** Closes a log, and copies it as it is opened again; the copy is opened again, too. */
+/** Closes, reopens and copies a log, and returns the reopened copy. */
 async function copied(disk: JournalDisk, from: LogStore, term = 0, commands: Uint8Array[] = []) {
   from.close();
   const source = openLog(disk, { segmentBytes: 500 });
   const to = openCopy(disk);
   let pauses = 0;
-  const pause = () => Promise.resolve(void (pauses += 1));
-  await copyLog(source, to, { membership: alone, term, commands, pause });
+  const yieldNow = () => Promise.resolve(void (pauses += 1));
+  await copyLog(source, to, { membership: alone, term, commands, yieldNow });
   to.close();
   return { source, copy: openCopy(disk), pauses };
 }
 
-Deno.test("a copy has the same entries, no old membership, and a term above all that was", async () => {
+Deno.test("a copy has the same entries, no old membership, and a term above all earlier ones", async () => {
   const disk = new JournalDisk();
   const from = openLog(disk, { segmentBytes: 500 });
   from.append({ term: 4, vote: "r2", commit: 3 }, commands(1, 40, 4));
@@ -76,7 +78,7 @@ Deno.test("a log whose trim was interrupted is copied from its base on", async (
   const from = openLog(disk, { segmentBytes: 500 });
   for (let at = 1; at <= 60; at += 10) from.append(null, commands(at, at + 9, 3));
   const { first } = from.segmentStarts()[1];
-  from.noteBase(storeSnapshot(from, first - 1, 3, new Uint8Array(9)));
+  from.recordBase(storeSnapshot(from, first - 1, 3, new Uint8Array(9)));
   const { source, copy } = await copied(disk, from);
   assertEquals(source.firstIndex(), 1);
   assertEquals(allEntries(copy), allEntries(source).slice(first - 1));

@@ -1,4 +1,4 @@
-/** More files than descriptors: users of a pooled disk notice nothing but time. */
+/** These tests check that a pooled disk transparently supports more files than descriptors. */
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
@@ -15,17 +15,17 @@ import { JournalDisk } from "./journal_disk.ts";
 import { before } from "./hooks.ts";
 import { codeOf, throwsWith } from "../../refusals.ts";
 
-/** A disk that counts its open files, and has a limit as a process has. */
+/** A disk that counts its open files and limits them like a process. */
 class CountingDisk extends JournalDisk {
   openFiles = 0;
-  mostOpen = 0;
+  peakOpen = 0;
   limit = Infinity;
 
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
     if (this.openFiles >= this.limit) throw new NoDescriptorError("open", path, null);
     const file = super.open(path, mode);
     this.openFiles += 1;
-    this.mostOpen = Math.max(this.mostOpen, this.openFiles);
+    this.peakOpen = Math.max(this.peakOpen, this.openFiles);
     before(file, "close", () => this.openFiles -= 1);
     return file;
   }
@@ -44,7 +44,7 @@ function create(disk: Disk, path: string, content = path): DiskFile {
   return file;
 }
 
-Deno.test("many logs live on few descriptors, and all of them recover", () => {
+Deno.test("many logs work with few descriptors, and all of them recover", () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 3);
   const random = new Prng(5);
@@ -61,7 +61,7 @@ Deno.test("many logs live on few descriptors, and all of them recover", () => {
     if (random.chance(0.2)) assertEquals(allEntries(logs[group]), commands(1, next, 1));
     if (random.chance(0.1)) logs[group].mark();
   }
-  assert(inner.mostOpen <= 5, `${inner.mostOpen} files were open at a time`);
+  assert(inner.peakOpen <= 5, `${inner.peakOpen} files were open at a time`);
   logs.forEach((log) => log.close());
   assertEquals(inner.openFiles, 0, "closed files have no descriptor");
   written.forEach((last, group) => {
@@ -71,7 +71,7 @@ Deno.test("many logs live on few descriptors, and all of them recover", () => {
   });
 });
 
-Deno.test("a file whose writes are not synced is synced before its descriptor goes", () => {
+Deno.test("a file with unsynced writes is synced before its descriptor is closed", () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 1);
   const file = pool.open("a", "create");
@@ -84,7 +84,7 @@ Deno.test("a file whose writes are not synced is synced before its descriptor go
   file.syncNow();
 });
 
-Deno.test("a sync that fails while a file is closed for others fails only that file's user", () => {
+Deno.test("a sync that fails while a descriptor is being reclaimed affects only that file's user", () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 1);
   const file = pool.open("a", "create");
@@ -94,10 +94,10 @@ Deno.test("a sync that fails while a file is closed for others fails only that f
   inner.failSyncs = false;
   other.writeAt(0, utf8("kept"));
   assertEquals(text(other), "kept");
-  // To read it is no proof of rot either: what was written may be lost.
+  // A read must also fail without reporting corruption, because the written data may be lost.
   const read = () => readOrCorrupt(file, "a", 0, new Uint8Array(4));
-  for (const act of [() => file.syncNow(), () => file.writeAt(0, utf8("x")), read]) {
-    throwsWith("disk_failed", act);
+  for (const operation of [() => file.syncNow(), () => file.writeAt(0, utf8("x")), read]) {
+    throwsWith("disk_failed", operation);
   }
 });
 
@@ -133,7 +133,7 @@ Deno.test("a file that is being synced keeps its descriptor until that has ended
   assertEquals(pool.descriptors, 4);
 });
 
-Deno.test("of many files that are synced together most wait for the disk", async () => {
+Deno.test("if many files are synced together, most are synced synchronously", async () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 8);
   const files = Array.from({ length: 20 }, (_, at) => pool.open(`f${at}`, "create"));
@@ -146,7 +146,7 @@ Deno.test("of many files that are synced together most wait for the disk", async
   assertEquals(files.map(text), files.map(() => "x"));
 });
 
-Deno.test("where the process has no descriptor left, the pool gives up its own", () => {
+Deno.test("if the process runs out of descriptors, the pool closes its own", () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 100);
   const files = Array.from({ length: 10 }, (_, at) => create(pool, `f${at}`));
@@ -160,7 +160,7 @@ Deno.test("where the process has no descriptor left, the pool gives up its own",
   assertEquals(text(pool.open("f0", "read")), "f0", "it goes on when there is one again");
 });
 
-Deno.test("a log refuses entries while no file can be opened, and goes on by itself", () => {
+Deno.test("a log refuses entries while no file can be opened, and recovers automatically", () => {
   const inner = new CountingDisk();
   const log = openLog(new PooledDisk(inner, 4), { segmentBytes: 500 });
   for (let index = 1; index <= 40; index += 1) log.append(null, [command(index, 1)]);
@@ -177,14 +177,14 @@ Deno.test("a log refuses entries while no file can be opened, and goes on by its
   assertEquals(allEntries(log), commands(1, 60, 1));
 });
 
-Deno.test("entries that cannot be read for want of a descriptor have not rotted", () => {
+Deno.test("entries that cannot be read for lack of a descriptor are not reported as corrupt", () => {
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 4);
   const log = openLog(pool, { segmentBytes: 500 });
   for (let index = 1; index <= 40; index += 1) log.append(null, [command(index, 1)]);
   log.syncNow();
   assertEquals(log.read(1, 1), [command(1, 1)]);
-  // Other files take the descriptors of the log's own, and then the process has none left.
+  // Other files take the log's descriptors, and then the process runs out.
   const others = Array.from({ length: 4 }, (_, at) => create(pool, `f${at}`));
   for (const file of others) file.close();
   inner.limit = 0;
@@ -193,7 +193,7 @@ Deno.test("entries that cannot be read for want of a descriptor have not rotted"
   assertEquals(log.read(1, 1), [command(1, 1)]);
 });
 
-Deno.test("a log takes nothing more when the name of its new segment cannot be synced", () => {
+Deno.test("a log accepts nothing more if the name of its new segment cannot be synced", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 500 });
   while (log.bytes() < 500) log.append(null, [command(log.lastIndex() + 1, 1)]);
@@ -203,7 +203,8 @@ Deno.test("a log takes nothing more when the name of its new segment cannot be s
   const next = command(log.lastIndex() + 1, 1);
   throwsWith("disk_failed", () => log.append(null, [next]));
   heal();
-  // After a crash the new segment may count, and a vote in the one before would be forgotten.
+  // After a crash the new segment may be valid, and a vote written to the previous one would be
+  // lost.
   const vote = { term: 9, vote: "r2", commit: 0 };
   throwsWith("disk_failed", () => log.append(vote, []));
 });

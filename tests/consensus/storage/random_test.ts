@@ -1,20 +1,21 @@
 /**
- * Random runs over the simulated disk, over several lives: power losses, kills, full disks and
- * trims at random moments. After each, what was acknowledged is there and nothing is invented.
+ * These tests run random operations on the simulated disk across several restarts, with power
+ * losses, kills, full disks and trims. After each restart, everything that was acknowledged must be
+ * present, and nothing that was never written.
  */
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { quickDisk, SimDisk } from "../../../lib/tools/sim/disk.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
+import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import { allEntries, change, commands, membershipOf, openLog } from "./fixtures.ts";
-import { comparable, mayBe, Recorder, stateOf } from "./recorder.ts";
+import { comparable, isValidAfterCrash, Recorder, stateOf } from "./recorder.ts";
 
 const SEEDS = 40;
-const LIVES = 5;
+const INCARNATIONS = 5;
 
 function randomAppend(run: Recorder, random: Prng): void {
   const { log, state } = run;
@@ -51,8 +52,8 @@ function randomSnapshot(run: Recorder, random: Prng): void {
   else run.adopt(meta, { ...state.hardState, term: state.hardState.term + 1 });
 }
 
-/** One life of a process: some steps, and a crash in which unsynced writes fare as they do. */
-function live(run: Recorder, disk: SimDisk, random: Prng): void {
+/** Runs the random steps of one process incarnation. */
+function runIncarnation(run: Recorder, disk: SimDisk, random: Prng): void {
   for (let step = random.below(40); step >= 0; step -= 1) {
     const dice = random.below(20);
     if (dice < 12) randomAppend(run, random);
@@ -64,18 +65,19 @@ function live(run: Recorder, disk: SimDisk, random: Prng): void {
 }
 
 for (let group = 0; group < 4; group += 1) {
-  Deno.test(`random lives on the simulated disk, part ${group + 1} of 4`, () => {
+  Deno.test(`random operations and crashes on the simulated disk, part ${group + 1} of 4`, () => {
     for (let seed = group; seed < SEEDS; seed += 4) {
       const random = new Prng(seed);
       const scheduler = new Scheduler();
       const disk = new SimDisk(new SimProcess(scheduler, "a1"), random.fork(), quickDisk);
       const segmentBytes = random.pick([1_000, 4_000, 100_000]);
       let run = new Recorder(openLog(disk, { segmentBytes }), () => 0);
-      for (let life = 0; life < LIVES; life += 1) {
+      for (let life = 0; life < INCARNATIONS; life += 1) {
         try {
-          live(run, disk, random);
+          runIncarnation(run, disk, random);
         } catch (thrown) {
-          // A full disk ends a life early; the model has passed what may have been written.
+          // A full disk ends the incarnation early. The model already includes what may have been
+          // written.
           if (!(thrown instanceof TrilogError) || thrown.code !== "disk_full") throw thrown;
         }
         disk.crash(random.pick(["kill", "power", "power"]));
@@ -89,7 +91,7 @@ for (let group = 0; group < 4; group += 1) {
         const log = openLog(disk, { segmentBytes });
         assertEquals(shown, allEntries(log), `${where}: inspect shows what an opening finds`);
         const found = stateOf(log);
-        assert(mayBe(run, 0, found), `${where}: found ${comparable(found)}`);
+        assert(isValidAfterCrash(run, 0, found), `${where}: found ${comparable(found)}`);
         run = new Recorder(log, () => 0, found);
       }
     }

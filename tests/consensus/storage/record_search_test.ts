@@ -1,4 +1,7 @@
-/** Searching for records behind damage: right, and linear whatever the bytes are. */
+/**
+ * These tests check that the search for records after corrupt bytes is correct and takes linear
+ * time for any input.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
@@ -13,7 +16,7 @@ import { command, directory, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { throwsWith } from "../../refusals.ts";
 
-Deno.test("the checksum of any stretch is that of CRC-32, from any seed", () => {
+Deno.test("the checksum of any range equals CRC-32, for any seed", () => {
   const random = new Prng(7);
   const bytes = Uint8Array.from({ length: 20_000 }, () => random.below(256));
   const search = new RecordSearch(bytes);
@@ -26,14 +29,18 @@ Deno.test("the checksum of any stretch is that of CRC-32, from any seed", () => 
   }
 });
 
-/** A payload every 4 bytes of which may begin a record that claims most of the rest. */
+/**
+ * Returns a payload in which every fourth byte looks like the start of a record that covers most of
+ * the rest.
+ */
 function deceptive(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let at = 0; at + 4 <= length; at += 4) {
     bytes[at] = RecordKind.entry;
     bytes[at + 1] = at % 3;
   }
-  // Read as a length, each word is 2 to 514: short claims at one phase, long ones at the others.
+  // Read as a length, each word is 2 to 514, which gives short lengths at one alignment and long
+  // ones at the others.
   for (let at = 0; at + 44 <= length; at += 44) {
     new DataView(bytes.buffer).setUint32(at + 4, length - at - 44, true);
   }
@@ -61,7 +68,7 @@ Deno.test("payloads shaped like records do not make the search read the file aga
   assert(disk.bytesRead <= bytes.length, `${disk.bytesRead} of ${bytes.length} bytes were read`);
 });
 
-Deno.test("a log with one bad byte before deceptive payloads opens as rot", () => {
+Deno.test("a log with one invalid byte before deceptive payloads is reported as corrupt", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 2 ** 30 });
   log.append({ term: 1, vote: "r1", commit: 0 }, [command(1, 1)]);
@@ -73,6 +80,6 @@ Deno.test("a log with one bad byte before deceptive payloads opens as rot", () =
   const size = file.size();
   file.writeAt(size - 700_000, new Uint8Array([0xff]));
   const damaged = new JournalDisk(disk.image());
-  throwsWith("corrupt", () => openLog(damaged), "it was synced up to");
+  throwsWith("corrupt", () => openLog(damaged), "file was synced up to");
   assert(damaged.bytesRead < 5 * size, `${damaged.bytesRead} of ${size} bytes were read`);
 });

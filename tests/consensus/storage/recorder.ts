@@ -1,6 +1,6 @@
 /**
- * A log's states as a model sees them: which it passed through, which were acknowledged, and so
- * which it may be in after a crash.
+ * This helper models a log. It records the states that the log passed through and which of them
+ * were acknowledged, to determine the valid states after a crash.
  */
 
 import { assert } from "@std/assert";
@@ -8,29 +8,29 @@ import type { Entry, HardState, SnapshotMeta } from "../../../lib/consensus/raft
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { allEntries, membershipOf, storeSnapshot, trim } from "./fixtures.ts";
 
-/** What a log holds, as far as Raft can see it. */
+/** The content of a log as Raft sees it. */
 export interface State {
   readonly hardState: HardState;
   readonly base: SnapshotMeta | null;
-  /** Entries above the base. */
+  /** The entries above the base. */
   readonly entries: readonly Entry[];
 }
 
-/** A state, and how many changes of the disk had begun when the log first could be in it. */
-export interface Passed {
+/** A state, and the number of disk changes after which the log could first be in it. */
+export interface RecordedState {
   readonly state: State;
   readonly since: number;
 }
 
 const START: State = { hardState: { term: 0, vote: null, commit: 0 }, base: null, entries: [] };
 
-/** Runs a script on a log and notes every state it passes and every acknowledgement. */
+/** Runs a script on a log and records every state and acknowledgement. */
 export class Recorder {
-  readonly passed: Passed[];
-  /** From that many changes on, the state numbered `state` or a later one must be found. */
+  readonly passed: RecordedState[];
+  /** After `from` disk changes, recovery must find the state numbered `state` or a later one. */
   readonly acknowledged: { readonly state: number; readonly from: number }[] = [];
 
-  /** `changes` counts the changes of the disk; `start`: what the log holds already. */
+  /** `changes` returns the number of disk changes. `start` is the log's initial content. */
   constructor(
     readonly log: LogStore,
     private readonly changes: () => number,
@@ -40,20 +40,20 @@ export class Recorder {
     this.acknowledged.push({ state: 0, from: changes() });
   }
 
-  /** What the log holds now. */
+  /** The current content of the log. */
   get state(): State {
     return this.passed[this.passed.length - 1].state;
   }
 
-  private pass(state: State): void {
+  private recordState(state: State): void {
     this.passed.push({ state, since: this.changes() });
   }
 
   append(hardState: HardState | null, entries: readonly Entry[]): void {
-    if (hardState !== null) this.pass({ ...this.state, hardState });
+    if (hardState !== null) this.recordState({ ...this.state, hardState });
     for (const entry of entries) {
       const before = this.state.entries.filter((item) => item.index < entry.index);
-      this.pass({ ...this.state, entries: [...before, entry] });
+      this.recordState({ ...this.state, entries: [...before, entry] });
     }
     this.log.append(hardState, entries);
   }
@@ -73,16 +73,19 @@ export class Recorder {
 
   trim(base: SnapshotMeta): void {
     const entries = this.state.entries.filter((entry) => entry.index > base.last.index);
-    this.pass({ ...this.state, base, entries });
+    this.recordState({ ...this.state, base, entries });
     trim(this.log, base);
     this.acknowledge();
   }
 
-  /** Notes the base of a trim; `sync` makes it durable, and {@link dropBefore} carries it out. */
+  /**
+   * Records the base of a trim. `sync` makes it durable, and {@link dropBefore} deletes the
+   * segments.
+   */
   noteBase(base: SnapshotMeta): void {
     const entries = this.state.entries.filter((entry) => entry.index > base.last.index);
-    this.pass({ ...this.state, base, entries });
-    this.log.noteBase(base);
+    this.recordState({ ...this.state, base, entries });
+    this.log.recordBase(base);
   }
 
   dropBefore({ last }: SnapshotMeta): void {
@@ -96,8 +99,8 @@ export class Recorder {
   adopt(base: SnapshotMeta, hardState: HardState): void {
     const kept = this.log.termAt(base.last.index) === base.last.term;
     const after = this.state.entries.filter((entry) => entry.index > base.last.index);
-    if (kept) this.pass({ ...this.state, hardState });
-    this.pass({ hardState, base, entries: kept ? after : [] });
+    if (kept) this.recordState({ ...this.state, hardState });
+    this.recordState({ hardState, base, entries: kept ? after : [] });
     this.log.adoptSnapshot(base, hardState);
     this.acknowledge();
   }
@@ -111,7 +114,10 @@ export function stateOf(log: LogStore): State {
   return { hardState, base: snapshot, entries: allEntries(log, from) };
 }
 
-/** A log may forget how far it had committed, and never claims more than it has. */
+/**
+ * Returns a state in comparable form. A log may lose its commit index, but it never exceeds the
+ * last entry.
+ */
 export function comparable(state: State): string {
   const last = state.entries.at(-1)?.index ?? state.base?.last.index ?? 0;
   const commit = Math.min(state.hardState.commit, last);
@@ -119,10 +125,10 @@ export function comparable(state: State): string {
 }
 
 /**
- * Whether `found` is a state that the log may be in after a crash that came after `count` changes
- * of the disk: at or after the last acknowledged one.
+ * Whether `found` is a valid state after a crash that followed `count` disk changes, meaning the
+ * last acknowledged state or a later one.
  */
-export function mayBe(run: Recorder, count: number, found: State): boolean {
+export function isValidAfterCrash(run: Recorder, count: number, found: State): boolean {
   const acknowledged = run.acknowledged.filter((item) => item.from <= count).at(-1)?.state ?? 0;
   const wanted = comparable(found);
   return run.passed.slice(acknowledged)

@@ -1,4 +1,7 @@
-/** What only a log in segments has: rolls, starts of segments, quick opening, reads across files. */
+/**
+ * These tests check the behavior that is specific to segment files, such as rolling, fast opening
+ * and reads across files.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -21,7 +24,7 @@ function startsOf(log: LogStore): number[] {
   return log.segmentStarts().map(({ first }) => first);
 }
 
-/** Entries of 400 bytes: a segment closes after the second or third. */
+/** Returns a log with 400-byte entries, so that a segment is closed after two or three of them. */
 function filled(disk: JournalDisk, last: number): LogStore {
   const log = openLog(disk, { segmentBytes });
   for (let index = 1; index <= last; index += 1) log.append(null, [command(index, 1, 400)]);
@@ -62,37 +65,37 @@ Deno.test("the newest segment's bytes grow with each append, and all are counted
   assertEquals(log.bytes(), sizes.reduce((sum, [, bytes]) => sum + bytes.length, 0));
 });
 
-/** Entries from `from` on with these stamps. */
-function stamped(from: number, ...stampsMs: number[]) {
-  return stampsMs.map((timeMs, at) => ({ ...command(from + at, 1), timeMs }));
+/** Returns entries from `from` on with these timestamps. */
+function withTimestamps(from: number, ...timestampsMs: number[]) {
+  return timestampsMs.map((timeMs, at) => ({ ...command(from + at, 1), timeMs }));
 }
 
-Deno.test("segments end by the stamps of their entries, within an append and after reopening", () => {
+Deno.test("segments roll by the timestamps of their entries, within an append and after reopening", () => {
   const disk = new JournalDisk();
   let log = openLog(disk);
-  log.append(null, stamped(1, 100, 5_000));
+  log.append(null, withTimestamps(1, 100, 5_000));
   log.rollAfterMs = 1_000;
-  log.append(null, stamped(3, 5_100));
+  log.append(null, withTimestamps(3, 5_100));
   assertEquals(startsOf(log), [1, 3], "the first entry is read back: it is too old");
-  log.append(null, stamped(4, 5_200, 6_099, 6_100, 6_200, 9_000));
+  log.append(null, withTimestamps(4, 5_200, 6_099, 6_100, 6_200, 9_000));
   assertEquals(startsOf(log), [1, 3, 6, 8]);
   log.close();
   log = openLog(disk);
   assertEquals(startsOf(log), [1, 3, 6, 8]);
   assertEquals(allEntries(log).map(({ index }) => index), [1, 2, 3, 4, 5, 6, 7, 8]);
-  log.append(null, stamped(9, 20_000));
+  log.append(null, withTimestamps(9, 20_000));
   assertEquals(startsOf(log), [1, 3, 6, 8], "without a limit a segment ends by its size only");
   log.rollAfterMs = 1_000;
   log.append({ term: 2, vote: null, commit: 0 }, []);
   assertEquals(startsOf(log), [1, 3, 6, 8], "a hard state has no stamp");
-  log.append(null, stamped(10, 20_001));
+  log.append(null, withTimestamps(10, 20_001));
   assertEquals(startsOf(log), [1, 3, 6, 8, 10]);
-  log.append(null, stamped(9, 20_002, 21_500));
+  log.append(null, withTimestamps(9, 20_002, 21_500));
   assertEquals(allEntries(log).at(-1)?.timeMs, 21_500, "entries are replaced over a segment's end");
   log.close();
 });
 
-Deno.test("a read goes on over as many segments as it needs, and reads many times", () => {
+Deno.test("a read spans as many segments as it needs, and can be repeated", () => {
   const log = filled(new JournalDisk(), 40);
   assert(log.segmentStarts().length > 10, "there are more segments than files kept open");
   for (let round = 0; round < 2; round += 1) {
@@ -124,7 +127,7 @@ Deno.test("a read takes little more from the disk than it was asked for", () => 
   assert(disk.bytesRead - before < 1_100_000, `${disk.bytesRead - before} bytes were read`);
 });
 
-Deno.test("readers at the end read little more than what is new, and others go back", () => {
+Deno.test("readers at the end of the log read little more than the new data, and others can read earlier entries", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 4_000_000 });
   for (let index = 1; index <= 300; index += 1) {
@@ -138,7 +141,7 @@ Deno.test("readers at the end read little more than what is new, and others go b
   assertEquals(log.read(298, 1e6), [command(298, 1, 100), ...commands(299, 300, 2, 50)]);
 });
 
-Deno.test("marks sync nothing, and repeat nothing that is stated already", () => {
+Deno.test("writing the sync mark does not sync, and an unchanged mark is not rewritten", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 200_000 });
   log.append(null, commands(1, 10, 1));
@@ -149,7 +152,7 @@ Deno.test("marks sync nothing, and repeat nothing that is stated already", () =>
   assertEquals(disk.count - before, 1, "one write of the mark, no sync");
 });
 
-Deno.test("a log under load marks itself every mebibyte", () => {
+Deno.test("a log under load updates its sync mark every mebibyte", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 2 ** 30 });
   const marks = () => disk.image().get(`${directory}/synced`)!;

@@ -1,4 +1,7 @@
-/** Damaged entries of closed segments are written again from what another replica holds. */
+/**
+ * These tests check that corrupt entries in closed segments are repaired with entries from another
+ * replica.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -17,11 +20,13 @@ import {
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
-import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
+import { type CrashMode, type Image, JournalDisk } from "./journal_disk.ts";
 
 const SEGMENT_BYTES = 900;
 
-/** A log with hard states between entries, superseded entries and several segments. */
+/**
+ * Returns a log of several segments, with hard states between entries and with superseded entries.
+ */
 function written(): Image {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
@@ -39,32 +44,43 @@ function written(): Image {
   return disk.image();
 }
 
-const sound = written();
-const expected = allEntries(openLog(new JournalDisk(sound), { segmentBytes: SEGMENT_BYTES }));
+const intact = written();
+const expected = allEntries(openLog(new JournalDisk(intact), { segmentBytes: SEGMENT_BYTES }));
 
-/** Mends the segment of an entry from `all`; returns the number of steps. */
-function mendAll(log: LogStore, index: number, all: readonly Entry[], give = Infinity): number {
+/** Repairs the segment of an entry from `all`, and returns the number of steps. */
+function repairSegment(
+  log: LogStore,
+  index: number,
+  all: readonly Entry[],
+  batchSize = Infinity,
+): number {
   let damage = log.findDamage(index);
   assert(damage !== null, "what cannot be read is damage");
   let steps = 0;
   for (; damage !== null; steps += 1) {
-    damage = log.mend(damage, all.slice(damage.first - 1, damage.last).slice(0, give));
+    damage = log.repairWith(damage, all.slice(damage.first - 1, damage.last).slice(0, batchSize));
   }
   return steps;
 }
 
-/** Repairs what a read of the whole log runs into; `give`: how many entries a peer gives at once. */
-function repairAll(log: LogStore, give: number): number {
+/**
+ * Repairs all corruption that a read of the whole log finds. `batchSize` is the number of entries that a
+ * peer supplies at once.
+ */
+function repairAll(log: LogStore, batchSize: number): number {
   let repaired = 0;
   for (let next = log.firstIndex(); next <= log.lastIndex();) {
     const entries = unlessCorrupt(() => log.read(next, 200));
     next += entries?.length ?? 0;
-    if (entries === null) repaired += mendAll(log, next, expected, give);
+    if (entries === null) repaired += repairSegment(log, next, expected, batchSize);
   }
   return repaired;
 }
 
-/** Opens a log that must be sound and hold these entries, with its index files and by a scan. */
+/**
+ * Opens a log with its index files and by scanning, and asserts that it is intact and has these
+ * entries.
+ */
 function reopened(image: Image, entries: readonly Entry[]): LogStore {
   const faults = verifyDirectory(new JournalDisk(image));
   assertEquals(faults.filter(({ file }) => file !== "identity"), []);
@@ -74,11 +90,11 @@ function reopened(image: Image, entries: readonly Entry[]): LogStore {
   return logs[0];
 }
 
-/** A log with zeros from byte 400 of its first segment on. */
+/** Returns a log with zeros from byte 400 of its first segment on. */
 function damagedLog(bytes: number) {
-  const disk = new JournalDisk(sound);
+  const disk = new JournalDisk(intact);
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
-  const file = disk.open(closedSegments(sound)[0], "write");
+  const file = disk.open(closedSegments(intact)[0], "write");
   file.writeAt(400, new Uint8Array(bytes));
   file.syncNow();
   return { disk, log, file };
@@ -88,16 +104,16 @@ function closedSegments(image: Image): string[] {
   return pathsOf(image, ".segment").slice(0, -1);
 }
 
-Deno.test("whatever stretch of a closed segment is damaged, its entries are there again afterwards", () => {
+Deno.test("the entries of any corrupt range in a closed segment are restored", () => {
   const random = new Prng(5);
   let repaired = 0;
-  for (const path of closedSegments(sound)) {
-    const size = sound.get(path)!.length;
+  for (const path of closedSegments(intact)) {
+    const size = intact.get(path)!.length;
     for (let round = 0; round < 60; round += 1) {
-      const disk = new JournalDisk(sound);
+      const disk = new JournalDisk(intact);
       const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
-      const bytes = sound.get(path)!.slice();
-      // Behind the header, which cannot be made again from other replicas.
+      const bytes = intact.get(path)!.slice();
+      // Corrupt only bytes after the header, because other replicas cannot supply the header.
       const from = 300 + random.below(size - 300);
       const length = random.pick([1, 20, 200, size]);
       for (let at = from; at < Math.min(size, from + length); at += 1) bytes[at] ^= 0x5a;
@@ -127,7 +143,7 @@ Deno.test("damage in the newest segment closes it, and neither term nor vote is 
   disk.open(path, "write").writeAt(size - 600, new Uint8Array(600));
   assertThrows(() => allEntries(log), CorruptFileError);
   const all = [...commands(1, 5, 1), ...commands(6, 9, 7)];
-  mendAll(log, 9, all);
+  repairSegment(log, 9, all);
   assertEquals(allEntries(log), all);
   log.append(null, commands(10, 11, 7));
   log.close();
@@ -136,43 +152,43 @@ Deno.test("damage in the newest segment closes it, and neither term nor vote is 
   assertEquals(allEntries(again).length, 11);
 });
 
-Deno.test("entries that are too long are refused, and a segment without its header is damage for good", () => {
+Deno.test("entries that are too long are refused, and a segment without its header cannot be repaired", () => {
   const { log } = damagedLog(300);
   const damage = log.findDamage(1)!;
   const others = Array.from(
     { length: damage.last - damage.first + 1 },
     (_, at) => command(damage.first + at, log.termAt(damage.first + at)!, 999),
   );
-  assertThrows(() => log.mend(damage, others), Error, "do not fit");
+  assertThrows(() => log.repairWith(damage, others), Error, "are larger than the original segment");
   const { log: hidden, file } = damagedLog(0);
   file.writeAt(20, new Uint8Array(60));
   assertThrows(() => hidden.findDamage(1), CorruptFileError);
 });
 
-Deno.test("entries that were replaced while a repair was under way are not written again", () => {
+Deno.test("entries that were replaced during a repair are not written again", () => {
   for (let from = 1; from <= 12; from += 1) {
     const { disk, log } = damagedLog(300);
     let left = log.findDamage(1);
     assert(left !== null && left.last > left.first, "several entries are damaged");
     const replaced = commands(from, from + 2, 9);
     log.append({ term: 9, vote: null, commit: 0 }, replaced);
-    for (left = log.mend(left, []); left !== null;) {
+    for (left = log.repairWith(left, []); left !== null;) {
       assert(left.last < from, `entry ${left.last} was replaced and is asked for`);
-      left = log.mend(left, expected.slice(left.first - 1, left.last));
+      left = log.repairWith(left, expected.slice(left.first - 1, left.last));
     }
     const all = [...expected.slice(0, from - 1), ...replaced];
     assertEquals(allEntries(log), all);
     const image = new Map(disk.imageAfter(disk.count, { kind: "lost" }));
-    image.delete(closedSegments(sound)[0].replace(/-.*/, ".index"));
+    image.delete(closedSegments(intact)[0].replace(/-.*/, ".index"));
     reopened(image, all);
     reopened(disk.image(), all);
   }
 });
 
-Deno.test("a segment is repaired in two places, again and again, and not without room for it", () => {
+Deno.test("a segment can be repaired repeatedly and in two ranges, but not without free space", () => {
   const { disk, log } = damagedLog(0);
   for (let round = 0; round < 3; round += 1) {
-    const file = disk.open(closedSegments(sound)[0], "write");
+    const file = disk.open(closedSegments(intact)[0], "write");
     for (const at of [400, file.size() - 20]) file.writeAt(at, new Uint8Array(20).fill(9));
     disk.fill(300);
     const before = disk.count;
@@ -207,11 +223,11 @@ Deno.test("a large segment is copied in steps, between which the log may change 
     const log = openLog(disk, { segmentBytes: 1e9 });
     log.append(null, all);
     disk.open(`${directory}/${segmentName(1, 1)}`, "write").writeAt(900_000, new Uint8Array(9));
-    let left = log.mend(log.findDamage(1)!, [all[2]]);
+    let left = log.repairWith(log.findDamage(1)!, [all[2]]);
     assert(left !== null && left.last < left.first, "the copy is under way");
     assertEquals(log.read(1, 0), [all[0]]);
     const after = change(log);
-    while (after !== null && left !== null) left = log.mend(left, []);
+    while (after !== null && left !== null) left = log.repairWith(left, []);
     assertEquals(disk.list(directory).filter((name) => name.endsWith(".tmp")), []);
     const hex = (entries: Entry[]) =>
       entries.map((entry) => ({ ...entry, data: entry.data.toHex() }));
@@ -228,13 +244,13 @@ Deno.test("a crash anywhere in a repair leaves damage that is repaired again, or
   repairAll(log, 3);
   assert(disk.count > begun + 3, `${disk.count - begun} changes`);
   for (let count = begun; count <= disk.count; count += 1) {
-    const fates: Fate[] = [{ kind: "kept" }, { kind: "lost" }, { kind: "torn", bytes: 50 }];
-    for (const fate of fates) {
-      const again = openLog(new JournalDisk(disk.imageAfter(count, fate)), {
+    const fates: CrashMode[] = [{ kind: "kept" }, { kind: "lost" }, { kind: "torn", bytes: 50 }];
+    for (const mode of fates) {
+      const again = openLog(new JournalDisk(disk.imageAfter(count, mode)), {
         segmentBytes: SEGMENT_BYTES,
       });
       repairAll(again, 100);
-      assertEquals(allEntries(again), expected, `${fate.kind} after ${count - begun} changes`);
+      assertEquals(allEntries(again), expected, `${mode.kind} after ${count - begun} changes`);
       again.close();
     }
   }

@@ -1,21 +1,23 @@
+/** These tests check how `Access` evaluates the permissions of users. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Principal } from "../../../lib/consensus/net/credentials.ts";
 import { Access, CLUSTER } from "../../../lib/queue/access/access.ts";
-import type { Grant, Right } from "../../../lib/queue/protocol/users.ts";
+import type { Grant, Permission } from "../../../lib/queue/protocol/users.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 
 function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   const access = new Access(false);
   const rest = { verifiers: verifiersOf(1), createdAtMs: 1 };
-  access.take(7, Object.entries(users).map(([name, grants]) => ({ name, grants, ...rest })));
+  access.setUsers(7, Object.entries(users).map(([name, grants]) => ({ name, grants, ...rest })));
   return access;
 }
 
 const anonymous: Principal = { kind: "anonymous" };
 const user = (name: string): Principal => ({ kind: "user", name });
 
-Deno.test("without users every client may do all; before they are known, no client may", () => {
+Deno.test("without users every client may do everything, and before users are loaded no client may", () => {
   const open = accessOf({});
   assertEquals([open.required, open.allows(anonymous, "admin", CLUSTER)], [false, true]);
   const unknown = new Access(false);
@@ -24,13 +26,13 @@ Deno.test("without users every client may do all; before they are known, no clie
   assertEquals([error.code, error.retryable], ["unavailable", true]);
 });
 
-Deno.test("rights cover one topic or a beginning, admin covers all three, and refusals name them", () => {
+Deno.test("grants cover one topic or a prefix, admin includes all permissions, and errors name the missing one", () => {
   const access = accessOf({
     alice: [{ right: "produce", topics: "logs-*" }, { right: "consume", topics: "logs" }],
     bob: [{ right: "admin", topics: "logs*" }],
     root: [{ right: "admin", topics: "*" }],
   });
-  const can = (name: string, right: Right, topic: string) =>
+  const can = (name: string, right: Permission, topic: string) =>
     access.allows(user(name), right, topic);
   assertEquals(
     [
@@ -47,20 +49,20 @@ Deno.test("rights cover one topic or a beginning, admin covers all three, and re
     [true, true, false],
   );
   assertEquals([can("root", "admin", CLUSTER), can("nobody", "consume", "logs")], [true, false]);
-  const refusal = (principal: Principal, right: Right, topic: string) => {
+  const refusal = (principal: Principal, right: Permission, topic: string) => {
     const error = assertThrows(() => access.authorize(principal, right, topic), TrilogError);
     return `${error.code}: ${error.message}`;
   };
   assertEquals(
     refusal(user("alice"), "produce", "logs"),
-    "not_authorized: Cannot produce to topic logs: user alice has no right produce for logs",
+    "not_authorized: Cannot produce to topic logs: user alice lacks the produce permission for logs",
   );
   assertEquals(
     refusal(user("bob"), "admin", CLUSTER),
-    "not_authorized: Cannot administer the cluster: user bob has no right admin for *",
+    "not_authorized: Cannot administer the cluster: user bob lacks the admin permission for *",
   );
   assertEquals(
     refusal(anonymous, "consume", "logs"),
-    "unauthorized: Cannot consume topic logs: the cluster has users, log in as one",
+    "unauthorized: Cannot consume topic logs: the cluster requires authentication. Log in as a user",
   );
 });

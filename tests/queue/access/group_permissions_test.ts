@@ -1,10 +1,13 @@
-/** A user with grants for its own topics must not be able to use them against another user's group. */
+/**
+ * These tests check that a user cannot use the grants for its own topics against another user's
+ * group.
+ */
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { delegatedPartitions } from "../../../lib/queue/access/delegation.ts";
 import type { PartitionRequests } from "../../../lib/queue/client/access.ts";
-import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { joinOf, subscription } from "../kafka/groups/fixture.ts";
@@ -18,14 +21,14 @@ const group = "billing";
 async function requireAddingRefused(user: UserSession, refusal: string): Promise<void> {
   await assertRejects(() => user.work(group, ["other"]), TrilogError, refusal);
   const page = { topic: "other", partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
-  const restore = { group, settings: USUAL_SETTINGS, page };
-  const restored = user.askCoordinator(group, protocol.restoreJobsMethod, restore);
+  const restore = { group, settings: DEFAULT_WORK_SETTINGS, page };
+  const restored = user.callCoordinator(group, protocol.restoreJobsMethod, restore);
   await assertRejects(() => restored, TrilogError, refusal);
   for (const route of ["take", "renew", "done", "retry", "release", "reject"]) {
     const parameters = route === "take" ? {} : { job: "w.1.0.1" };
-    const answer = await user.http(`POST /topics/other/groups/${group}/${route}`, parameters);
-    assertEquals(answer.status, 403, route);
-    assertStringIncludes(answer.body, refusal);
+    const response = await user.http(`POST /topics/other/groups/${group}/${route}`, parameters);
+    assertEquals(response.status, 403, route);
+    assertStringIncludes(response.body, refusal);
   }
   const kafka = await user.kafka();
   const fetched = await kafka.ask("ShareFetch", 1, await shareFetchOf(user, group, "other"));
@@ -36,8 +39,12 @@ async function requireAddingRefused(user: UserSession, refusal: string): Promise
 }
 
 async function topicsOfGroup(user: UserSession): Promise<string[]> {
-  const { lanes } = await user.askCoordinator(group, protocol.describeWorkMethod, { group });
-  return lanes.map(({ topic }) => topic).sort();
+  const { lanes: sharePartitions } = await user.callCoordinator(
+    group,
+    protocol.describeWorkMethod,
+    { group },
+  );
+  return sharePartitions.map(({ topic }) => topic).sort();
 }
 
 Deno.test("a topic enters a work group only with the permission for its dead letters", () =>
@@ -46,9 +53,9 @@ Deno.test("a topic enters a work group only with the permission for its dead let
     const eve = await cluster.addUser("eve", "consume orders", "admin other");
     const settings = { ...protocol.UNCHANGED_SETTINGS, deadLetters: "dead" };
     await shop.work(group, ["orders"], { settings });
-    await requireAddingRefused(eve, "eve has no right produce for dead");
+    await requireAddingRefused(eve, "eve lacks the produce permission for dead");
     assertEquals(await topicsOfGroup(shop), ["orders"]);
-    // A topic that the group has already needs no such permission.
+    // A topic that the group already has needs no such permission.
     assertEquals((await eve.http(`POST /topics/orders/groups/${group}/take`)).status, 200);
     await cluster.setGrant(eve, "produce dead", true);
     assertEquals((await eve.http(`POST /topics/other/groups/${group}/take`)).status, 200);
@@ -60,14 +67,14 @@ Deno.test("a stranger cannot lock the owner of a work group out by adding a topi
     const shop = await cluster.addUser("shop", "consume orders");
     await shop.work(group, ["orders"]);
     const eve = await cluster.addUser("eve", "admin other");
-    await requireAddingRefused(eve, "eve has no right consume for orders");
+    await requireAddingRefused(eve, "eve lacks the consume permission for orders");
     assertEquals(await topicsOfGroup(shop), ["orders"]);
   }));
 
 Deno.test("the id of another user's worker does not give its jobs", () =>
   SecuredCluster.run(async (cluster) => {
     await cluster.produce("orders", "secret");
-    const request = { worker: "known", turn: 1, room: 1, maxWaitMs: 1_000 };
+    const request = { worker: "known", sequence: 1, maxJobs: 1, maxWaitMs: 1_000 };
     assertEquals((await cluster.root.work(group, ["orders", "other"], request)).jobs.length, 1);
     const eve = await cluster.addUser("eve", "consume other");
     await assertRejects(() => eve.work(group, ["other"], request), TrilogError, "for orders");
@@ -92,7 +99,7 @@ Deno.test("each user of a shared consumer group sees only the members of its own
       const request = { groupIds: [group], includeAuthorizedOperations: false };
       const [described] = (await kafka.ask("ConsumerGroupDescribe", 0, request)).groups;
       assertEquals(described.members.map(({ memberId }) => memberId), members);
-      // This request does not know the topics of such members.
+      // This request has no access to the topics of such members.
       const [classic] = (await kafka.ask("DescribeGroups", 4, { groups: [group] })).groups;
       assertEquals([classic.errorCode, classic.members], [none, []]);
     }
@@ -113,8 +120,8 @@ Deno.test("a stranger cannot join a classic group, whose leader sees and assigns
 Deno.test("a grant for a prefix does not cover the internal topic", () =>
   SecuredCluster.run(async (cluster) => {
     const user = await cluster.addUser("eve", "admin t*");
-    const survey = (by: UserSession) => by.askCoordinator(group, protocol.surveyMethod, {});
-    await assertRejects(() => survey(user), TrilogError, "eve has no right admin");
+    const survey = (by: UserSession) => by.callCoordinator(group, protocol.surveyMethod, {});
+    await assertRejects(() => survey(user), TrilogError, "eve lacks the admin permission");
     await survey(cluster.root);
   }));
 

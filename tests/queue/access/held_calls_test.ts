@@ -1,4 +1,7 @@
-/** What calls hold that wait for news: 256 of one connection may, and each may have 2 MiB. */
+/**
+ * This test checks the memory that long-poll requests hold. One connection may have 256 of them, of
+ * up to 2 MiB each.
+ */
 
 import { assert } from "@std/assert";
 import { groupHeartbeatMethod, joinGroupMethod } from "../../../lib/queue/protocol/mod.ts";
@@ -6,7 +9,10 @@ import { heldMemory } from "../../memory.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 
-/** The first call still waits when the last has come, also on a busy machine. */
+/**
+ * A long-poll time that keeps the first call waiting until the last has arrived, even on a busy
+ * machine.
+ */
 const HELD_MS = 300_000;
 
 Deno.test("attack: heartbeats with long lists fill the memory of a manager", async () => {
@@ -17,8 +23,8 @@ Deno.test("attack: heartbeats with long lists fill the memory of a manager", asy
   await cluster.ask("root", joinGroupMethod, { ...member, ...joining, ...session });
   const beat = { ...member, generation: 0, released: [], maxWaitMs: 0 };
   const { generation } = await cluster.ask("root", groupHeartbeatMethod, beat);
-  const groupId = "x".repeat(100);
-  const released = Array.from({ length: 16_000 }, () => ({ groupId, generation }));
+  const raftGroupId = "x".repeat(100);
+  const released = Array.from({ length: 16_000 }, () => ({ raftGroupId, generation }));
   const request = { ...beat, generation, released, maxWaitMs: HELD_MS };
   const params = groupHeartbeatMethod.request.encode(request);
   const { rpc } = cluster.manager.node.process;

@@ -1,4 +1,4 @@
-/** The page docs/permissions.md against the table that the tests run. */
+/** This test checks that docs/permissions.md matches the table that the permission tests run. */
 
 import { assertEquals } from "@std/assert";
 import { readReadmeTable } from "../../readme_table.ts";

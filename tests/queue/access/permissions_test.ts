@@ -1,20 +1,21 @@
 /**
- * Runs every row of the table of permissions (`table/`) without a login, without a grant, with all
- * the wrong grants, with the right grant, and after a revoke on the same connection.
+ * These tests run every row of the table of permissions (`table/`) without a login, without a
+ * grant, with all the wrong grants, with the correct grant, and after a revoke on the same
+ * connection.
  */
 
 import { assert, assertEquals } from "@std/assert";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
-import { rights } from "../../../lib/queue/protocol/mod.ts";
-import { fileRoutes } from "../../../lib/tools/dashboard/files.ts";
-import { OPERATIONS } from "../../../lib/tools/dashboard/operations.ts";
-import { METADATA_GROUP } from "../../../lib/tools/sim/deployment/machine.ts";
+import { permissions } from "../../../lib/queue/protocol/mod.ts";
+import { fileRoutes } from "../../../lib/monitor/dashboard/files.ts";
+import { OPERATIONS } from "../../../lib/monitor/dashboard/operations.ts";
+import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
 import { type GrantText, SecuredCluster, UserSession } from "./secured_cluster.ts";
 import { DASHBOARD_FILES, dashboardOperation } from "./table/http.ts";
 import { type Protocol, PROTOCOLS, TABLE, WRITE_PAGE } from "./table/mod.ts";
 import { grantIn, type Row } from "./table/row.ts";
 
-/** The names of all operations, from the registries by which a running server dispatches. */
+/** Returns the names of all operations, from the dispatch tables of a running server. */
 function servedOperations({ time, broker, api }: SecuredCluster, protocol: Protocol): string[] {
   if (protocol === "kafka") return Object.keys(apis);
   if (protocol === "native") {
@@ -43,10 +44,12 @@ function requireComplete(cluster: SecuredCluster, protocol: Protocol): void {
   assertEquals(unknown, [], `${file} has rows for operations that no server has`);
 }
 
-/** As much as a user can have without the needed grant. */
+/** Returns the most that a user can be granted without having the required permission. */
 function wrongGrants({ needs, alternative }: Row): GrantText[] {
   const { right, topic } = grantIn(needs)!;
-  const weaker = rights.filter((one) => one !== right && one !== "admin" && one !== alternative);
+  const weaker = permissions.filter((one) =>
+    one !== right && one !== "admin" && one !== alternative
+  );
   const elsewhere: GrantText[] = topic === "any"
     ? []
     : topic === "*"
@@ -55,16 +58,18 @@ function wrongGrants({ needs, alternative }: Row): GrantText[] {
   return [...weaker.map((one) => `${one} *` as const), ...elsewhere];
 }
 
-/** The ways in which the server departs from a row. */
+/** Returns the ways in which the server's behaviour differs from a row. */
 async function violationsOf(cluster: SecuredCluster, row: Row): Promise<string[]> {
   const violations: string[] = [];
   const userWith = (...grants: GrantText[]) =>
     cluster.once(`user with ${grants}`, () => cluster.addUser(cluster.newName(), ...grants));
   const expect = async (who: string, user: UserSession, isDenied: boolean, text = "") => {
     const outcome = await row.run(user);
-    if (outcome.isDenied === isDenied && outcome.answer.includes(text)) return;
+    if (outcome.isDenied === isDenied && outcome.response.includes(text)) return;
     const wanted = `${isDenied ? "denied" : "allowed"} ${text}`.trimEnd();
-    violations.push(`${row.name} (${row.note}), ${who}: expected ${wanted}, got ${outcome.answer}`);
+    violations.push(
+      `${row.name} (${row.note}), ${who}: expected ${wanted}, got ${outcome.response}`,
+    );
   };
   const { needs, denial } = row;
   await expect("no login", new UserSession(cluster, ""), needs !== "nothing");

@@ -1,4 +1,6 @@
-/** What is open when a right ends: requests that wait for messages, and streams. */
+/**
+ * This test checks that long-poll requests and streams stop when a user's permission is revoked.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -6,10 +8,10 @@ import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import {
   fetchMethod,
   grantMethod,
-  registerMethod,
   removeUserMethod,
   userDirectoryMethod,
 } from "../../../lib/queue/protocol/mod.ts";
+import { registerMethod } from "../../../lib/queue/registrations/manager_methods.ts";
 import { eventually } from "../../real_time.ts";
 import { fetchRequest } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";
@@ -23,15 +25,15 @@ function basic(user: string) {
 }
 
 async function produce({ httpAddress }: WholeCluster, producer_id: number): Promise<void> {
-  const answer = await fetch(`http://${httpAddress}/producer/produce`, {
+  const response = await fetch(`http://${httpAddress}/producer/produce`, {
     method: "POST",
     headers: basic("root"),
     body: JSON.stringify({ topic, producer_id, message: "secret" }),
   });
-  assertEquals((await answer.json()).status, "success");
+  assertEquals((await response.json()).status, "success");
 }
 
-Deno.test("attack: requests and streams that were open before outlive a user's rights", async () => {
+Deno.test("attack: open requests and streams outlive a user's permissions", async () => {
   await using cluster = await WholeCluster.start();
   const grant = { right: "admin", topics: "*" } as const;
   const granting = { requestId: "grant", user: "alice", grant, granted: true };
@@ -43,16 +45,16 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   const mayConsume = () => broker.access.allows(alice, "consume", topic);
   await eventually("the broker knows the right", () => mayConsume());
 
-  const { groupId, epoch } = broker.served(topic, 0)!;
+  const { raftGroupId, epoch } = broker.servedReplica(topic, 0)!;
   const waits = { offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs };
-  const request = { groupId, epoch, ...waits, isolation: "committed" } as const;
+  const request = { raftGroupId, epoch, ...waits, isolation: "committed" } as const;
   const fetched = cluster.client("alice")
     .call(broker.address, fetchMethod.name, fetchMethod.request.encode(request), { deadlineMs });
-  const refused = assertRejects(() => fetched, TrilogError, "alice has no right consume");
+  const refused = assertRejects(() => fetched, TrilogError, "alice lacks the consume permission");
   const atOnce = { knownVersion: 0, maxWaitMs: 0 };
   const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, atOnce);
   const directory = cluster.ask("alice", userDirectoryMethod, { knownVersion, maxWaitMs });
-  const hidden = assertRejects(() => directory, TrilogError, "alice has no right admin");
+  const hidden = assertRejects(() => directory, TrilogError, "alice lacks the admin permission");
   const events = await fetch(`http://${cluster.httpAddress}/dashboard/events`, {
     headers: basic("alice"),
     signal: AbortSignal.timeout(deadlineMs),
@@ -70,6 +72,6 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
     assertEquals([errorCode, records?.length], [kafkaError.topicAuthorizationFailed, 0]);
   }
   await Promise.all([refused, hidden]);
-  // The stream ends; it would go on with the cluster's news otherwise.
+  // The stream must end. Otherwise it would keep delivering updates about the cluster.
   await events.text();
 });

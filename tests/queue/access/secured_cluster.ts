@@ -1,21 +1,21 @@
 /**
- * One server on virtual time that has users, and those users' connections in all three protocols.
- * The administrator is `root`, and the password of a new user is its name.
+ * This module provides one server with users on virtual time, and those users' connections in all
+ * three protocols. The administrator is `root`, and the password of a new user is its name.
  */
 
 import { assert, assertEquals, fail } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { LEAST_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
 import type { PartitionRequest } from "../../../lib/queue/client/access.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
-import type { HttpAnswer, HttpRequest } from "../../../lib/queue/http/message.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import type { HttpRequest, HttpResponse } from "../../../lib/queue/http/message.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
-import { ClientProcess } from "../../../lib/tools/sim/deployment/clients.ts";
+import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 
@@ -38,26 +38,34 @@ export class UserSession {
     this.client = Client.unconnected({ bootstrap: [address], ...options });
   }
 
-  /** One attempt of a native method. */
-  ask<Request, Answer>(method: protocol.Method<Request, Answer>, request: Request) {
+  /** Calls a native method once, without retrying. */
+  ask<Request, Reply>(method: protocol.Method<Request, Reply>, request: Request) {
     return this.client.askServer(this.cluster.address, method, request, DEADLINE_MS);
   }
 
-  /** Asks the coordinator of a group or of a transactional id. */
-  askCoordinator<Request extends PartitionRequest, Answer>(
+  /** Sends a request to the coordinator of a group or transactional id. */
+  callCoordinator<Request extends PartitionRequest, Reply>(
     name: string,
-    method: protocol.Method<Request, Answer>,
+    method: protocol.Method<Request, Reply>,
     request: Omit<Request, keyof PartitionRequest>,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     return this.ask(method, { ...this.cluster.coordinatorOf(name), ...request } as Request);
   }
 
-  /** A request of a new worker; by default it asks for no jobs. */
+  /** Sends the request of a new worker. By default it asks for no jobs. */
   work(group: string, topics: readonly string[], more: Partial<protocol.WorkRequest> = {}) {
     const worker = this.cluster.newName();
-    return this.askCoordinator(group, protocol.workMethod, {
-      ...{ group, topics, worker, client: "test", places: null, fromEnd: false, results: [] },
-      ...{ settings: protocol.UNCHANGED_SETTINGS, turn: 0, room: 0, roomBytes: 1_000 },
+    return this.callCoordinator(group, protocol.workMethod, {
+      ...{
+        group,
+        topics,
+        worker,
+        client: "test",
+        partitionRefs: null,
+        fromEnd: false,
+        results: [],
+      },
+      ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 1_000 },
       ...{ held: [], maxWaitMs: 0, ...more },
     });
   }
@@ -82,7 +90,7 @@ export class UserSession {
     route: string,
     parameters: HttpParameters = {},
     { headers = {}, signal = new AbortController().signal }: Partial<HttpRequest> = {},
-  ): Promise<HttpAnswer> {
+  ): Promise<HttpResponse> {
     const [method, path] = route.split(" ");
     const pairs = Object.entries(parameters).map(([name, value]) => [name, String(value)]);
     const query = String(new URLSearchParams(pairs));
@@ -104,11 +112,11 @@ export function joinRequest(group: string, member: string, topics: readonly stri
 }
 
 /** A grant as `trilog grant` takes it, such as `consume orders`. */
-export type GrantText = `${protocol.Right} ${string}`;
+export type GrantText = `${protocol.Permission} ${string}`;
 
 function grantOf(text: GrantText): protocol.Grant {
   const [right, topics] = text.split(" ");
-  return { right: right as protocol.Right, topics };
+  return { right: right as protocol.Permission, topics };
 }
 
 export class SecuredCluster {
@@ -140,9 +148,12 @@ export class SecuredCluster {
     this.root = new UserSession(this, "root");
   }
 
-  /** Runs a test on a new cluster with the topics `orders`, `other` and `dead`, as time passes. */
+  /**
+   * Runs a test on a new cluster with the topics `orders`, `other` and `dead`, and advances virtual
+   * time meanwhile.
+   */
   static async run(test: (cluster: SecuredCluster) => Promise<void>) {
-    const growth = { founders: 1, joinsAtMs: [], secondIsLostAtMs: null };
+    const growth = { initialMembers: 1, joinsAtMs: [], secondIsLostAtMs: null };
     const time = await VirtualCluster.start(1, { managers: 0, brokers: 1, growth });
     const cluster = new SecuredCluster(time);
     await time.settle(cluster.fill());
@@ -154,16 +165,16 @@ export class SecuredCluster {
     const first = { requestId: "root", user: "root", verifiers: this.verifiers("root"), grants };
     await this.program.client.managers.request(protocol.addUserMethod, first, DEADLINE_MS);
     for (const topic of ["orders", "other", "dead"]) await this.createTopic(topic);
-    await this.administer(protocol.openHomesMethod, { topics: [] });
-    await this.waitForLeaders(protocol.HOMES_TOPIC, protocol.HOMES);
+    await this.administer(protocol.createCoordinatorTopicMethod, { topics: [] });
+    await this.waitForLeaders(protocol.COORDINATOR_TOPIC, protocol.COORDINATOR_PARTITIONS);
   }
 
-  /** A name that has not been used yet. */
+  /** Returns a name that has not been used yet. */
   newName(): string {
     return `n${++this.names}`;
   }
 
-  /** The result of `make`, which runs only for the first call with this key. */
+  /** Returns the result of `make`, which runs only for the first call with this key. */
   once<T>(key: string, make: () => Promise<T>): Promise<T> {
     if (!this.remembered.has(key)) this.remembered.set(key, make());
     return this.remembered.get(key) as Promise<T>;
@@ -174,14 +185,14 @@ export class SecuredCluster {
   }
 
   verifiers(password: string) {
-    return verifiersOf(password, () => utf8(this.newName().padEnd(16)), LEAST_ITERATIONS);
+    return verifiersOf(password, () => utf8(this.newName().padEnd(16)), MIN_ITERATIONS);
   }
 
-  /** Asks the managers as `root`; a request id is added. */
-  administer<Request, Answer>(
-    method: protocol.Method<Request, Answer>,
+  /** Sends a request to the managers as `root`, and adds a request id. */
+  administer<Request, Reply>(
+    method: protocol.Method<Request, Reply>,
     fields: Omit<Request, "requestId">,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     const request = { requestId: this.newName(), ...fields } as Request;
     return this.root.client.managers.request(method, request, DEADLINE_MS);
   }
@@ -212,7 +223,7 @@ export class SecuredCluster {
 
   async waitForLeaders(topic: string, partitions: number): Promise<void> {
     for (let partition = 0, waits = 0; partition < partitions;) {
-      if (this.broker.served(topic, partition)?.replica.status().readReady) partition += 1;
+      if (this.broker.servedReplica(topic, partition)?.replica.status().readReady) partition += 1;
       else await this.sleep(20);
       assert((waits += 1) < 1_000, `${topic} gets leaders`);
     }
@@ -225,17 +236,18 @@ export class SecuredCluster {
     await producer.stop();
   }
 
-  /** The fields by which a native request names a partition. */
+  /** Returns the fields that identify a partition in a native request. */
   partition(topic = "orders", index = 0): PartitionRequest {
-    const { groupId, epoch } = this.broker.served(topic, index) ?? fail(`${topic} is missing`);
-    return { groupId, epoch };
+    const { raftGroupId, epoch } = this.broker.servedReplica(topic, index) ??
+      fail(`${topic} is missing`);
+    return { raftGroupId, epoch };
   }
 
   coordinatorOf(name: string): PartitionRequest {
-    return this.partition(protocol.HOMES_TOPIC, homeOf(name));
+    return this.partition(protocol.COORDINATOR_TOPIC, coordinatorPartitionOf(name));
   }
 
-  /** The id by which Kafka clients name a topic. */
+  /** Returns the id by which Kafka clients identify a topic. */
   async topicId(name: string): Promise<string> {
     const { topics } = await (await this.root.kafka()).ask("Metadata", 12, { topics: [{ name }] });
     return topics[0].topicId;

@@ -1,10 +1,10 @@
-/** Who may use a transactional id, also after its owner was removed. */
+/** These tests check who may use a transactional id, including after its owner was removed. */
 
 import { assertEquals } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
-import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
+import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { SecuredCluster, UserSession } from "./secured_cluster.ts";
@@ -17,7 +17,7 @@ async function initialize(user: UserSession) {
   return await (await user.kafka()).ask("InitProducerId", 4, request);
 }
 
-/** Leaves a transaction on `orders` open; returns the request that would commit it. */
+/** Leaves a transaction on `orders` open, and returns the request that would commit it. */
 async function openTransaction(user: UserSession) {
   const { producerId, producerEpoch } = await initialize(user);
   await (await user.kafka()).ask("AddPartitionsToTxn", 3, {
@@ -32,7 +32,7 @@ async function openTransaction(user: UserSession) {
 
 async function statesSeenBy(user: UserSession): Promise<string[]> {
   const request = { asker: null, id: transactionalId };
-  const { ids } = await user.askCoordinator(request.id, protocol.transactionalIdsMethod, request);
+  const { ids } = await user.callCoordinator(request.id, protocol.transactionalIdsMethod, request);
   return ids.map(({ state, committed }) => committed === false ? "aborted" : state);
 }
 
@@ -65,19 +65,19 @@ Deno.test("a user keeps its id across a new password, and when an administrator 
     assertEquals((await initialize(new UserSession(cluster, "shop"))).errorCode, none);
   }));
 
-Deno.test("a broker that has not heard of an id's owner does not give the id away", () =>
+Deno.test("a broker that has not yet loaded an id's owner does not transfer the id", () =>
   SecuredCluster.run(async (cluster) => {
     const stranger = await cluster.addUser("stranger", "produce orders");
     await initialize(await cluster.addUser("shop", "produce orders"));
     const { access } = cluster.broker;
     const known = ["root", "stranger"].map((name) => access.userOf({ kind: "user", name })!);
-    access.take(access.version, known);
+    access.setUsers(access.version, known);
     assertEquals((await initialize(stranger)).errorCode, denied);
   }));
 
 Deno.test("an id changes its owner only from level 3 on, and only once for each previous owner", () => {
   const machine = new GroupMachine();
-  const apply = (level: number, command: HomeCommand) => {
+  const apply = (level: number, command: CoordinatorCommand) => {
     const context = { term: 1, index: 1, timeMs: 0, level } as ApplyContext;
     machine.apply(encodeCommand(command, 1), context);
     return machine.transactions.get("a")!.user;

@@ -1,6 +1,6 @@
 /**
- * Streams and requests that wait for messages, across a revoke, a removal of the user, and a change
- * of the password: none of them may deliver a message that was produced afterwards.
+ * These tests check streams and long-poll requests across a revoke, a removal of the user, and a
+ * change of password. None of them may deliver a message that was produced afterwards.
  */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
@@ -14,14 +14,14 @@ import { shareFetchOf } from "./table/kafka.ts";
 const SECRET = "a secret";
 const maxWaitMs = 3_000;
 
-/** Each waits for a message of a topic, and returns what it has received. */
+/** The readers under test. Each waits for a message of a topic and returns what it has received. */
 const READERS: Record<string, (user: UserSession, topic: string) => Promise<unknown>> = {
   "native fetch": (user, topic) =>
     user.ask(protocol.fetchMethod, {
       ...user.cluster.partition(topic),
       ...{ offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs, isolation: "committed" },
     }),
-  "native work": (user, topic) => user.work(topic, [topic], { turn: 1, room: 1, maxWaitMs }),
+  "native work": (user, topic) => user.work(topic, [topic], { sequence: 1, maxJobs: 1, maxWaitMs }),
   "HTTP take": (user, topic) =>
     user.http(`POST /topics/${topic}/groups/${topic}/take`, { wait_seconds: maxWaitMs / 1_000 }),
   async "HTTP stream"(user, topic) {
@@ -74,7 +74,7 @@ Deno.test("requests that wait and streams deliver nothing after a change of thei
         if ((await received).includes(SECRET)) delivered.push(`${reader} after ${name}`);
         else {
           // The job that was withheld is available to other workers at once.
-          const request = { turn: 1, room: 1, maxWaitMs: 1_000 };
+          const request = { sequence: 1, maxJobs: 1, maxWaitMs: 1_000 };
           const { jobs } = await cluster.root.work(topic, [topic], request);
           assertEquals(jobs.length, 1, `${reader} after ${name}`);
         }
@@ -96,7 +96,7 @@ Deno.test("a quiet stream ends soon after a revoke, with an event that says why"
     assert(cluster.time.nowMs - revokedMs < 2_000);
   }));
 
-Deno.test("a heartbeat that waits does not tell a revoked member its new assignment", () =>
+Deno.test("a long-polling heartbeat does not return a new assignment to a member whose permission was revoked", () =>
   SecuredCluster.run(async (cluster) => {
     const user = await cluster.addUser("eve", "consume orders");
     await user.join("billing", "m", ["orders"]);
@@ -104,7 +104,7 @@ Deno.test("a heartbeat that waits does not tell a revoked member its new assignm
     const ask = (generation: number, maxWaitMs: number) =>
       user.ask(protocol.groupHeartbeatMethod, { ...beat, generation, maxWaitMs });
     const waiting = ask((await ask(0, 0)).generation, maxWaitMs);
-    const refused = assertRejects(() => waiting, TrilogError, "eve has no right consume");
+    const refused = assertRejects(() => waiting, TrilogError, "eve lacks the consume permission");
     await cluster.sleep(300);
     await cluster.setGrant(user, "consume orders", false);
     await refused;

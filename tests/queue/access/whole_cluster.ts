@@ -1,7 +1,7 @@
 /**
- * A manager and three brokers in one process, each with all that `trilog manager` and `trilog
- * broker` serve. The cluster has the administrator `root` and the user `alice`, who has no right;
- * the name of each is the password.
+ * This module runs a manager and three brokers in one process, each with all services of `trilog
+ * manager` and `trilog broker`. The cluster has the administrator `root` and the user `alice`, who
+ * has no permissions. Each user's password is its name.
  */
 
 import { assertEquals, fail } from "@std/assert";
@@ -14,15 +14,15 @@ import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { askMethod } from "../../../lib/queue/protocol/calls.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { callMethod } from "../../../lib/queue/protocol/calls.ts";
 import {
   addUserMethod,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
   createTopicMethod,
   type Grant,
-  HOMES_TOPIC,
   type Method,
-  openHomesMethod,
   UNCHANGED_SETTINGS,
   workMethod,
 } from "../../../lib/queue/protocol/mod.ts";
@@ -56,13 +56,14 @@ export class WholeCluster {
       token: TOKEN,
       openToClients: true,
       disk: new DenoDisk(join(this.root, name)),
-      // No server fails here, and tests go on with the leader that they have found.
+      // The timeout is long because no server fails here, and tests keep using the leader that they
+      // have found.
       electionTimeoutMs: 3_000,
       onFatal: () => {},
     });
     const settings = {
       liveness: { intervalMs: 100, timeToDeadMs: 60_000, takeoverMs: 60_000 },
-      upkeep: { replaceAfterMs: 600_000, rebalancing: "off" },
+      maintenance: { replaceAfterMs: 600_000, rebalancing: "off" },
       groupRetentionMs: 0,
       maxPartitions: 100,
     } as const;
@@ -89,7 +90,7 @@ export class WholeCluster {
         managers: [this.address],
         rack: "",
         segmentBytes: 1024 * 1024,
-        makesTopics: true,
+        autoCreatesTopics: true,
         logDirectory: "data",
         newRequestId: randomIdentity,
       });
@@ -99,7 +100,7 @@ export class WholeCluster {
     this.stops.push(() => this.manager.stop());
   }
 
-  /** With a topic `orders` of one partition. */
+  /** Starts a cluster with a topic `orders` of one partition. */
   static async start(): Promise<WholeCluster> {
     const cluster = new WholeCluster();
     await cluster.fill();
@@ -111,7 +112,7 @@ export class WholeCluster {
     for (const stop of this.stops) await stop();
   }
 
-  /** A client that has logged in as this user; "": one that has proved nothing. */
+  /** Returns a client that is logged in as this user, or an unauthenticated one for "". */
   client(user: string): RpcClient {
     const policy = clientPolicy("tester", user === "" ? undefined : userCredential(user, user));
     const client = this.clients.get(user) ?? newClient({ policy });
@@ -119,24 +120,24 @@ export class WholeCluster {
     return client;
   }
 
-  /** Asks a server as a user. */
-  ask<Request, Answer>(
+  /** Sends a request to a server as a user. */
+  ask<Request, Reply>(
     user: string,
-    method: Method<Request, Answer>,
+    method: Method<Request, Reply>,
     request: Request,
     address = this.address,
-  ): Promise<Answer> {
-    return askMethod(this.client(user), address, method, request, DEADLINE_MS);
+  ): Promise<Reply> {
+    return callMethod(this.client(user), address, method, request, DEADLINE_MS);
   }
 
-  /** A Kafka client that has logged in as this user. */
+  /** Returns a Kafka client that is logged in as this user. */
   async kafkaClient(user: string, address = this.leader().address): Promise<RawKafkaClient> {
     const client = await RawKafkaClient.connect(address);
     assertEquals(await client.logIn(user), 0);
     return client;
   }
 
-  /** With one partition. */
+  /** Creates a topic with one partition. */
   createTopic(name: string): Promise<unknown> {
     const settings = { retentionBytes: 0, retentionMs: 0 };
     return this.ask("root", createTopicMethod, { requestId: name, name, partitions: 1, settings });
@@ -147,7 +148,7 @@ export class WholeCluster {
       const request = { requestId: user, user, verifiers: verifiersOf(user, newSalt), grants };
       await this.ask(by, addUserMethod, request);
     };
-    // The first user must administer the cluster; it is the last one that an open cluster takes.
+    // The first user must be an administrator, because the cluster requires a login from then on.
     await add("", "root", [{ right: "admin", topics: "*" }]);
     await add("root", "alice", []);
     await eventually("the topic is made", () => this.createTopic("orders"));
@@ -158,40 +159,46 @@ export class WholeCluster {
     );
   }
 
-  /** The broker that leads the partition of `orders`. */
+  /** Returns the broker that leads the partition of `orders`. */
   leader(): Broker {
-    const leads = (broker: Broker) => broker.served("orders", 0)?.replica.status().readReady;
+    const leads = (broker: Broker) => broker.servedReplica("orders", 0)?.replica.status().readReady;
     return this.brokers.find(leads) ?? fail("no broker leads the partition");
   }
 }
 
-/** A worker of the group `mail`, which works on `orders`, says that it lives. */
-export const working = {
+/** A keep-alive request from a worker of the group `mail`, which consumes `orders`. */
+export const workerRequest = {
   group: "mail",
   worker: "w",
   client: "c",
   topics: ["orders"],
-  places: null,
+  partitionRefs: null,
   fromEnd: false,
   settings: UNCHANGED_SETTINGS,
   results: [],
-  turn: 0,
-  room: 0,
-  roomBytes: 0,
+  sequence: 0,
+  maxJobs: 0,
+  maxBytes: 0,
   held: null,
   maxWaitMs: 0,
 };
 
-/** The broker that leads the home of `mail`, and that home, once the group is made. */
-export async function homeOfMail(cluster: WholeCluster) {
-  await cluster.ask("root", openHomesMethod, { topics: ["orders"] });
-  const served = (broker: Broker) => broker.served(HOMES_TOPIC, homeOf("mail"));
+/** Creates the group `mail`, and returns its coordinator partition and the broker that leads it. */
+export async function coordinatorOfMail(cluster: WholeCluster) {
+  await cluster.ask("root", createCoordinatorTopicMethod, { topics: ["orders"] });
+  const served = (broker: Broker) =>
+    broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("mail"));
   const broker = await eventually(
-    "the home of the group has a leader",
+    "the coordinator partition of the group has a leader",
     () => cluster.brokers.find((broker) => served(broker)?.replica.status().readReady),
   );
-  const { groupId, epoch } = served(broker)!;
-  const home = { groupId, epoch };
-  await cluster.ask("root", workMethod, { ...home, ...working }, broker.address);
-  return { broker, home };
+  const { raftGroupId, epoch } = served(broker)!;
+  const coordinatorPartition = { raftGroupId, epoch };
+  await cluster.ask(
+    "root",
+    workMethod,
+    { ...coordinatorPartition, ...workerRequest },
+    broker.address,
+  );
+  return { broker, coordinatorPartition };
 }

@@ -1,4 +1,4 @@
-/** A group spans topics: who may change it, and who may join. */
+/** These tests check who may change or join a group that spans several topics. */
 
 import { assertEquals } from "@std/assert";
 import { toTrilogError } from "../../../lib/base/errors.ts";
@@ -8,41 +8,42 @@ import {
   joinGroupMethod,
   type Method,
   resetWorkMethod,
-  restoreLaneMethod,
+  restoreSharePartitionMethod,
+  type SettingsUpdate,
   UNCHANGED_SETTINGS,
-  type WantedSettings,
   workMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { eventually } from "../../real_time.ts";
-import { homeOfMail, WholeCluster, working } from "./whole_cluster.ts";
+import { coordinatorOfMail, WholeCluster, workerRequest } from "./whole_cluster.ts";
 
-/** A group beside `mail` in its home. */
+/** Another group with the same coordinator partition as `mail`. */
 const OTHER = Array.from({ length: 999 }, (_, at) => `g${at}`)
-  .find((name) => homeOf(name) === homeOf("mail"))!;
+  .find((name) => coordinatorPartitionOf(name) === coordinatorPartitionOf("mail"))!;
 
-/** Alice may consume `own`; the group `mail` works on `orders`. */
+/** Lets Alice consume the topic `own`, while the group `mail` consumes `orders`. */
 async function withAlice(cluster: WholeCluster) {
   for (const name of ["own", "dead"]) await cluster.createTopic(name);
   const grant = { right: "consume", topics: "own" } as const;
   await cluster.ask("root", grantMethod, { requestId: "g", user: "alice", grant, granted: true });
-  const { home } = await homeOfMail(cluster);
-  /** The outcome at whichever broker leads the home, once it knows of the grant. */
+  const { coordinatorPartition } = await coordinatorOfMail(cluster);
+  /** Returns the outcome at the group's coordinator, once that broker has received the grant. */
   const ask = <Request>(user: string, method: Method<Request, unknown>, request: object) =>
-    eventually("the home to answer", async () => {
+    eventually("the coordinator to answer", async () => {
       const outcomes = await Promise.all(
         cluster.brokers.map(({ address }) =>
-          cluster.ask(user, method, { ...home, ...request } as Request, address)
+          cluster.ask(user, method, { ...coordinatorPartition, ...request } as Request, address)
             .then(() => "done", (thrown) => toTrilogError(thrown).message)
         ),
       );
-      const decided = /^done$|no right \w+ for (orders|dead|\*)|another of that name/;
+      const decided =
+        /^done$|lacks the \w+ permission for (orders|dead|\*)|deleted and created again/;
       return outcomes.map((text) => decided.exec(text)?.[0]).find(Boolean);
     });
-  const work = (user: string, topics: string[], wanted: Partial<WantedSettings>, group = "mail") =>
+  const work = (user: string, topics: string[], wanted: Partial<SettingsUpdate>, group = "mail") =>
     ask(user, workMethod, {
-      ...working,
+      ...workerRequest,
       group,
       topics,
       settings: { ...UNCHANGED_SETTINGS, ...wanted },
@@ -50,23 +51,29 @@ async function withAlice(cluster: WholeCluster) {
   return { ask, work };
 }
 
-const lane = { topic: "own", partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+const sharePartition = { topic: "own", partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
 
-Deno.test("settings of a work group need the right for all its topics; its dead letters that to produce", async () => {
+Deno.test("changing a work group needs permission for all its topics, and to produce to its dead-letter topic", async () => {
   await using cluster = await WholeCluster.start();
   const { ask, work } = await withAlice(cluster);
-  assertEquals(await work("alice", [], { retries: 0 }), "no right consume for orders");
+  assertEquals(await work("alice", [], { retries: 0 }), "lacks the consume permission for orders");
   assertEquals(await work("root", [], { deadLetters: "dead" }), "done");
-  assertEquals(await work("alice", ["own"], {}), "no right produce for dead");
-  const restore = { group: "mail", settings: USUAL_SETTINGS, lane };
-  assertEquals(await ask("alice", restoreLaneMethod, restore), "no right produce for dead");
+  assertEquals(await work("alice", ["own"], {}), "lacks the produce permission for dead");
+  const restore = { group: "mail", settings: DEFAULT_WORK_SETTINGS, sharePartition };
+  assertEquals(
+    await ask("alice", restoreSharePartitionMethod, restore),
+    "lacks the produce permission for dead",
+  );
 });
 
-Deno.test("a member without topics needs the rights of the whole group", async () => {
+Deno.test("a member without topics needs permissions for the whole group", async () => {
   await using cluster = await WholeCluster.start();
   const { ask, work } = await withAlice(cluster);
-  assertEquals(await work("alice", [], {}), "no right consume for orders");
-  assertEquals(await work("alice", [], { retries: 0 }, OTHER), "no right consume for *");
+  assertEquals(await work("alice", [], {}), "lacks the consume permission for orders");
+  assertEquals(
+    await work("alice", [], { retries: 0 }, OTHER),
+    "lacks the consume permission for *",
+  );
   const join = (member: string, topics: string[]) => {
     const own = { group: OTHER, member, topics, client: "", returning: false, instance: null };
     const request = joinGroupMethod.request
@@ -75,18 +82,18 @@ Deno.test("a member without topics needs the rights of the whole group", async (
     return ask(member, groupRequestMethod, call);
   };
   assertEquals(await join("root", ["orders"]), "done");
-  assertEquals(await join("alice", []), "no right consume for orders");
-  // A member stays when its pattern matches nothing any more.
+  assertEquals(await join("alice", []), "lacks the consume permission for orders");
+  // A member stays in the group when its pattern no longer matches any topic.
   for (const topics of [["own"], []]) assertEquals(await join("alice", topics), "done");
 });
 
 Deno.test("a reset cannot name the partition of another topic", async () => {
   await using cluster = await WholeCluster.start();
   const { ask } = await withAlice(cluster);
-  const restore = { group: OTHER, settings: USUAL_SETTINGS, lane };
-  assertEquals(await ask("alice", restoreLaneMethod, restore), "done");
-  const { groupId } = cluster.leader().served("orders", 0)!;
-  const places = [{ topic: "own", partition: 0, groupId, offset: 0 }];
-  const reset = { group: OTHER, places };
-  assertEquals(await ask("alice", resetWorkMethod, reset), "another of that name");
+  const restore = { group: OTHER, settings: DEFAULT_WORK_SETTINGS, sharePartition };
+  assertEquals(await ask("alice", restoreSharePartitionMethod, restore), "done");
+  const { raftGroupId } = cluster.leader().servedReplica("orders", 0)!;
+  const partitionRefs = [{ topic: "own", partition: 0, raftGroupId, offset: 0 }];
+  const reset = { group: OTHER, partitionRefs };
+  assertEquals(await ask("alice", resetWorkMethod, reset), "deleted and created again");
 });

@@ -1,3 +1,5 @@
+/** These tests check the encoding, decoding and validation of record batches. */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { gzipSync } from "node:zlib";
 import { concatBytes, utf8, viewOf } from "../../../lib/base/bytes.ts";
@@ -6,7 +8,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   BATCH_HEADER_BYTES,
-  CHECKED_FROM,
+  CRC_START,
   field,
   patchBaseOffset,
   readBatchHeader,
@@ -19,7 +21,7 @@ import {
 } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { compressions } from "../../../lib/queue/batch/compression.ts";
-import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
+import { crc32c } from "../../../lib/base/crc32c.ts";
 import { varintSize, writeVarint } from "../../../lib/queue/batch/varint.ts";
 import { batchWith, randomBytes, randomMessages } from "./support.ts";
 import { throwsWith } from "../../refusals.ts";
@@ -28,23 +30,23 @@ function refused(bytes: Uint8Array, because = "", code: ErrorCode = "invalid_bat
   throwsWith(code, () => validateBatch(bytes), because);
 }
 
-/** A batch of `count` small messages. */
+/** Returns a batch of `count` small messages. */
 function smallBatch(count = 3): Uint8Array {
   const builder = new BatchBuilder();
   for (let at = 0; at < count; at += 1) builder.add(null, utf8(`message ${at}`), 1_000 + at);
   return builder.finish({ producerId: 7, producerEpoch: 1, baseSequence: 5 });
 }
 
-/** The batch with a change made to it and the checksum put right again. */
+/** Returns a modified copy of the batch with a recomputed checksum. */
 function resealed(batch: Uint8Array, change: (bytes: Uint8Array, view: DataView) => void) {
   const copy = batch.slice();
   change(copy, viewOf(copy));
-  viewOf(copy).setUint32(field.crc, crc32c(copy, CHECKED_FROM));
+  viewOf(copy).setUint32(field.crc, crc32c(copy, CRC_START));
   return copy;
 }
 
 for (const compression of compressions) {
-  Deno.test(`messages return as they went in, with compression ${compression}`, () => {
+  Deno.test(`messages survive a round trip with compression ${compression}`, () => {
     const random = new Prng(11);
     for (let run = 0; run < 40; run += 1) {
       const messages = randomMessages(random, random.between(1, 60));
@@ -57,7 +59,7 @@ for (const compression of compressions) {
       assertEquals(header.count, messages.length);
       assertEquals(header.maxTimestampMs, Math.max(...messages.map((one) => one.timestampMs)));
       patchBaseOffset(batch, 2 ** 45, 9);
-      // Random bytes do not get smaller: such a batch stays as it is.
+      // Random bytes do not compress, so such a batch is stored uncompressed.
       const stored = { compression: header.compression };
       const expected = messages.map((one, at) => ({ offset: 2 ** 45 + at, ...stored, ...one }));
       assertEquals([...recordsOf(batch)], expected);
@@ -66,7 +68,7 @@ for (const compression of compressions) {
   });
 }
 
-Deno.test("compression makes a repetitive batch smaller and says so in its header", () => {
+Deno.test("compression shrinks a repetitive batch and is recorded in its header", () => {
   for (const compression of compressions) {
     const builder = new BatchBuilder();
     for (let at = 0; at < 500; at += 1) builder.add(null, utf8("the same line again"), at);
@@ -103,9 +105,9 @@ Deno.test("the layout of a batch is Kafka's, byte for byte", () => {
   assertEquals(viewOf(batch).getUint32(17), crc32c(batch, 21));
 });
 
-Deno.test("a change of any single bit behind the checksum's start is noticed", () => {
+Deno.test("a change to any single bit that the checksum covers is detected", () => {
   const batch = smallBatch(2);
-  for (let bit = CHECKED_FROM * 8; bit < batch.length * 8; bit += 1) {
+  for (let bit = CRC_START * 8; bit < batch.length * 8; bit += 1) {
     batch[bit >> 3] ^= 1 << (bit & 7);
     refused(batch);
     batch[bit >> 3] ^= 1 << (bit & 7);
@@ -113,7 +115,7 @@ Deno.test("a change of any single bit behind the checksum's start is noticed", (
   validateBatch(batch);
 });
 
-Deno.test("a batch with a right checksum and wrong contents is refused, and says why", () => {
+Deno.test("a batch with a valid checksum and invalid contents is refused with the reason", () => {
   const batch = smallBatch();
   refused(batch.subarray(0, 60), "shorter than its header");
   refused(batch.subarray(0, batch.length - 1), "length field");
@@ -161,7 +163,7 @@ Deno.test("a small batch that would unpack to more than the limit is refused", (
   refused(handmade(bomb, 1), "when unpacked", "message_too_large");
 });
 
-/** A batch of one record with the given bytes behind a header that is right. */
+/** Returns a batch of one record with the given bytes after a valid header. */
 function handmade(records: Uint8Array, attributes = 0): Uint8Array {
   return resealed(concatBytes([new Uint8Array(BATCH_HEADER_BYTES), records]), (bytes, view) => {
     view.setInt32(field.length, bytes.length - 12);
@@ -171,7 +173,7 @@ function handmade(records: Uint8Array, attributes = 0): Uint8Array {
   });
 }
 
-/** A record with a null key, a value of zeros, and `tail` for the headers. */
+/** Returns a record with a null key, a value of zeros, and `tail` as the headers. */
 function handmadeRecord(valueBytes: number, tail: readonly number[]): Uint8Array {
   const bodyBytes = 4 + varintSize(valueBytes) + valueBytes + tail.length;
   const record = new Uint8Array(varintSize(bodyBytes) + bodyBytes);
@@ -188,7 +190,7 @@ function varintBytes(value: number): Uint8Array {
   return bytes;
 }
 
-Deno.test("a message or a batch above its limit is refused though all else is right", () => {
+Deno.test("an otherwise valid message or batch above its limit is refused", () => {
   validateBatch(handmade(handmadeRecord(limits.messageBytes, [0])));
   const tooLarge = (records: Uint8Array) =>
     refused(handmade(records), "a message is larger than the limit", "message_too_large");
@@ -242,14 +244,14 @@ Deno.test("a message above the limit is refused and leaves the batch as it was",
     () => builder.add(null, new Uint8Array(limits.messageBytes + 1), 1),
   );
   assertEquals([builder.count, builder.sizeBytes], [1, before]);
-  assert(builder.hasRoomFor(limits.messageBytes));
+  assert(builder.hasCapacityFor(limits.messageBytes));
   builder.add(null, new Uint8Array(limits.messageBytes), 1);
-  assert(!builder.hasRoomFor(limits.messageBytes));
+  assert(!builder.hasCapacityFor(limits.messageBytes));
   assertThrows(() => builder.add(null, new Uint8Array(limits.messageBytes), 1), TrilogError);
   assertEquals([...recordsOf(builder.finish())].length, 2);
 });
 
-Deno.test("random damage ends in a value or in invalid_batch, never in anything else", () => {
+Deno.test("random corruption gives a value or invalid_batch, and nothing else", () => {
   const random = new Prng(42);
   let accepted = 0;
   for (let run = 0; run < 6_000; run += 1) {
@@ -261,7 +263,7 @@ Deno.test("random damage ends in a value or in invalid_batch, never in anything 
     if (random.chance(0.2)) bytes = bytes.subarray(0, random.below(bytes.length));
     if (bytes.length >= BATCH_HEADER_BYTES && random.chance(0.8)) {
       if (random.chance(0.7)) viewOf(bytes).setInt32(field.length, bytes.length - 12);
-      viewOf(bytes).setUint32(field.crc, crc32c(bytes, CHECKED_FROM));
+      viewOf(bytes).setUint32(field.crc, crc32c(bytes, CRC_START));
     }
     try {
       validateBatch(bytes);
@@ -274,7 +276,7 @@ Deno.test("random damage ends in a value or in invalid_batch, never in anything 
   assert(accepted > 100 && accepted < 5_500, `${accepted} damaged batches were accepted`);
 });
 
-Deno.test("attack 11: a message with a time that no calendar has is refused", () => {
+Deno.test("attack 11: a message with an out-of-range timestamp is refused", () => {
   const batchAt = (timestampMs: number) => batchWith([{ value: utf8("x"), timestampMs }]);
   refused(batchAt(Number.MAX_SAFE_INTEGER), "timestamp");
   refused(batchAt(limits.timestampMs + 1), "timestamp");

@@ -1,3 +1,8 @@
+/**
+ * These tests check the compression codecs against data from other implementations and against
+ * corrupt input.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -7,13 +12,16 @@ import { compress, decompress } from "../../../lib/queue/batch/compression.ts";
 import { xxHash32 } from "../../../lib/queue/batch/xxhash32.ts";
 import { randomBytes } from "./support.ts";
 import { throwsWith } from "../../refusals.ts";
-/** Written by libsnappy 1.1.9, the lz4 tool 1.9.4, python-lz4 and kafka-python 2.0.2. */
+/**
+ * The recorded data was written by libsnappy 1.1.9, the lz4 tool 1.9.4, python-lz4 and kafka-python
+ * 2.0.2.
+ */
 import recorded from "./recorded.json" with { type: "json" };
 
 const codecs = ["snappy", "lz4"] as const;
 const LIMIT = 200_000;
 
-/** What the recorded data was made from, or begins with. */
+/** The text from which the recorded data was made, or a prefix of it. */
 const text = utf8(
   Array.from({ length: 4_000 }, (_, at) => `${at % 97} squared is ${(at % 97) ** 2}\n`).join(""),
 );
@@ -27,7 +35,7 @@ for (const codec of codecs) {
     });
   }
 
-  Deno.test(`bytes of every kind return from ${codec}`, () => {
+  Deno.test(`all kinds of bytes survive a round trip through ${codec}`, () => {
     const random = new Prng(21);
     for (let run = 0; run < 150; run += 1) {
       const length = random.below(run % 10 === 0 ? 150_000 : 2_000);
@@ -43,7 +51,7 @@ for (const codec of codecs) {
     }
   });
 
-  Deno.test(`damaged and made-up ${codec} data ends in a value or is refused`, () => {
+  Deno.test(`corrupt and random ${codec} data is decoded or refused`, () => {
     const random = new Prng(22);
     const samples = [
       ...Object.values(recorded[codec]).map((data) => Uint8Array.fromBase64(data)),
@@ -73,7 +81,7 @@ for (const codec of codecs) {
   });
 }
 
-/** A sample with some bytes changed, a part taken out, or its end cut off. */
+/** Returns a sample with some bytes changed, a part removed, or its end truncated. */
 function damaged(random: Prng, samples: readonly Uint8Array[]): Uint8Array {
   const sample = random.pick(samples).slice();
   for (let count = random.between(1, 4); count > 0; count -= 1) {
@@ -85,7 +93,7 @@ function damaged(random: Prng, samples: readonly Uint8Array[]): Uint8Array {
   return concatBytes([sample.subarray(0, from), sample.subarray(to)]);
 }
 
-Deno.test("memory is set aside for what is there, not for what is claimed", () => {
+Deno.test("memory is allocated for the actual data, not for the declared size", () => {
   const claim = Uint8Array.of(0xff, 0xff, 0xff, 0x7f, 0, 0x61);
   assertThrows(() => decompress("snappy", claim, LIMIT), TrilogError, "cut off");
   const bomb = compress("lz4", new Uint8Array(8 * LIMIT));
@@ -95,15 +103,19 @@ Deno.test("memory is set aside for what is there, not for what is claimed", () =
 
 Deno.test("an lz4 frame is refused where one of its checksums is wrong", () => {
   const [, withSums] = Object.values(recorded.lz4).map((data) => Uint8Array.fromBase64(data));
-  const place = { header: 14, block: 15 + 4 + viewOf(withSums).getUint32(15, true), end: -1 };
-  for (const at of Object.values(place)) {
+  const partitionRef = {
+    header: 14,
+    block: 15 + 4 + viewOf(withSums).getUint32(15, true),
+    end: -1,
+  };
+  for (const at of Object.values(partitionRef)) {
     const changed = withSums.slice();
     changed[at < 0 ? changed.length + at : at] ^= 1;
     assertThrows(() => decompress("lz4", changed, LIMIT), TrilogError, "checksum");
   }
 });
 
-Deno.test("xxHash with 32 bits answers the values of its specification", () => {
+Deno.test("32-bit xxHash matches the values of its specification", () => {
   const values: [string, number][] = [
     ["", 0x02cc5d05],
     ["a", 0x550d7456],
@@ -113,7 +125,7 @@ Deno.test("xxHash with 32 bits answers the values of its specification", () => {
   for (const [plain, hash] of values) assertEquals(xxHash32(utf8(plain)), hash);
 });
 
-Deno.test("data that hardly shrinks returns from every codec, and one byte less is too large", () => {
+Deno.test("barely compressible data survives every codec, and exceeds a limit that is one byte smaller", () => {
   const random = new Prng(23);
   for (const codec of ["gzip", "zstd", "snappy", "lz4"] as const) {
     for (const length of [0, 1, 16_384, 131_072, 200_000]) {
@@ -126,7 +138,7 @@ Deno.test("data that hardly shrinks returns from every codec, and one byte less 
   }
 });
 
-Deno.test("attack: bytes behind the compressed data are refused, and not passed over", () => {
+Deno.test("attack: bytes after the compressed data are refused, not skipped", () => {
   const bytes = utf8("x".repeat(1_000));
   for (const codec of ["gzip", "zstd", "snappy", "lz4"] as const) {
     const longer = concatBytes([compress(codec, bytes), new Uint8Array(9).fill(5)]);

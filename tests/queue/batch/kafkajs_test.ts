@@ -1,4 +1,4 @@
-/** kafkajs, another implementation of the format, as a witness: it reads ours, we read its. */
+/** These tests check that kafkajs and trilog can read each other's record batches. */
 
 import { assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
@@ -7,7 +7,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { type Compression, compressionCodes } from "../../../lib/queue/batch/compression.ts";
-import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
+import { crc32c } from "../../../lib/base/crc32c.ts";
 import { murmur2 } from "../../../lib/queue/batch/murmur2.ts";
 import decodeBatch from "kafkajs/src/protocol/recordBatch/v0/decoder.js";
 import encoding from "kafkajs/src/protocol/recordBatch/v0/index.js";
@@ -28,7 +28,7 @@ interface KafkaRecord {
 
 const hex = (bytes: Uint8Array | null) => bytes?.toHex() ?? null;
 
-/** A record as texts, which compare alike whoever has read it. */
+/** Converts a record to strings, so that the results of both readers can be compared. */
 function plain({ offset, timestamp, key, value, headers }: KafkaRecord) {
   const named = Object.entries(headers).map(([name, value]) => [name, hex(value)]);
   return {
@@ -111,7 +111,7 @@ Deno.test("checksum and key hash agree with kafkajs on random bytes", () => {
   }
 });
 
-Deno.test("batches that follow each other in an answer are read by kafkajs one by one", async () => {
+Deno.test("consecutive batches in a response are read by kafkajs one by one", async () => {
   const parts = [0, 1].map((at) => {
     const batch = batchWith([{ value: utf8(`batch ${at}`), timestampMs: 5 }]);
     patchBaseOffset(batch, at, 0);

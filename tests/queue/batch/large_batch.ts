@@ -1,4 +1,7 @@
-/** Batches that are small when compressed only, as kafkajs makes them of one `send`. */
+/**
+ * This helper builds batches that are small only when compressed, like those that kafkajs makes
+ * from one `send`.
+ */
 
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../../lib/base/bytes.ts";
@@ -8,12 +11,14 @@ import encodeRecord from "kafkajs/src/protocol/recordBatch/record/v0/index.js";
 
 const FIRST_MS = 1_700_000_000_000;
 
-/** The value of the message with that number: some 700 bytes. */
+/** Returns the value of the message with this number, which has about 700 bytes. */
 export function lineOf(at: number): string {
   return `${at} GET /orders/${at * 7_919 % 10_007} 200 ${"the same in every line ".repeat(30)}`;
 }
 
-/** Messages in order, with a key and a header each; `producerId`: none by default. */
+/**
+ * Returns a batch of messages that each have a key and a header. By default, it has no producer id.
+ */
 export function largeBatch(
   count: number,
   compression: Compression,

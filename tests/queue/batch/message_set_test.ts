@@ -1,3 +1,5 @@
+/** These tests check the conversion of legacy message sets to record batches. */
+
 import { assert, assertEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
@@ -8,7 +10,7 @@ import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.
 import { compress } from "../../../lib/queue/batch/compression.ts";
 import { batchOfMessageSet, isMessageSet } from "../../../lib/queue/batch/message_set.ts";
 import { throwsWith } from "../../refusals.ts";
-/** Written by kafka-python 2.0.2. */
+/** The recorded sets were written by kafka-python 2.0.2. */
 import recorded from "./recorded.json" with { type: "json" };
 
 const ARRIVED_MS = 1_800_000_000_000;
@@ -33,7 +35,7 @@ for (const { magic, compression, set } of recorded.old) {
   });
 }
 
-/** A message of format 0 without a key. */
+/** Returns a message of format 0 without a key. */
 function message(value: Uint8Array, attributes = 0): Uint8Array {
   const bytes = new Uint8Array(26 + value.length);
   const view = viewOf(bytes);
@@ -54,7 +56,7 @@ function refused(set: Uint8Array, because: string, code: ErrorCode = "invalid_ba
   throwsWith(code, () => batchOfMessageSet(set, 0), because);
 }
 
-Deno.test("a set that is damaged, cut off or too large is refused, and says why", () => {
+Deno.test("a set that is corrupt, truncated or too large is refused with the reason", () => {
   const one = message(utf8("value"));
   assertEquals(validateBatch(batchOfMessageSet(concatBytes([one, one]), 5)).count, 2);
   refused(new Uint8Array(0), "no records");
@@ -78,13 +80,13 @@ Deno.test("a set that is damaged, cut off or too large is refused, and says why"
   refused(concatBytes([large, large]), "full", "message_too_large");
 });
 
-Deno.test("any damage to a set ends in a batch or in a refusal", () => {
+Deno.test("any corruption of a set gives a batch or a refusal", () => {
   const random = new Prng(31);
   const sets = recorded.old.map(({ set }) => Uint8Array.fromBase64(set));
   for (let run = 0; run < 5_000; run += 1) {
     const set = random.pick(sets).slice();
     set[random.below(random.chance(0.5) ? 40 : set.length)] = random.below(256);
-    // With a right checksum the damage reaches what lies behind it.
+    // With a valid checksum, the corruption reaches the later checks.
     if (random.chance(0.8)) viewOf(set).setUint32(12, crc32(set.subarray(16)));
     try {
       validateBatch(batchOfMessageSet(set, 0));

@@ -1,4 +1,4 @@
-/** What the tests of the batch codec share. */
+/** This helper provides the messages and batches that the batch tests share. */
 
 import { assertEquals } from "@std/assert";
 import type { Prng } from "../../../lib/base/prng.ts";
@@ -16,12 +16,14 @@ export interface Message {
   readonly headers: readonly RecordHeader[];
 }
 
-/** `alphabet`: how many different bytes there may be. */
+/** Returns random bytes. `alphabet` is the number of distinct byte values. */
 export function randomBytes(random: Prng, length: number, alphabet = 256): Uint8Array {
   return Uint8Array.from({ length }, () => random.below(alphabet));
 }
 
-/** Messages with null, empty and ordinary parts and timestamps that go both ways. */
+/**
+ * Returns messages with null, empty and ordinary fields, and with timestamps that are not in order.
+ */
 export function randomMessages(random: Prng, count: number): Message[] {
   const part = () => random.chance(0.2) ? null : randomBytes(random, random.below(200));
   return Array.from({ length: count }, () => ({
@@ -35,7 +37,7 @@ export function randomMessages(random: Prng, count: number): Message[] {
   }));
 }
 
-/** What a message leaves out is null, or 0 for its time. */
+/** Builds a batch. Omitted fields of a message are null, and an omitted timestamp is 0. */
 export function batchWith(
   messages: readonly Partial<Message>[],
   options: FinishOptions = {},

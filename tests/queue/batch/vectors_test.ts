@@ -1,7 +1,12 @@
+/**
+ * These tests check checksums, hashes and varints against published test vectors and reference
+ * implementations.
+ */
+
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
+import { crc32c } from "../../../lib/base/crc32c.ts";
 import { murmur2, partitionOfKey } from "../../../lib/queue/batch/murmur2.ts";
 import {
   VarintReader,
@@ -12,7 +17,7 @@ import {
 } from "../../../lib/queue/batch/varint.ts";
 import { throwsWith } from "../../refusals.ts";
 
-Deno.test("CRC-32C answers the vectors of RFC 3720 and the usual check string", () => {
+Deno.test("CRC-32C matches the vectors of RFC 3720 and the standard check string", () => {
   assertEquals(crc32c(utf8("123456789")), 0xe3069283);
   assertEquals(crc32c(new Uint8Array(32)), 0x8a9136aa);
   assertEquals(crc32c(new Uint8Array(32).fill(0xff)), 0x62a8ab43);
@@ -38,7 +43,7 @@ Deno.test("CRC-32C of any part of a buffer equals the bitwise definition", () =>
   }
 });
 
-Deno.test("murmur2 answers the vectors of Kafka's own tests", () => {
+Deno.test("murmur2 matches the vectors of Kafka's own tests", () => {
   assertEquals(murmur2(utf8("21")), -973932308);
   assertEquals(murmur2(utf8("foobar")), -790332482);
   assertEquals(murmur2(utf8("a-little-bit-long-string")), -985981536);
@@ -57,7 +62,7 @@ Deno.test("a key's partition is the positive hash modulo the number of partition
 
 const BOUNDARIES = [0, 1, 63, 64, 8191, 8192, 2 ** 20 - 1, 2 ** 20, 2 ** 27 - 1, 2 ** 27];
 
-Deno.test("varints return as they were written, in the size announced", () => {
+Deno.test("varints survive a round trip and have the predicted size", () => {
   const values = [...BOUNDARIES, 2 ** 31 - 1, ...BOUNDARIES.map((value) => -value), -(2 ** 31)];
   const random = new Prng(2);
   for (let run = 0; run < 500; run += 1) values.push(random.nextUint32() | 0);

@@ -1,4 +1,4 @@
-/** Metrics for which a broker has to read its logs. */
+/** These tests check the metrics for which a broker has to read its logs. */
 
 import { assertEquals } from "@std/assert";
 import { BrokerMetrics } from "../../../lib/queue/broker/broker_metrics.ts";
@@ -6,7 +6,7 @@ import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
-Deno.test("every group gets its lag in seconds, although a scrape reads few batches", () => {
+Deno.test("every group gets its lag in seconds, although each scrape reads only a few batches", () => {
   const world = new PartitionWorld();
   Object.assign(world.replica.store, { bytes: () => 0 });
   const groups = Array.from({ length: 50 }, (_, offset) => {

@@ -1,4 +1,4 @@
-/** Producing, fetching and offsets through real brokers. */
+/** These tests check producing, fetching and offset requests on real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
@@ -6,27 +6,27 @@ import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import {
   claimMethod,
   commitMethod,
-  dequeueMethod,
-  keepOffsetMethod,
-  keptOffsetMethod,
   listOffsetsMethod,
   metricsMethod,
   produceMethod,
+  storedOffsetMethod,
+  storeOffsetMethod,
 } from "../../../lib/queue/protocol/mod.ts";
+import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { heldMemory } from "../../memory.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { codeOf, TARGET, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
-/** A fetch that waits so long has missed what should have ended it. */
+/** A fetch that waits this long has missed the event that should have ended its wait. */
 const LONG_MS = 30_000;
 
 function claim(cluster: TestBrokers, group: string, generation: number) {
   return cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
 }
 
-Deno.test("what is produced to the leader is fetched with its offsets, on all replicas", async () => {
+Deno.test("messages produced to the leader are fetched with their offsets, and reach all replicas", async () => {
   await using cluster = await TestBrokers.start(3);
   await cluster.host("b2", "b1", "b3");
   const first = await cluster.produce("b2", batchOf(2));
@@ -52,21 +52,21 @@ Deno.test("requests to the wrong broker, epoch or group are refused, with the le
   assertEquals(leader, cluster.get("b1").broker.address);
   assertEquals(await codeOf(cluster.fetch("b3", 0)), "not_leader");
   assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "unknown_group");
-  assertEquals(await codeOf(cluster.fetch("b1", 0, { groupId: "other" })), "unknown_group");
+  assertEquals(await codeOf(cluster.fetch("b1", 0, { raftGroupId: "other" })), "unknown_group");
 });
 
-Deno.test("requests that name no epoch reach no replica of one that was given up", async () => {
+Deno.test("requests without an epoch do not reach a replica of an obsolete epoch", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const { broker } = cluster.get("b1");
   const { topic, partition } = cluster.partition("b1")!;
-  assertEquals(broker.served(topic, partition)?.epoch, 1);
+  assertEquals(broker.servedReplica(topic, partition)?.epoch, 1);
   const { current } = broker["assignments"];
   const replicas = current.replicas.map((replica) => ({ ...replica, epoch: 2 }));
-  broker["assignments"].take({ ...current, version: current.version + 1, replicas });
-  assertEquals(broker.served(topic, partition), undefined);
+  broker["assignments"].update({ ...current, version: current.version + 1, replicas });
+  assertEquals(broker.servedReplica(topic, partition), undefined);
 });
 
-Deno.test("duplicates get the first answer, gaps and broken batches are refused", async () => {
+Deno.test("duplicates get the original response, and sequence gaps and corrupt batches are refused", async () => {
   await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(4));
   assertEquals((await cluster.produce("b1", sentBy(7, 0, 2))).baseOffset, 4);
@@ -81,7 +81,7 @@ Deno.test("duplicates get the first answer, gaps and broken batches are refused"
   assertEquals((await cluster.messages("b1")).length, 6);
 });
 
-Deno.test("the leader alone can acknowledge, before anything is durable or has an offset", async () => {
+Deno.test("with acks=leader the leader responds before the batch is durable or has an offset", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const ask = (batch: Uint8Array) =>
     cluster.call("b1", produceMethod, { ...TARGET, batch, acks: "leader" as const });
@@ -101,19 +101,19 @@ Deno.test("a leader deletes the offsets of groups that the managers deleted", as
   await claim(cluster, "kept", 4);
   cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
   const left =
-    () => [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
+    () => [...cluster.partition("b1")!.machine.unmigratedOffsetTables?.groups.generations() ?? []];
   await cluster.until("the offsets are gone", () => left().length === 2);
   assertEquals(left(), [["made-again", 8], ["kept", 4]]);
 });
 
-Deno.test("attack: a generation that no clean-up can name fences a group for good", async () => {
+Deno.test("attack: a claim with a generation too high to delete fences a group permanently", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const claimant = { ...TARGET, group: "readers", born: 1, generation: Number.MAX_SAFE_INTEGER };
   const offset = { offset: 0, metadata: null, leaderEpoch: null, member: "" };
   const codes = [
     await codeOf(cluster.call("b1", claimMethod, { ...claimant, member: "x" })),
-    await codeOf(cluster.call("b1", keepOffsetMethod, { ...claimant, ...offset })),
-    await codeOf(cluster.call("b1", keptOffsetMethod, claimant)),
+    await codeOf(cluster.call("b1", storeOffsetMethod, { ...claimant, ...offset })),
+    await codeOf(cluster.call("b1", storedOffsetMethod, claimant)),
   ];
   assertEquals(codes, Array(3).fill("invalid_argument"));
 });
@@ -133,7 +133,7 @@ Deno.test("commits and refused batches between the messages leave no gap for con
   await rejectsWith("fenced", () => cluster.call("b1", commitMethod, { ...member, offset: 2 }));
 });
 
-Deno.test("a fetch is held to its size, but always brings one batch", async () => {
+Deno.test("a fetch respects its size limit, but always returns at least one batch", async () => {
   await using cluster = await TestBrokers.hosting(1);
   for (let batch = 0; batch < 5; batch += 1) await cluster.produce("b1", batchOf(10));
   const { length } = batchOf(10);
@@ -145,15 +145,15 @@ Deno.test("a fetch is held to its size, but always brings one batch", async () =
   assertEquals(await counts(2 ** 30), 5);
 });
 
-Deno.test("offsets outside the partition are refused, and the end is an empty answer", async () => {
+Deno.test("offsets outside the partition are refused, and a fetch at the end returns no batches", async () => {
   await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(3));
   assertEquals((await cluster.fetch("b1", 3)).batches, []);
   const { message } = await rejectsWith("offset_out_of_range", () => cluster.fetch("b1", 4));
-  assert(message.endsWith("it goes from 0 to 3"), message);
+  assert(message.endsWith("the valid offsets are 0 to 3"), message);
 });
 
-Deno.test("a fetch at the end waits for a message, for enough of them, or until its time", async () => {
+Deno.test("a fetch at the end waits for a message, for its minimum size, or until its timeout", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const startMs = cluster.clock.monotonicMs();
   assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
@@ -173,7 +173,7 @@ Deno.test("a fetch at the end waits for a message, for enough of them, or until 
   assert(cluster.clock.monotonicMs() - startMs < LONG_MS);
 });
 
-Deno.test("attack: fetches that wait for more than there is fill the memory of a broker", async () => {
+Deno.test("attack: fetches that wait for more bytes than exist fill the memory of a broker", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const builder = new BatchBuilder();
   builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
@@ -196,7 +196,7 @@ Deno.test("a waiting fetch fails at once when the leader changes", async () => {
   const startMs = cluster.clock.monotonicMs();
   const { replica } = cluster.partition("b1")!;
   const { term } = replica.raft;
-  // A transfer that takes too long is given up.
+  // Raft abandons a transfer that takes too long, so the test retries it.
   await cluster.until("another term", () => {
     if (replica.raft.term > term) return true;
     replica.transferLeadership(cluster.id("b2"));
@@ -212,20 +212,20 @@ Deno.test("a waiting fetch fails at once when its partition is deleted", async (
   const { broker } = cluster.get("b1");
   await cluster.until("it waits", () => broker["fetching"].waiting === 1);
   const startMs = cluster.clock.monotonicMs();
-  cluster.managers.wanted.clear();
-  cluster.managers.bury("g", cluster.id("b1"));
+  cluster.managers.assigned.clear();
+  cluster.managers.addTombstone("g", cluster.id("b1"));
   assertEquals(await waiting, "unknown_group");
   assert(cluster.clock.monotonicMs() - startMs < LONG_MS / 2);
 });
 
-Deno.test("a reader of a broker that is stopping is to ask another one", async () => {
+Deno.test("a stopping broker redirects its consumers to another broker", async () => {
   await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(1));
   cluster.get("b1").broker.process.host.stop();
   assertEquals(await codeOf(cluster.fetch("b1", 0, { isolation: "committed" })), "shutting_down");
 });
 
-Deno.test("offsets are found by place and by time", async () => {
+Deno.test("the earliest offset, the latest offset and the offset for a timestamp are found", async () => {
   await using cluster = await TestBrokers.hosting(1);
   const at = async (where: "earliest" | "latest" | "time", timeMs = 0) =>
     (await cluster.call("b1", listOffsetsMethod, { ...TARGET, at: where, timeMs })).offset;
@@ -237,7 +237,7 @@ Deno.test("offsets are found by place and by time", async () => {
   assertEquals(await Array.fromAsync(times, (timeMs) => at("time", timeMs)), [0, 0, 2, 3, 4, 6]);
 });
 
-Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill a partition", async () => {
+Deno.test("attack 9: nonexistent groups, generations and HTTP consumers do not fill a partition", async () => {
   await using cluster = await TestBrokers.hosting(1);
   cluster.managers.nextGeneration = 100;
   cluster.managers.registeredConsumers = 10;
@@ -245,17 +245,17 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
   await claim(cluster, "fenced-off", 2 ** 40);
   assertEquals(await codeOf(claim(cluster, "real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
   for (const consumer of [3, 11, Number.MAX_SAFE_INTEGER]) {
-    await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
+    await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", sequence: 0 });
   }
   const { machine } = cluster.partition("b1")!;
-  const groups = () => [...machine.positionsLeft?.groups.generations() ?? []];
-  const consumers = () => [...machine.positionsLeft?.consumers.ids() ?? []];
+  const groups = () => [...machine.unmigratedOffsetTables?.groups.generations() ?? []];
+  const consumers = () => [...machine.unmigratedOffsetTables?.consumers.ids() ?? []];
   await cluster.until("the inventions are gone", () => groups().length + consumers().length === 2);
   assertEquals([groups(), consumers()], [[["real", 99]], [3]]);
   assertEquals((await claim(cluster, "fenced-off", 98)).offset, null);
 });
 
-Deno.test("attack: a client asks dozens of times at once for the metrics of all partitions", async () => {
+Deno.test("attack: a client sends dozens of concurrent requests for the metrics of all partitions", async () => {
   await using cluster = await TestBrokers.start(1);
   const metrics = cluster.get("b1").broker["metrics"];
   const families = metrics.families.bind(metrics);

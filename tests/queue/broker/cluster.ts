@@ -1,6 +1,7 @@
 /**
- * Real brokers on real directories, under managers that obey a test. Time and network are the
- * simulator's: a leader changes only where a test gives it a reason, however busy the machine is.
+ * This module runs real brokers on real directories, with fake managers that the test controls. The
+ * clock and the network are simulated, so a leader changes only if the test causes it, however busy
+ * the machine is.
  */
 
 import { join } from "@std/path";
@@ -9,83 +10,90 @@ import { type Clock, sleep } from "../../../lib/base/clock.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import type { Sockets } from "../../../lib/consensus/net/socket.ts";
-import { identityFrom } from "../../../lib/tools/sim/deployment/machine.ts";
+import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { displayText } from "../../../lib/base/bytes.ts";
 import { Broker } from "../../../lib/queue/broker/broker.ts";
 import {
   type AssignedReplica,
   type ClusterMetadata,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
   deletedGroupsMethod,
+  exportGroupsMethod,
   fetchMethod,
   type FetchRequest,
+  groupsImportedMethod,
   heartbeatBrokerMethod,
   type HeartbeatBrokerRequest,
-  HOMES,
-  HOMES_TOPIC,
-  keptGroupsMethod,
   type LedPartition,
   metadataMethod,
   metadataUpdateMethod,
   type Method,
-  openHomesMethod,
   produceMethod,
   registerBrokerMethod,
   type RegisterBrokerRequest,
-  takenGroupsMethod,
-  unknownConsumersMethod,
   userDirectoryMethod,
   type UserRecord,
 } from "../../../lib/queue/protocol/mod.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { encodeForEntry } from "../../../lib/queue/metadata/moved_groups.ts";
+import { unknownConsumersMethod } from "../../../lib/queue/registrations/manager_methods.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { encodeGroupForImport } from "../../../lib/queue/compat/metadata/frozen_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
-import { askMethod, serve } from "../../../lib/queue/protocol/calls.ts";
+import { callMethod, serve } from "../../../lib/queue/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
-import { type Attempt, eventually, PATIENCE_MS } from "../../e2e/waiting.ts";
+import { type Attempt, eventually, TIMEOUT_MS } from "../../e2e/waiting.ts";
 import { serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { FlowingTime } from "../../virtual_time.ts";
 import { groupOf, unlimited } from "../metadata/fixture.ts";
+import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 
 export const NAMES = ["b1", "b2", "b3"];
-/** The partition that most tests have. */
-export const TARGET = { groupId: "g", epoch: 1 };
+/** The partition that most tests use. */
+export const TARGET = { raftGroupId: "g", epoch: 1 };
 export const CLUSTER = "00000000000000c1";
 
-/** For a call that is made again where it gets no answer. */
+/** The timeout of a call that is retried if it gets no response. */
 export const ATTEMPT_MS = 2_000;
 
 const SYNC_MS = 0.5;
 
-/** Clock and network of all brokers. */
-interface Surroundings extends Disposable {
+/** The clock and the network that all brokers share. */
+interface Environment extends Disposable {
   readonly clock: Clock;
   readonly sockets?: Sockets;
-  /** To listen on. */
+  /** Returns a new address to listen on. */
   newAddress(): string;
 }
 
-/** For other projects' clients, floods, and what the runtime unpacks in the background. */
-export const REAL: Surroundings = {
+/**
+ * The real clock and network. They are needed for third-party clients, for floods of requests, and
+ * for decompression that the runtime does in the background.
+ */
+export const REAL: Environment = {
   clock: systemClock,
   newAddress: () => LOOPBACK,
   [Symbol.dispose]() {},
 };
 
-/** A real directory whose device is full when a test says so, or small. */
-export class TightDisk extends DenoDisk {
+/** A real directory on a simulated device, which the test can make full or small. */
+export class LimitedDisk extends DenoDisk {
   full = false;
   capacityBytes = Infinity;
   syncsFail = false;
-  /** Files whose names begin so find the device full. */
+  /** Writes to files whose names start with this prefix fail because the device is full. */
   fullFor = "";
-  /** How often they did. */
+  /** The number of writes that have failed because of `fullFor`. */
   foundFull = 0;
 
-  /** Syncs in the background take the time of `clock`, and nothing else: no power fails here. */
+  /**
+   * Background syncs only take time on `clock`. They sync nothing, because these tests do not
+   * simulate power loss.
+   */
   constructor(root: string, private readonly clock: Clock) {
     super(root);
   }
@@ -94,7 +102,7 @@ export class TightDisk extends DenoDisk {
     return sleep(this.clock, SYNC_MS);
   }
 
-  /** Bytes of all files. */
+  /** Returns the total size of all files. */
   usedBytes(path = ""): number {
     let sum = 0;
     for (const { name, isDirectory } of Deno.readDirSync(join(this.root, path))) {
@@ -116,7 +124,7 @@ export class TightDisk extends DenoDisk {
         this.foundFull += 1;
         throw new TrilogError("disk_full", `Cannot write ${path}: the device is full`);
       }
-      // Hard states are small, and have a reserve of their own.
+      // Small writes succeed, because Raft's hard state is small and has its own reserved space.
       if (this.full && bytes.length > 256) {
         throw new TrilogError("disk_full", `Cannot write ${path}: the device is full`);
       }
@@ -132,32 +140,35 @@ export class TightDisk extends DenoDisk {
   }
 }
 
-type Wanted = Pick<AssignedReplica, "replicas" | "founders"> & Partial<AssignedReplica>;
+type Assignment = Pick<AssignedReplica, "replicas" | "initialMembers"> & Partial<AssignedReplica>;
 
-/** Answers registrations and heartbeats as a test asks; decides nothing by itself. */
-export class ObedientManagers {
+/**
+ * Fake managers that answer registrations and heartbeats as the test specifies, and make no
+ * decisions.
+ */
+export class FakeManagers {
   readonly node: TestNode;
   readonly registered = new Map<string, RegisterBrokerRequest>();
   readonly heartbeats = new Map<string, HeartbeatBrokerRequest>();
-  /** By group id. */
-  readonly wanted = new Map<string, AssignedReplica>();
-  tombstones: { groupId: string; epoch: number; replicaId: string }[] = [];
+  /** The assignments, by Raft group id. */
+  readonly assigned = new Map<string, AssignedReplica>();
+  tombstones: { raftGroupId: string; epoch: number; replicaId: string }[] = [];
   superseded: string[] = [];
   version = 1;
-  /** Answers no request. */
-  silent = false;
+  /** Whether the managers ignore all requests. */
+  isUnresponsive = false;
   users: readonly UserRecord[] = [];
   usersVersion = 1;
   nextGeneration = Infinity;
   registeredConsumers = Infinity;
-  /** Consumer groups that homes take over. */
+  /** The consumer groups that the coordinators take over from the managers. */
   groups: readonly string[] = [];
-  /** Consumer groups that were deleted, and below which generation. */
+  /** The deleted consumer groups, each with the generation below which its claims are stale. */
   readonly deletedGroups = new Map<string, number>();
 
-  constructor(surroundings: Surroundings) {
+  constructor(environment: Environment) {
     const identity = { replicaId: "m1", clusterId: CLUSTER, startCounter: 2 ** 20 };
-    this.node = new TestNode({ ...identity, ...surroundings, listen: surroundings.newAddress() });
+    this.node = new TestNode({ ...identity, ...environment, listen: environment.newAddress() });
     this.serve(registerBrokerMethod, (request) => {
       const old = [...this.registered.values()].find(({ id, replicaId }) =>
         id === request.id && replicaId !== request.replicaId
@@ -183,18 +194,19 @@ export class ObedientManagers {
       consumers: consumers.filter((id) => id >= this.registeredConsumers),
     }));
     this.serve(deletedGroupsMethod, ({ groups }) => ({
-      invented: groups.filter(({ generation }) => generation >= this.nextGeneration),
+      neverIssued: groups.filter(({ generation }) => generation >= this.nextGeneration),
       groups: groups.flatMap(({ group, generation }) => {
         const below = this.deletedGroups.get(group) ?? 0;
         return generation < below ? [{ group, below }] : [];
       }),
     }));
-    this.serve(keptGroupsMethod, ({ home }) => ({
+    this.serve(exportGroupsMethod, ({ coordinatorPartition }) => ({
       generation: 100,
-      groups: this.groups.filter((name) => homeOf(name) === home).map(storedGroup),
+      groups: this.groups.filter((name) => coordinatorPartitionOf(name) === coordinatorPartition)
+        .map(storedGroup),
       last: null,
     }));
-    this.serve(takenGroupsMethod, () => ({ retentionMs: 0 }));
+    this.serve(groupsImportedMethod, () => ({ retentionMs: 0 }));
     this.serve(userDirectoryMethod, ({ knownVersion }) => ({
       version: this.usersVersion,
       users: knownVersion < this.usersVersion ? this.users : null,
@@ -203,11 +215,11 @@ export class ObedientManagers {
     this.serve(metadataUpdateMethod, ({ topics, knownVersion }) => ({
       metadata: knownVersion < this.version ? this.metadata(topics) : null,
     }));
-    this.serve(openHomesMethod, () => {
+    this.serve(createCoordinatorTopicMethod, () => {
       const replicas = [...this.registered.keys()];
-      for (let partition = 0; partition < HOMES; partition += 1) {
-        const place = { topic: HOMES_TOPIC, partition };
-        this.want(`home${partition}`, { ...place, replicas, founders: replicas });
+      for (let partition = 0; partition < COORDINATOR_PARTITIONS; partition += 1) {
+        const partitionRef = { topic: COORDINATOR_TOPIC, partition };
+        this.assign(`home${partition}`, { ...partitionRef, replicas, initialMembers: replicas });
       }
       return {};
     });
@@ -215,36 +227,38 @@ export class ObedientManagers {
 
   private metadata(names: readonly string[] | null): ClusterMetadata {
     const { version } = this;
-    const wanted = [...this.wanted.values()].sort((one, other) => one.partition - other.partition);
-    const present = [...new Set(wanted.map(({ topic }) => topic))];
-    const topics = present.filter((name) => names?.includes(name) ?? name !== HOMES_TOPIC)
+    const assigned = [...this.assigned.values()].sort((one, other) =>
+      one.partition - other.partition
+    );
+    const present = [...new Set(assigned.map(({ topic }) => topic))];
+    const topics = present.filter((name) => names?.includes(name) ?? name !== COORDINATOR_TOPIC)
       .map((name) => ({
         name,
         settings: unlimited,
-        partitions: wanted.filter(({ topic }) => topic === name)
+        partitions: assigned.filter(({ topic }) => topic === name)
           .map((partition) => ({ ...partition, leader: null, leaderTerm: 0 })),
       }));
     const brokers = [...this.registered.values()].map((broker) => ({ ...broker, alive: true }));
     return { clusterId: CLUSTER, version, topics, brokers, managers: [] };
   }
 
-  /** What brokers are told. */
+  /** The feature level that is reported to the brokers. */
   level = 1;
 
   get address(): string {
     return this.node.address;
   }
 
-  /** Wants a partition so from now on. */
-  want(groupId: string, wanted: Wanted): void {
+  /** Sets the assignment of a partition. */
+  assign(raftGroupId: string, assigned: Assignment): void {
     this.version += 1;
-    this.wanted.set(groupId, {
-      groupId,
+    this.assigned.set(raftGroupId, {
+      raftGroupId,
       epoch: 1,
-      topic: groupId,
+      topic: raftGroupId,
       partition: 0,
       bootstrap: true,
-      begun: false,
+      hadDurableFiles: false,
       leaderTerm: 0,
       membershipIndex: 0,
       settings: unlimited,
@@ -252,32 +266,39 @@ export class ObedientManagers {
       untilDone: false,
       isRestoring: false,
       compaction: null,
-      ...wanted,
+      ...assigned,
     });
   }
 
-  bury(groupId: string, replicaId: string, epoch = 1): void {
+  addTombstone(raftGroupId: string, replicaId: string, epoch = 1): void {
     this.version += 1;
-    this.tombstones.push({ groupId, epoch, replicaId });
+    this.tombstones.push({ raftGroupId, epoch, replicaId });
   }
 
-  /** What the leader last reported of a group; of several, the one of the latest term. */
-  report(groupId: string): LedPartition | undefined {
-    return [...this.heartbeats.values()].flatMap(({ led }) => led)
-      .filter((led) => led.groupId === groupId).sort((left, right) => right.term - left.term)[0];
+  /**
+   * Returns the leader's last report of a Raft group. If several brokers have reported it, the
+   * latest term wins.
+   */
+  report(raftGroupId: string): LedPartition | undefined {
+    return [...this.heartbeats.values()].flatMap(({ led: waitForLeader }) => waitForLeader)
+      .filter((waitForLeader) => waitForLeader.raftGroupId === raftGroupId).sort((left, right) =>
+        right.term - left.term
+      )[0];
   }
 
   private assignments(replicaId: string) {
     return {
       version: this.version,
-      // All brokers that have, or had, a replica of a partition hear of it.
-      replicas: [...this.wanted.values()].map((wanted) => ({
-        ...wanted,
-        bootstrap: wanted.bootstrap && wanted.founders.includes(replicaId),
-        // The first one's log goes on after a recovery.
-        recovery: wanted.replicas[0] === replicaId ? wanted.recovery : null,
-      })).filter(({ groupId }) =>
-        !this.tombstones.some((one) => one.groupId === groupId && one.replicaId === replicaId)
+      // Every broker that has or had a replica of a partition receives its assignment.
+      replicas: [...this.assigned.values()].map((assigned) => ({
+        ...assigned,
+        bootstrap: assigned.bootstrap && assigned.initialMembers.includes(replicaId),
+        // After an unclean recovery, the log of the first replica continues.
+        recovery: assigned.replicas[0] === replicaId ? assigned.recovery : null,
+      })).filter(({ raftGroupId }) =>
+        !this.tombstones.some((one) =>
+          one.raftGroupId === raftGroupId && one.replicaId === replicaId
+        )
       ),
       tombstones: this.tombstones.filter((one) => one.replicaId === replicaId),
       peers: [...this.registered.values()],
@@ -285,78 +306,86 @@ export class ObedientManagers {
     };
   }
 
-  private serve<Request, Answer>(method: Method<Request, Answer>, run: (asked: Request) => Answer) {
+  private serve<Request, Reply>(
+    method: Method<Request, Reply>,
+    run: (request: Request) => Reply,
+  ) {
     serve(this.node.rpc, method, (request) => {
-      if (this.silent) throw new TrilogError("unavailable", "Cannot answer: silent");
+      if (this.isUnresponsive) throw new TrilogError("unavailable", "Cannot answer: silent");
       return run(request);
     });
   }
 }
 
-/** A group without members, as managers hand it over. */
+/** Returns a group without members, in the form in which the managers pass it to a coordinator. */
 function storedGroup(name: string): Uint8Array {
-  return encodeForEntry({ ...groupOf(name, []), born: 3, generation: 5 }, null);
+  return encodeGroupForImport({ ...groupOf(name, []), born: 3, generation: 5 }, null);
 }
 
 interface Running {
   readonly broker: Broker;
-  readonly disk: TightDisk;
+  readonly disk: LimitedDisk;
   fatal: unknown;
 }
 
 export class TestBrokers {
-  readonly managers: ObedientManagers;
+  readonly managers: FakeManagers;
   readonly clock: Clock;
   readonly rpc: ReturnType<typeof newClient>;
   private readonly identities = new Prng(1);
   private readonly root = temporaryDirectory();
   private readonly running = new Map<string, Running>();
-  /** None by default: a journal puts back what tests take away from segments. */
+  /**
+   * The journal is disabled by default, because it would restore the data that tests remove from
+   * segments.
+   */
   journalBytes = 0;
 
   private constructor(
     private readonly segmentBytes: number,
-    readonly surroundings: Surroundings,
+    readonly environment: Environment,
   ) {
-    this.clock = surroundings.clock;
-    this.managers = new ObedientManagers(surroundings);
-    this.rpc = newClient({ ...surroundings, policy: clientPolicy("test") });
+    this.clock = environment.clock;
+    this.managers = new FakeManagers(environment);
+    this.rpc = newClient({ ...environment, policy: clientPolicy("test") });
   }
 
-  /** Brokers `b1` to `b<count>`. */
+  /** Starts the brokers `b1` to `b<count>`. */
   static async start(
     count: number,
     segmentBytes = 1024 * 1024,
-    surroundings: Surroundings = new FlowingTime(),
+    environment: Environment = new FlowingTime(),
   ): Promise<TestBrokers> {
-    const cluster = new TestBrokers(segmentBytes, surroundings);
+    const cluster = new TestBrokers(segmentBytes, environment);
     for (let number = 1; number <= count; number += 1) cluster.start(`b${number}`);
     await cluster.until("all register", () => cluster.managers.heartbeats.size >= count);
     return cluster;
   }
 
-  /** The same, with a partition `g` on all of them that `b1` leads. */
+  /**
+   * Starts the brokers with a partition `g` that has a replica on each of them and is led by `b1`.
+   */
   static async hosting(count: number, segmentBytes?: number): Promise<TestBrokers> {
     const cluster = await TestBrokers.start(count, segmentBytes);
     await cluster.host(...cluster.running.keys());
     return cluster;
   }
 
-  /** As `eventually`, on the brokers' time. */
+  /** Does the same as `eventually`, using the brokers' clock. */
   until<T>(what: string, attempt: Attempt<T>): Promise<T> {
     const time = { nowMs: () => this.clock.monotonicMs(), sleep: (ms: number) => this.run(ms) };
-    return eventually(what, attempt, PATIENCE_MS, time);
+    return eventually(what, attempt, TIMEOUT_MS, time);
   }
 
-  /** Lets time pass. */
+  /** Lets the given time pass. */
   run(forMs: number): Promise<void> {
     return sleep(this.clock, forMs);
   }
 
-  start(name: string, listen = this.surroundings.newAddress(), capacityBytes = Infinity): Running {
-    const disk = new TightDisk(this.directory(name), this.clock);
+  start(name: string, listen = this.environment.newAddress(), capacityBytes = Infinity): Running {
+    const disk = new LimitedDisk(this.directory(name), this.clock);
     disk.capacityBytes = capacityBytes;
-    const { sockets } = this.surroundings;
+    const { sockets } = this.environment;
     const broker = Broker.start({
       ...serverOptions(name),
       clock: this.clock,
@@ -378,7 +407,7 @@ export class TestBrokers {
     return running;
   }
 
-  /** Ends a broker without handing anything over. */
+  /** Stops a broker without transferring its leaderships. */
   async kill(name: string): Promise<void> {
     const { broker } = this.get(name);
     this.running.delete(name);
@@ -406,65 +435,72 @@ export class TestBrokers {
     return names.map((name) => this.id(name));
   }
 
-  hosted(name: string, groupId = "g") {
-    return this.get(name).broker.hosting.get(groupId);
+  hosted(name: string, raftGroupId = "g") {
+    return this.get(name).broker.hosting.get(raftGroupId);
   }
 
-  partition(name: string, groupId = "g") {
-    return this.hosted(name, groupId)?.partition ?? null;
+  partition(name: string, raftGroupId = "g") {
+    const served = this.hosted(name, raftGroupId)?.partition;
+    return served instanceof ServedPartition ? served : null;
   }
 
-  /** Names of the brokers that lead a group just now. */
-  leaders(groupId = "g"): string[] {
+  /** Returns the names of the brokers that currently lead a Raft group. */
+  leaders(raftGroupId = "g"): string[] {
     return [...this.running.keys()].filter((name) => {
-      const replica = this.partition(name, groupId)?.replica;
+      const replica = this.hosted(name, raftGroupId)?.partition?.replica;
       return replica?.isLeader && replica.status().readReady;
     });
   }
 
-  async led(by: string, groupId = "g"): Promise<void> {
-    await this.until(`${by} leads ${groupId}`, () => this.leaders(groupId).join() === by);
+  async waitForLeader(by: string, raftGroupId = "g"): Promise<void> {
+    await this.until(`${by} leads ${raftGroupId}`, () => this.leaders(raftGroupId).join() === by);
   }
 
-  /** Waits until the replicas of `g` on these brokers end at this offset. */
+  /** Waits until the replicas of `g` on the given brokers have this end offset. */
   async level(endOffset: number, ...names: string[]): Promise<void> {
     const has = (name: string) => this.partition(name)?.machine.endOffset === endOffset;
     await this.until(`${names} have everything`, () => names.every(has));
   }
 
-  /** The managers want a partition on these brokers, who found it unless `more` names others. */
-  want(names: readonly string[], more: Partial<AssignedReplica> = {}): void {
+  /**
+   * Assigns a partition to the given brokers. They are also its initial members, unless `more`
+   * names others.
+   */
+  assign(names: readonly string[], more: Partial<AssignedReplica> = {}): void {
     const replicas = this.ids(...names);
-    this.managers.want(more.groupId ?? "g", { replicas, founders: replicas, ...more });
+    this.managers.assign(more.raftGroupId ?? "g", { replicas, initialMembers: replicas, ...more });
   }
 
-  /** One partition `g` with replicas on these brokers, led by the first. */
+  /** Creates the partition `g` on the given brokers, and waits until the first one leads it. */
   async host(...names: string[]): Promise<void> {
-    this.want(names);
-    await this.led(names[0]);
+    this.assign(names);
+    await this.waitForLeader(names[0]);
   }
 
-  /** One call to a broker; rejects with the refusal. */
-  async call<Request, Answer>(
+  /** Sends one request to a broker, and rejects if the broker refuses it. */
+  async call<Request, Reply>(
     name: string,
-    method: Method<Request, Answer>,
+    method: Method<Request, Reply>,
     request: Request,
-    deadlineMs = PATIENCE_MS,
-  ): Promise<Answer> {
-    return await askMethod(this.rpc, this.get(name).broker.address, method, request, deadlineMs);
+    deadlineMs = TIMEOUT_MS,
+  ): Promise<Reply> {
+    return await callMethod(this.rpc, this.get(name).broker.address, method, request, deadlineMs);
   }
 
-  produce(name: string, batch: Uint8Array, groupId = "g", deadlineMs = PATIENCE_MS) {
-    const request = { groupId, epoch: 1, batch, acks: "quorum" } as const;
+  produce(name: string, batch: Uint8Array, raftGroupId = "g", deadlineMs = TIMEOUT_MS) {
+    const request = { raftGroupId, epoch: 1, batch, acks: "quorum" } as const;
     return this.call(name, produceMethod, request, deadlineMs);
   }
 
-  /** Produces to the present leader until it is acknowledged; a batch with a producer is never doubled. */
-  async deliver(batch: Uint8Array, groupId = "g"): Promise<number> {
+  /**
+   * Produces a batch to the current leader, and retries until it is acknowledged. A batch with a
+   * producer id is never stored twice.
+   */
+  async deliver(batch: Uint8Array, raftGroupId = "g"): Promise<number> {
     return await this.until("a batch is delivered", async () => {
-      const [leader] = this.leaders(groupId);
+      const [leader] = this.leaders(raftGroupId);
       if (leader === undefined) return null;
-      return (await this.produce(leader, batch, groupId, ATTEMPT_MS)).baseOffset!;
+      return (await this.produce(leader, batch, raftGroupId, ATTEMPT_MS)).baseOffset!;
     });
   }
 
@@ -480,7 +516,7 @@ export class TestBrokers {
     });
   }
 
-  /** All messages from `offset` on as the leader hands them out, as `OFFSET:VALUE`. */
+  /** Fetches all messages from `offset` on, and returns them as `OFFSET:VALUE`. */
   async messages(name: string, offset = 0): Promise<string[]> {
     const found: string[] = [];
     for (let next = offset;;) {
@@ -496,7 +532,7 @@ export class TestBrokers {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    using _ = this.surroundings;
+    using _ = this.environment;
     for (const { broker } of this.running.values()) await broker.process.stop();
     this.rpc.close();
     await this.managers.node.mux.close(100);
@@ -504,7 +540,7 @@ export class TestBrokers {
   }
 }
 
-/** The code that a call is refused with. */
+/** Returns the error code with which a call is refused. */
 export function codeOf(call: Promise<unknown>): Promise<string> {
   return call.then(() => "no refusal", (thrown) => toTrilogError(thrown).code);
 }

@@ -1,4 +1,4 @@
-/** Compacted partitions on the disks of real brokers. */
+/** These tests check compacted partitions on the disks of real brokers. */
 
 import { assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
@@ -6,7 +6,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { survey } from "../../../lib/queue/broker/succession.ts";
+import { surveyPartition } from "../../../lib/queue/broker/unclean_recovery.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { NAMES, TestBrokers } from "./cluster.ts";
@@ -24,10 +24,10 @@ function isOnDisk(directory: string, text: string): boolean {
     .some(({ path }) => decoder.decode(Deno.readFileSync(path)).includes(text));
 }
 
-Deno.test("a superseded value leaves every disk after the longest lag, though nothing more is written", async () => {
+Deno.test("a superseded value is removed from every disk after the maximum lag, without further writes", async () => {
   await using cluster = await TestBrokers.start(3);
   cluster.managers.level = 2;
-  cluster.want(NAMES, { compaction });
+  cluster.assign(NAMES, { compaction });
   await cluster.until("all replicas to end their segments by age", () => {
     const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
     return NAMES.every((name) => spanOf(name) === 1_000);
@@ -45,10 +45,10 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   assertEquals(left, ["1:no more"]);
 });
 
-Deno.test("a tombstone is removed from a partition to which nothing more is written", async () => {
+Deno.test("a tombstone is removed from a partition without further writes", async () => {
   await using cluster = await TestBrokers.start(3);
   cluster.managers.level = 2;
-  cluster.want(NAMES, { compaction: { ...compactionOf(COMPACT)!, ...ONE_SECOND } });
+  cluster.assign(NAMES, { compaction: { ...compactionOf(COMPACT)!, ...ONE_SECOND } });
   const builder = new BatchBuilder();
   builder.add(utf8("deleted"), utf8("1"), 1);
   builder.add(utf8("deleted"), null, 1);
@@ -61,7 +61,7 @@ Deno.test("a tombstone is removed from a partition to which nothing more is writ
   });
 });
 
-Deno.test("a survey tells of a replica whose compacted log begins behind messages that it needs", () => {
+Deno.test("a survey reports a replica whose log starts after compacted batches that it needs", () => {
   const applier = new Applier();
   applier.data(batchOf(3));
   const isPartial = (firstIndex: number, settings: typeof compaction) => {
@@ -72,8 +72,8 @@ Deno.test("a survey tells of a replica whose compacted log begins behind message
       appliedIndex: 1,
       store: { firstIndex: () => firstIndex, lastIndex: () => 1 },
     };
-    const partition = { machine: applier.machine, replica, home: null, compaction: () => settings };
-    return survey(partition as unknown as ServedPartition).isPartial;
+    const partition = { machine: applier.machine, replica, compaction: () => settings };
+    return surveyPartition(partition as unknown as ServedPartition).isPartial;
   };
   assertEquals([isPartial(1, compaction), isPartial(2, compaction)], [false, true]);
   assertEquals(isPartial(2, null), false, "retention has dropped them");

@@ -1,3 +1,5 @@
+/** These tests check when rounds of log compaction run, and which messages they keep. */
+
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
@@ -29,7 +31,7 @@ Deno.test("a compaction keeps the last message of each key at its offset", async
   assert(world.logBytes < before / 20, `${world.logBytes} of ${before} bytes are left`);
 });
 
-Deno.test("messages without a key go, and the segment that is written stays", async () => {
+Deno.test("messages without a key are removed, and the active segment is not compacted", async () => {
   const world = new CompactionWorld();
   world.produce([{ key: null, value: "old" }, keyed("a", "1"), keyed("a", "2")]);
   world.roll();
@@ -38,7 +40,7 @@ Deno.test("messages without a key go, and the segment that is written stays", as
   assertEquals([...world.read().keys()], [2, 3, 4]);
 });
 
-Deno.test("a tombstone goes only when its time is over since all before it was judged", async () => {
+Deno.test("a tombstone is removed only when its retention has passed since the round that compacted it", async () => {
   const world = new CompactionWorld();
   world.produce([keyed("a", "1"), keyed("b", "1")]);
   world.produce([keyed("a", null)]);
@@ -50,34 +52,34 @@ Deno.test("a tombstone goes only when its time is over since all before it was j
     return world.read().get(2);
   };
   assertEquals(await next(), keyed("a", null));
-  world.pass(settings.tombstoneMs - 1);
+  world.advanceTime(settings.tombstoneMs - 1);
   assertEquals(await next(), keyed("a", null));
   world.changeLeader();
-  world.pass(1);
+  world.advanceTime(1);
   assertEquals(await next(), undefined);
   assertEquals(world.read().get(1), keyed("b", "1"));
 });
 
-Deno.test("messages younger than the lag stay, and so do those before them of the same key", async () => {
+Deno.test("messages newer than the minimum lag are kept, and so are earlier messages of their keys", async () => {
   const world = new CompactionWorld();
   world.settings = { ...settings, lagMs: 500 };
   world.produce([keyed("a", "1"), keyed("a", "2")]);
-  world.pass(400);
+  world.advanceTime(400);
   world.produce([keyed("a", "3")]);
   world.roll();
   await world.compact();
   assertEquals([...world.read().keys()], [0, 1, 2]);
-  world.pass(200);
+  world.advanceTime(200);
   world.changeLeader();
   await world.compact();
   assertEquals([...world.read().keys()], [1, 2]);
 });
 
-Deno.test("a deleted value goes within the longest lag, though nothing more is written", async () => {
+Deno.test("a deleted value is removed within the maximum lag, without further writes", async () => {
   const world = new CompactionWorld();
   world.settings = { ...settings, dirtyPermille: 999, longestLagMs: 500 };
   const after = async (waitMs: number) => {
-    world.pass(waitMs);
+    world.advanceTime(waitMs);
     await world.compact();
     return [...world.read().keys()];
   };
@@ -90,12 +92,15 @@ Deno.test("a deleted value goes within the longest lag, though nothing more is w
   assertEquals(world.logBytes, logBytes, "what was judged asks for no other round");
 });
 
-/** One broker's compaction over several partitions; the function makes one pass over them. */
+/**
+ * Creates one broker's compaction for several partitions, and returns a function that makes one
+ * pass over them.
+ */
 function passOver(worlds: readonly CompactionWorld[]): () => Promise<void> {
   const clock = { ...systemClock, nextTurn: queueMicrotask };
   const compaction = new Compaction({ clock, logger: silentLogger, random: new Prng(1) });
   return () => {
-    for (const { partition, nowMs } of worlds) compaction.lookAfter(partition, 0, nowMs);
+    for (const { partition, nowMs } of worlds) compaction.enqueueIfDue(partition, 0, nowMs);
     return compaction.idle();
   };
 }
@@ -113,27 +118,27 @@ Deno.test("one pass compacts every partition that is due, not only the first", a
   }
 });
 
-Deno.test("partitions that cannot be read or written do not keep others from compaction", async () => {
+Deno.test("partitions that cannot be read or written do not block the compaction of others", async () => {
   const worlds = Array.from({ length: 3 }, () => new CompactionWorld());
   for (const world of worlds) {
     world.settings = { ...settings, longestLagMs: 500 };
     world.produce([keyed("a", "1"), keyed("a", "2")]);
     world.roll();
   }
-  worlds[0].rottenFrom = 1;
+  worlds[0].corruptFrom = 1;
   worlds[1].commandsLeft = 0;
   await passOver(worlds)();
   assertEquals([...worlds[2].read().keys()], [1]);
 });
 
-/** Lets time pass without a write, and returns the offsets that are left. */
+/** Lets time pass without a write, and returns the offsets that remain. */
 async function offsetsAfter(world: CompactionWorld, waitMs: number): Promise<number[]> {
-  world.pass(waitMs);
+  world.advanceTime(waitMs);
   await world.compact();
   return [...world.read().keys()];
 }
 
-Deno.test("with default settings, a quiet partition loses a deleted key in two days", async () => {
+Deno.test("with default settings, a deleted key is removed from an idle partition within two days", async () => {
   const world = new CompactionWorld();
   world.settings = compactionOf([{ name: "cleanup.policy", value: "compact" }])!;
   world.produce([keyed("a", "1"), keyed("b", "x".repeat(10_000))]);
@@ -147,7 +152,7 @@ Deno.test("with default settings, a quiet partition loses a deleted key in two d
   assertEquals(await offsetsAfter(world, 1), [1]);
 });
 
-Deno.test("a quiet partition without tombstones is searched once and never rewritten", async () => {
+Deno.test("an idle partition without tombstones is searched once and never rewritten", async () => {
   const world = new CompactionWorld();
   world.settings = { ...settings, dirtyPermille: 500 };
   world.produce([keyed("a", "x".repeat(10_000))]);
@@ -157,12 +162,12 @@ Deno.test("a quiet partition without tombstones is searched once and never rewri
   const { index } = world.applier;
   await offsetsAfter(world, 10 * DAY_MS);
   world.readBytes = 0;
-  world.pass(100 * DAY_MS);
+  world.advanceTime(100 * DAY_MS);
   await world.compact();
   assertEquals([world.applier.index, world.readBytes], [index, 0]);
 });
 
-Deno.test("a tombstone of a later round is kept for its own time, and then removed", async () => {
+Deno.test("a tombstone of a later round is kept for its own retention time, and then removed", async () => {
   const world = new CompactionWorld();
   for (const key of ["a", "b"]) {
     world.produce([keyed(key, null)]);
@@ -174,7 +179,7 @@ Deno.test("a tombstone of a later round is kept for its own time, and then remov
   assertEquals(await offsetsAfter(world, 1), []);
 });
 
-Deno.test("tombstones alone have a large partition rewritten at a limited rate", async () => {
+Deno.test("rounds that only remove tombstones rewrite a large partition at a limited rate", async () => {
   const world = new CompactionWorld();
   world.produce([keyed("a", "x".repeat(2 ** 18)), keyed("b", null)]);
   world.roll();
@@ -183,7 +188,7 @@ Deno.test("tombstones alone have a large partition rewritten at a limited rate",
   assertEquals(await offsetsAfter(world, 1_100), [0]);
 });
 
-Deno.test("the active segment of a quiet partition is compacted after segment.ms", async () => {
+Deno.test("the active segment of an idle partition is compacted after segment.ms", async () => {
   const world = new CompactionWorld();
   world.settings = { ...settings, dirtyPermille: 500, segmentMs: 5_000 };
   world.produce([keyed("a", "1"), keyed("a", "x".repeat(10_000))]);
@@ -192,7 +197,7 @@ Deno.test("the active segment of a quiet partition is compacted after segment.ms
   assertEquals(await offsetsAfter(world, 5_000), [1, 2], "the dirty ratio still applies");
 });
 
-Deno.test("frequent rounds do not keep old messages from expiring by age", async () => {
+Deno.test("frequent rounds do not prevent old messages from expiring by age", async () => {
   const world = new CompactionWorld();
   const retentionMs = 8_000;
   const firstMs = world.nowMs;
@@ -200,13 +205,13 @@ Deno.test("frequent rounds do not keep old messages from expiring by age", async
     world.produce([keyed(`k${round}`, "1")]);
     world.roll();
     await world.compact(retentionMs);
-    world.pass(400);
+    world.advanceTime(400);
   }
-  const [{ newestMs }] = world.machine.places;
+  const [{ newestMs }] = world.machine.compactedBatches;
   assert(newestMs - firstMs < retentionMs / 8, `the first batch is ${newestMs - firstMs} ms newer`);
 });
 
-Deno.test("aborted messages supersede none and go, and an open transaction stays as it is", async () => {
+Deno.test("aborted messages are removed and supersede nothing, and an open transaction is not compacted", async () => {
   const world = new CompactionWorld();
   const transactional = { producerEpoch: 0, baseSequence: 0, isTransactional: true };
   const one = (producerId: number, key: string, value: string) =>
@@ -233,12 +238,13 @@ Deno.test("aborted messages supersede none and go, and an open transaction stays
   assertEquals([...world.read().keys()], [4, 5]);
 });
 
-Deno.test("a full batch loses its superseded messages, whatever times the others have", () => {
+Deno.test("superseded messages are removed from a full batch, whatever timestamps the others have", () => {
   const builder = new BatchBuilder();
   builder.add(utf8("a"), utf8("1"), 1_000);
-  // Without the first message all others would be far from the new first one.
+  // If the first message is removed, the timestamps of all others are far from that of the new
+  // first message.
   builder.add(utf8("b"), utf8("1"), 2 ** 45);
-  while (builder.hasRoomFor(0)) builder.add(utf8("c"), EMPTY_BYTES, 1_000);
+  while (builder.hasCapacityFor(0)) builder.add(utf8("c"), EMPTY_BYTES, 1_000);
   const batch = builder.finish();
   const live = new LiveBatches(({ offset }) => offset > 0, Infinity);
   live.add({ batch, newestMs: 1 });
@@ -246,7 +252,7 @@ Deno.test("a full batch loses its superseded messages, whatever times the others
   assertEquals([offsets[0], offsets.length], [1, builder.count - 1]);
 });
 
-Deno.test("a range without a live message can be read over", async () => {
+Deno.test("a consumer can read past a range in which no message has survived", async () => {
   const world = new CompactionWorld();
   world.produce([keyed("a", "1"), keyed("a", "2")]);
   world.roll();
@@ -258,35 +264,35 @@ Deno.test("a range without a live message can be read over", async () => {
   assertEquals([...world.read(0, 1).keys()], [2, 3]);
 });
 
-Deno.test("a log that goes on without some entries leaves out their messages alone", () => {
+Deno.test("a log that continues without some entries loses only the messages of those entries", () => {
   const applier = new Applier();
   const { machine } = applier;
   applier.level = 2;
   for (const count of [5, 5, 5, 5]) applier.data(batchOf(count));
-  const place = (from: number, offsets: number) => {
+  const partitionRef = (from: number, offsets: number) => {
     const batch = emptyBatch(from, from + offsets, 0);
     applier.command({ kind: "place", batch, newestMs: 0, ended: null });
   };
-  place(0, 5);
-  place(5, 5);
+  partitionRef(0, 5);
+  partitionRef(5, 5);
   applier.data(batchOf(5));
-  place(0, 5);
+  partitionRef(0, 5);
   applier.command({ kind: "lose", index: 7 });
   assertEquals(machine.missingOffsets, [{ from: 5, to: 10 }, { from: 10, to: 20 }]);
   assertEquals([machine.locate(0)?.index, machine.locate(5)?.index], [8, 7]);
   assertEquals([machine.startOffset, machine.endOffset], [0, 25]);
 });
 
-/** Producers whose messages count when their transactions are committed. */
+/** Transactional producers, whose messages count only if their transactions commit. */
 class Writers {
-  /** Offsets of messages that are open or aborted. */
+  /** The offsets of messages in open or aborted transactions. */
   readonly uncommitted = new Set<number>();
   private readonly writers = [1, 2].map((id) => ({ id, sequence: 0, open: [] as number[] }));
   private decision = 0;
 
   constructor(private readonly world: CompactionWorld, private readonly random: Prng) {}
 
-  /** Of the batch that is produced next. */
+  /** Returns the options for the next batch. */
   next(count: number): FinishOptions {
     if (this.random.chance(0.6)) return {};
     const writer = this.random.pick(this.writers);
@@ -310,7 +316,9 @@ class Writers {
   }
 }
 
-/** What holds after each step, however rounds and leaders came and went. */
+/**
+ * Checks the invariants that must hold after each step, regardless of rounds and leader changes.
+ */
 function check(world: CompactionWorld, deletedTo: number, uncommitted: ReadonlySet<number>): void {
   const { produced, machine } = world;
   const read = world.read(undefined, 1_000);
@@ -327,17 +335,20 @@ function check(world: CompactionWorld, deletedTo: number, uncommitted: ReadonlyS
   }
 }
 
-Deno.test("whatever happens between, the last message of each key is there", async () => {
+Deno.test("the last message of each key survives any sequence of events", async () => {
   for (let seed = 1; seed <= 12; seed += 1) {
     const random = new Prng(seed);
     const world = new CompactionWorld(random);
     world.settings = { ...settings, lagMs: random.chance(0.2) ? 300 : 0 };
     const keys = random.pick([3, 20, 200]);
     const writers = new Writers(world, random);
-    /** Where the log ended when tombstones were old enough at the latest. */
+    /**
+     * The end offset of the log at each point in time, which bounds the tombstones that may have
+     * expired.
+     */
     const ends: { timeMs: number; end: number }[] = [];
     for (let step = 0; step < 60; step += 1) {
-      world.pass(random.below(200));
+      world.advanceTime(random.below(200));
       ends.push({ timeMs: world.nowMs, end: world.machine.endOffset });
       const dice = random.below(10);
       if (dice < 5) {

@@ -1,4 +1,7 @@
-/** A compacted partition of a leader without a cluster around it, and what must hold of it. */
+/**
+ * This module simulates the leader of a compacted partition without a cluster, and checks the
+ * partition's invariants.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
@@ -9,7 +12,7 @@ import { systemClock } from "../../../lib/base/system_clock.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { Compaction } from "../../../lib/queue/broker/compaction.ts";
-import { Gathering } from "../../../lib/queue/broker/fetching.ts";
+import { BatchReader } from "../../../lib/queue/broker/fetching.ts";
 import {
   decodeCommand,
   encodeCommand,
@@ -33,9 +36,9 @@ export const settings = {
 };
 
 export class CompactionWorld extends PartitionWorld {
-  /** Everything that was ever produced, by offset. */
+  /** All messages that were ever produced, by offset. */
   readonly produced: Message[] = [];
-  /** So many commands of a round are carried out; then its leader is gone. */
+  /** The number of commands that a round may still apply before its leader fails. */
   commandsLeft = Infinity;
   settings = settings;
   private compaction!: Compaction;
@@ -48,7 +51,7 @@ export class CompactionWorld extends PartitionWorld {
       await Promise.resolve();
       if (this.commandsLeft-- <= 0) throw new TrilogError("not_leader", "Cannot write: gone");
       if (decodeCommand(command).kind === "stamp") this.roll();
-      return { answer: this.appendBatch(command) };
+      return { response: this.appendBatch(command) };
     };
     this.lead();
   }
@@ -61,7 +64,7 @@ export class CompactionWorld extends PartitionWorld {
     return this.applier.timeMs!;
   }
 
-  pass(durationMs: number): void {
+  advanceTime(durationMs: number): void {
     this.applier.timeMs! += durationMs;
   }
 
@@ -83,20 +86,20 @@ export class CompactionWorld extends PartitionWorld {
     this.appendBatch(encodeCommand(command));
   }
 
-  /** Begins the next segment: what is in the one before may be compacted. */
+  /** Starts the next segment, so that the previous one can be compacted. */
   roll(): void {
     this.segmentFirst = this.applier.index + 1;
   }
 
   async compact(retentionMs = 0): Promise<void> {
     const { rounds } = this.compaction.totals;
-    this.compaction.lookAfter(this.partition, retentionMs, this.nowMs);
+    this.compaction.enqueueIfDue(this.partition, retentionMs, this.nowMs);
     await this.compaction.idle();
     if (this.compaction.totals.rounds === rounds) return;
     this.entries = this.entries.filter(({ index }) => index >= this.machine.trimmedTo);
   }
 
-  /** Another leader that has come to its state by a snapshot. */
+  /** Switches to a new leader that has restored its state from a snapshot. */
   changeLeader(): void {
     const former = this.machine;
     this.applier = this.applier.restored();
@@ -114,13 +117,16 @@ export class CompactionWorld extends PartitionWorld {
     this.compaction = new Compaction({ clock, logger: silentLogger, random: this.random });
   }
 
-  /** What a consumer gets, by offset: always the messages that were produced there. */
+  /**
+   * Returns the messages that a consumer receives, by offset, and asserts that each was produced at
+   * that offset.
+   */
   read(from = this.machine.startOffset, maxBytes = Infinity): Map<number, Message> {
     const read = new Map<number, Message>();
     let next = from;
     while (next < this.machine.stableOffset) {
-      const gathering = new Gathering(this.partition, next, maxBytes);
-      gathering.readOn();
+      const gathering = new BatchReader(this.partition, next, maxBytes);
+      gathering.readAvailable();
       assert(gathering.batches.length > 0, `nothing can be read at ${next}`);
       for (const batch of gathering.batches) {
         for (const { offset, key, value, headers } of recordsOf(batch)) {

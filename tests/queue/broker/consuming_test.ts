@@ -1,16 +1,19 @@
-/** Consumers of the HTTP API, at a leader that cannot read what it has given them. */
+/**
+ * These tests check consumers of the HTTP API at a leader that cannot read the messages it has
+ * assigned to them.
+ */
 
 import { assert, assertEquals } from "@std/assert";
-import { dequeue } from "../../../lib/queue/broker/consuming.ts";
-import { Positions } from "../../../lib/queue/broker/positions.ts";
+import { dequeue } from "../../../lib/queue/registrations/broker_service.ts";
+import { CommittedOffsets } from "../../../lib/queue/broker/committed_offsets.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-const positions = new Positions(null, () => 1);
-const request = { groupId: "g", epoch: 1, consumer: 1, requestId: "r", turn: 0 };
+const positions = new CommittedOffsets(null, () => 1);
+const request = { raftGroupId: "g", epoch: 1, consumer: 1, requestId: "r", sequence: 0 };
 const take = ({ partition }: PartitionWorld) => dequeue(partition, request, positions);
 
-Deno.test("a message that was taken and cannot be read has an unknown outcome, and a repeat gets it", async () => {
+Deno.test("a dequeued message that cannot be read has an unknown outcome, and a retry gets it", async () => {
   const world = new PartitionWorld();
   world.append(1_000);
   world.writtenTo = 1;
@@ -20,8 +23,8 @@ Deno.test("a message that was taken and cannot be read has an unknown outcome, a
   assertEquals([offset, value?.length], [0, MESSAGE_BYTES]);
 });
 
-Deno.test("attack: a message that is asked for hundreds of times at once fills the memory", async () => {
-  // Compressed, it takes some hundred bytes of the log.
+Deno.test("attack: hundreds of concurrent requests for one message fill the memory", async () => {
+  // If the message is compressed, it takes only a few hundred bytes in the log.
   for (const compression of ["none", "gzip"] as const) {
     const world = new PartitionWorld();
     world.append(1_000, compression);

@@ -1,20 +1,26 @@
-/** Topics that keep messages until they are done: what goes, and what holds it back. */
+/**
+ * These tests check which messages are deleted from a topic with `--until-done`, and what prevents
+ * their deletion.
+ */
 
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { FinishedMessages } from "../../../lib/queue/broker/finished_messages.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
-import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
-import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
+import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import {
   decodeCommand,
   encodeCommand as encodePosition,
-  type PositionCommand,
+  type OffsetCommand,
 } from "../../../lib/queue/partition/commands.ts";
-import { Applier, batchOf, keeping } from "../partition/support.ts";
+import { Applier, batchOf, kafkaCommit } from "../partition/support.ts";
 
-/** Batches of five messages, each in a segment of its own; gives the entries that the log is trimmed to. */
+/**
+ * Writes batches of five messages, one per segment, and returns the entries to which the log is
+ * trimmed.
+ */
 async function trimsWith(finished: () => Promise<number | null>): Promise<number[]> {
   const applier = new Applier();
   const { machine } = applier;
@@ -36,46 +42,46 @@ async function trimsWith(finished: () => Promise<number | null>): Promise<number
     },
   };
   const partition = { machine, replica, label: "t/0" } as unknown as ServedPartition;
-  new FinishedMessages({ finishedIn: finished }, silentLogger).lookAfter(partition);
+  new FinishedMessages({ finishedIn: finished }, silentLogger).maintain(partition);
   await new Promise((resolve) => setTimeout(resolve));
   return trims;
 }
 
-Deno.test("a segment goes when all groups are through with it, and never the one being written", async () => {
+Deno.test("a segment is deleted when all groups have finished it, but the active segment never is", async () => {
   assertEquals(await trimsWith(() => Promise.resolve(4)), []);
   assertEquals(await trimsWith(() => Promise.resolve(12)), [3]);
   assertEquals(await trimsWith(() => Promise.resolve(20)), [4]);
 });
 
-Deno.test("without a group, or without the word of a home, all is kept", async () => {
+Deno.test("nothing is deleted if there is no group, or if a coordinator does not respond", async () => {
   assertEquals(await trimsWith(() => Promise.resolve(null)), []);
   assertEquals(await trimsWith(() => Promise.reject(new Error("no answer"))), []);
 });
 
-Deno.test("groups and consumers that have come to the topic hold back each of its partitions", () => {
+Deno.test("groups and consumers that have started on a topic prevent deletion in all its partitions", () => {
   const machine = new GroupMachine();
   let index = 0;
-  const run = (command: HomeCommand) => {
+  const run = (command: CoordinatorCommand) => {
     index += 1;
     machine.apply(encodeCommand(command, 1), { index, term: 1, timeMs: 0, level: 2 });
   };
   const offsets = { startOffset: 0, endOffset: 10, missing: [] };
-  const change = (groupId: string, command: PositionCommand) =>
-    run({ kind: "move", changes: [{ groupId, command: encodePosition(command), offsets }] });
+  const change = (raftGroupId: string, command: OffsetCommand) =>
+    run({ kind: "move", changes: [{ raftGroupId, command: encodePosition(command), offsets }] });
   for (const [topic, partition] of [[1, 0], [1, 1], [11, 0]]) {
-    const place = { topic: `t${topic}`, partition, groupId: `p/${topic}/${partition}` };
-    run({ kind: "adopt", ...place, part: 0, isLast: true, groups: [], consumers: [] });
+    const partitionRef = { topic: `t${topic}`, partition, raftGroupId: `p/${topic}/${partition}` };
+    run({ kind: "adopt", ...partitionRef, part: 0, isLast: true, groups: [], consumers: [] });
   }
-  const finished = () => ["p/1/0", "p/1/1", "p/11/0"].map((id) => machine.finishedIn(id));
+  const finished = () => ["p/1/0", "p/1/1", "p/11/0"].map((id) => machine.finishedOffset(id));
   assertEquals(finished(), [null, null, null]);
-  const offsetOf = (groupId: string, offset: number) =>
-    change(groupId, keeping("mail", offset, { born: 1, generation: 2, metadata: "" }));
+  const offsetOf = (raftGroupId: string, offset: number) =>
+    change(raftGroupId, kafkaCommit("mail", offset, { born: 1, generation: 2, metadata: "" }));
   offsetOf("p/1/0", 7);
   assertEquals(finished(), [7, 0, null]);
   offsetOf("p/1/1", 9);
-  run({ kind: "set_group", group: "work", settings: USUAL_SETTINGS });
-  const lane = { topic: "t1", partition: 1, groupId: "p/1/1", offset: 3 };
-  run({ kind: "begin", group: "work", partitions: [lane] });
+  run({ kind: "set_group", group: "work", settings: DEFAULT_WORK_SETTINGS });
+  const sharePartition = { topic: "t1", partition: 1, raftGroupId: "p/1/1", offset: 3 };
+  run({ kind: "begin", group: "work", partitions: [sharePartition] });
   assertEquals(finished(), [0, 3, null]);
   run({ kind: "delete_group", group: "work" });
   change("p/11/0", { kind: "dequeue", consumer: 4, requestId: null, turn: null });

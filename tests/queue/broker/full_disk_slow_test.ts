@@ -1,4 +1,7 @@
-/** Brokers whose disks have no room left: retention makes some, starts and peers need none. */
+/**
+ * These tests check brokers with full disks. Retention frees space, and neither starting nor
+ * accepting peers needs any.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { codeOf, NAMES, TestBrokers } from "./cluster.ts";
@@ -7,7 +10,7 @@ import { batchOf, sentBy } from "../partition/support.ts";
 const SEGMENT_BYTES = 8 * 1024;
 const CAPACITY_BYTES = 160 * 1024;
 
-/** Three brokers with small disks, and partition `g` on all of them. */
+/** Starts three brokers with small disks, and the partition `g` on all of them. */
 async function withSmallDisks(): Promise<TestBrokers> {
   const cluster = await TestBrokers.hosting(3, SEGMENT_BYTES);
   for (const name of NAMES) cluster.get(name).disk.capacityBytes = CAPACITY_BYTES;
@@ -15,10 +18,10 @@ async function withSmallDisks(): Promise<TestBrokers> {
 }
 
 function retain(cluster: TestBrokers, retentionBytes: number): void {
-  cluster.want(NAMES, { settings: { retentionBytes, retentionMs: 0 } });
+  cluster.assign(NAMES, { settings: { retentionBytes, retentionMs: 0 } });
 }
 
-/** Produces until a broker refuses for want of room. */
+/** Produces until a broker refuses a batch because its disk is full. */
 async function fill(cluster: TestBrokers): Promise<void> {
   await cluster.until("the disks are full", async () => {
     const [leader] = cluster.leaders();
@@ -30,19 +33,20 @@ async function fill(cluster: TestBrokers): Promise<void> {
 async function assertResumes(cluster: TestBrokers): Promise<void> {
   const before = await cluster.deliver(sentBy(9, 0, 5));
   await cluster.deliver(sentBy(9, 5, 5));
-  // The lead returns to a broker that has room again, and retention may drop more meanwhile.
+  // The leadership returns to a broker that has space again, and retention may delete more messages
+  // meanwhile.
   const { startOffset, endOffset, first, kept } = await cluster.until("one look", async () => {
     const [leader] = cluster.leaders();
-    const answer = await cluster.fetch(leader, before);
+    const response = await cluster.fetch(leader, before);
     const first = await codeOf(cluster.fetch(leader, 0));
-    return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
+    return { ...response, first, kept: await cluster.messages(leader, response.startOffset) };
   });
   assert(startOffset > 0 && startOffset < before, `${startOffset} to ${endOffset}`);
   assertEquals(first, "offset_out_of_range");
   assertEquals(kept.length, endOffset - startOffset, "every message within the limit is there");
 }
 
-Deno.test("retention by size makes room on full disks without room to decide it", async () => {
+Deno.test("retention by size frees space on disks that are too full to store a trim command", async () => {
   await using cluster = await withSmallDisks();
   await fill(cluster);
   for (const name of NAMES) assert(cluster.partition(name)!.replica.store.bytes() > 80_000);
@@ -54,11 +58,12 @@ Deno.test("retention by size makes room on full disks without room to decide it"
   }
 });
 
-Deno.test("lowering the retention of a topic makes room where the disk has none at all", async () => {
+Deno.test("lowering the retention of a topic frees space on a completely full disk", async () => {
   await using cluster = await withSmallDisks();
   retain(cluster, 100 * SEGMENT_BYTES);
   await fill(cluster);
-  // Not even the reserves of the groups can be kept: others on the device take what there is.
+  // The groups lose even their reserved space, because other users of the device take all that is
+  // free.
   for (const name of NAMES) {
     const { disk } = cluster.get(name);
     disk.remove("groups/00000001/reserve");
@@ -68,10 +73,11 @@ Deno.test("lowering the retention of a topic makes room where the disk has none 
   await assertResumes(cluster);
 });
 
-Deno.test("a broker starts on a disk without a free byte, and lets restarted peers in", async () => {
+Deno.test("a broker starts on a disk without a free byte, and accepts restarted peers", async () => {
   await using cluster = await withSmallDisks();
   await fill(cluster);
-  // What a group has given up of its reserve is room for its votes, which no other group takes here.
+  // The reserved space that a group has released is for its votes. No other group uses it in this
+  // test.
   const full = (name: string) => {
     const { disk } = cluster.get(name);
     return disk.usedBytes() + (disk.exists("groups/00000001/reserve") ? 0 : 32 * 1024);
@@ -82,12 +88,12 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
   await cluster.kill("b3");
   cluster.start("b2", undefined, used);
   await cluster.until("b2 leads or follows", () => cluster.partition("b2")?.replica.raft.leader);
-  const answer = await cluster.until("what is there is served", async () => {
+  const response = await cluster.until("what is there is served", async () => {
     const leads = (name: string) => cluster.partition(name)?.replica.isLeader;
     const leader = ["b1", "b2"].find(leads);
     return leader === undefined ? null : await cluster.fetch(leader, 0, { isolation: "committed" });
   });
-  assert(answer.startOffset === 0 && answer.batches.length > 0);
+  assert(response.startOffset === 0 && response.batches.length > 0);
   const { directory } = cluster.get("b1").broker.process;
   const seen = directory.peerRecord(cluster.id("b2")).highestStartCounter;
   assertEquals(Math.floor(seen / 2 ** 20), 2, "b1 has let the second start of b2 in");
@@ -96,13 +102,13 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
   await cluster.until("it is noted when there is room", () => !directory.hasUnstored);
 });
 
-Deno.test("a topic is removed from a full disk though another one waits to be made there", async () => {
+Deno.test("a topic is removed from a full disk although another one is waiting to be created there", async () => {
   await using cluster = await withSmallDisks();
   await fill(cluster);
-  cluster.want(NAMES, { groupId: "a" });
+  cluster.assign(NAMES, { raftGroupId: "a" });
   const { disk } = cluster.get("b1");
   await cluster.until("it cannot be made", () => disk.usedBytes() > CAPACITY_BYTES - 40_000);
-  for (const name of NAMES) cluster.managers.bury("g", cluster.id(name));
+  for (const name of NAMES) cluster.managers.addTombstone("g", cluster.id(name));
   await cluster.until(
     "the room is free, and the other topic is served",
     () => cluster.leaders("a").length === 1 && NAMES.every((name) => !cluster.hosted(name)),

@@ -1,6 +1,7 @@
 /**
- * The life of hosted replicas is stopped before each change of the disk; then the directory is
- * opened again. lib/queue/broker/hosting_notes.ts lists the states and crash windows that this walks.
+ * These tests crash each operation on a hosted replica before each of its disk writes, and then
+ * open the directory again. lib/queue/broker/replica_manifest.ts lists the states and crash windows
+ * that they cover.
  */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
@@ -10,7 +11,7 @@ import { pack } from "../../../lib/base/msgpack.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
-import { type Beginning, Hosting } from "../../../lib/queue/broker/hosting.ts";
+import { Hosting, type InitialState } from "../../../lib/queue/broker/hosting.ts";
 import type { PeerTransport } from "../../../lib/consensus/net/transport.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";
@@ -22,12 +23,12 @@ import {
   openDataDirectory,
   readIdentity,
 } from "../../../lib/consensus/storage/identity.ts";
-import { isFirstTerm } from "../../../lib/consensus/storage/first_terms.ts";
+import { isFirstReleaseTerm } from "../../../lib/consensus/storage/first_terms.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { IDENTITY_FILE, NOTES_FILE } from "../../../lib/consensus/storage/layout.ts";
+import { HOSTING_FILE, IDENTITY_FILE } from "../../../lib/consensus/storage/layout.ts";
 import { copyLog } from "../../../lib/consensus/storage/log_copy.ts";
 import { command } from "../../consensus/storage/fixtures.ts";
-import { type Fate, type Image, JournalDisk } from "../../consensus/storage/journal_disk.ts";
+import { type CrashMode, type Image, JournalDisk } from "../../consensus/storage/journal_disk.ts";
 import { CLUSTER } from "./cluster.ts";
 
 const stillClock: Clock = {
@@ -50,7 +51,7 @@ function silentTransport(self: string): PeerTransport {
 }
 
 const OTHERS = ["r1", "r2", "r3"];
-const founders: Membership = {
+const initialMembers: Membership = {
   ...NO_MEMBERS,
   voters: OTHERS,
   nodes: Object.fromEntries(OTHERS.map((id) => [id, { name: id, address: `${id}:1` }])),
@@ -66,7 +67,7 @@ function openImage(image: Image): Opened {
   return open(new JournalDisk(image));
 }
 
-/** A broker's directory as a start finds it, with every replica opened. */
+/** Opens a broker's directory and all its replicas, as the broker does at startup. */
 function open(disk: JournalDisk, name = "b1", replicaId = "r1"): Opened {
   const identity = openDataDirectory(disk, { name, newReplicaId: () => replicaId });
   identity.becomeMember(CLUSTER);
@@ -92,66 +93,69 @@ function openWith(disk: JournalDisk, identity: DataDirectory): Hosting {
   return hosting;
 }
 
-function beginning(groupId: string, more: Partial<Beginning> = {}): Beginning {
+function initialState(raftGroupId: string, more: Partial<InitialState> = {}): InitialState {
   return {
-    groupId,
+    raftGroupId,
     epoch: 1,
     topic: "logs",
     partition: 0,
-    bootstrap: founders,
+    bootstrap: initialMembers,
     assignedVersion: 1,
     rejoinFence: { index: 0, term: 0 },
     ...more,
   };
 }
 
-async function create({ hosting }: Opened, how: Beginning): Promise<void> {
-  hosting.make(how);
-  await hosting.admit();
+async function create({ hosting }: Opened, how: InitialState): Promise<void> {
+  hosting.create(how);
+  await hosting.startPending();
 }
 
-/** The replica votes and acknowledges entries up to `last`, as after a sync. */
-function use({ hosting }: Opened, groupId: string, last: number): void {
-  const { store } = hosting.get(groupId)!.partition!.replica;
+/** Makes the replica durably vote and acknowledge entries up to `last`. */
+function use({ hosting }: Opened, raftGroupId: string, last: number): void {
+  const { store } = hosting.get(raftGroupId)!.partition!.replica;
   const entries = Array.from({ length: last }, (_, at) => command(at + 1, 1));
   store.append({ term: 1, vote: "r2", commit: 0 }, entries.slice(store.lastIndex()));
   store.syncNow();
 }
 
-/** `blank`, `fenced`, `none`, or `last N` for a replica that takes part with so many entries. */
-function stateOf({ hosting }: Opened, groupId: string): string {
-  const hosted = hosting.get(groupId);
+/**
+ * Describes a replica as `blank` (empty), `fenced` (quarantined), `none`, or `last N` if it is open
+ * and has N entries.
+ */
+function stateOf({ hosting }: Opened, raftGroupId: string): string {
+  const hosted = hosting.get(raftGroupId);
   if (hosted === undefined) return "none";
-  if (hosted.notes.state !== "open") return hosted.notes.state;
+  if (hosted.manifest.state !== "open") return hosted.manifest.state;
   const { store } = hosted.partition!.replica;
-  const again = hosted.notes.rejoinFence.term > 0 ? "again " : "";
+  const again = hosted.manifest.rejoinFence.term > 0 ? "again " : "";
   const { term } = store.recovered.hardState;
   return term === 0 && store.lastIndex() === 0
     ? `${again}blank`
-    : `${again}epoch ${hosted.notes.epoch} last ${store.lastIndex()}`;
+    : `${again}epoch ${hosted.manifest.epoch} last ${store.lastIndex()}`;
 }
 
-/** What must hold from one change of the disk on: these states and no others are allowed. */
+/** The states that are allowed from a given disk write on. */
 interface Stage {
   readonly from: number;
   readonly allowed: readonly string[];
 }
 
 /**
- * Runs `life` and then, for each of its changes, opens the directory as a crash there leaves it.
- * `life` calls `allow` with the states of group `g` that a start may find from then on.
+ * Runs `operation`, and then opens the directory as a crash before each of its disk writes would leave
+ * it. `operation` calls `allow` with the states of group `g` that a start may find from that point on.
  */
 async function crashEverywhere(
   before: Image,
-  life: (opened: Opened, allow: (...states: string[]) => void) => void | Promise<void>,
+  operation: (opened: Opened, allow: (...states: string[]) => void) => void | Promise<void>,
 ): Promise<string[]> {
   const disk = new JournalDisk(before);
   const opened = open(disk);
   const stages: Stage[] = [];
   const first = disk.count;
-  await life(opened, (...allowed) => stages.push({ from: disk.count, allowed }));
+  await operation(opened, (...allowed) => stages.push({ from: disk.count, allowed }));
   const seen = new Set<string>();
-  const fates: Fate[] = [{ kind: "kept" }, { kind: "lost" }];
+  const fates: CrashMode[] = [{ kind: "kept" }, { kind: "lost" }];
   for (let count = first; count <= disk.count; count += 1) {
     const { allowed } = stages.filter(({ from }) => from <= count).at(-1)!;
     for (const fate of fates) {
@@ -162,65 +166,72 @@ async function crashEverywhere(
       assertEquals(stateOf(after, "other"), "epoch 1 last 3", "another group is not touched");
       const faults = verifyDirectory(after.disk).filter(({ harmless }) => !harmless);
       assertEquals(faults, [], "what a start leaves is sound");
-      // A second start finds the same.
+      // A second start must find the same state.
       assertEquals(stateOf(openImage(after.disk.image()), "g"), state);
     }
   }
   return [...seen].sort();
 }
 
-/** A directory with a group `other` in use, and `g` as `prepare` makes it. */
+/** Returns a directory with a used group `other`, and with `g` as `prepare` creates it. */
 async function directoryWith(
   prepare: (opened: Opened) => void | Promise<void> = () => {},
 ): Promise<Image> {
   const opened = open(new JournalDisk());
-  await create(opened, beginning("other"));
+  await create(opened, initialState("other"));
   use(opened, "other", 3);
   await prepare(opened);
   return opened.disk.image();
 }
 
-/** The same, with a replica of `g` that has acknowledged five entries, and then `more`. */
+/**
+ * Returns a directory whose replica of `g` has acknowledged five entries, after which `more` has
+ * run.
+ */
 function withUsed(more = (_: Opened) => {}): Promise<Image> {
   return directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
+    await create(opened, initialState("g"));
     use(opened, "g", 5);
     more(opened);
   });
 }
 
-const rotten = new TrilogError("corrupt", "Cannot trust it: a test says so");
+const corruption = new TrilogError("corrupt", "Cannot trust it: a test says so");
 
-/** Copies a log for the next epoch; `meanwhile` happens in its pauses. */
-function copying(meanwhile = () => {}): Parameters<Hosting["succeed"]>[2] {
-  const pause = () => Promise.resolve(meanwhile());
-  return (from, to) => copyLog(from, to, { membership: founders, term: 1, commands: [], pause });
+/**
+ * Returns a function that copies a log for the next epoch, and calls `meanwhile` whenever the copy
+ * yields.
+ */
+function copying(meanwhile = () => {}): Parameters<Hosting["continueInNewEpoch"]>[2] {
+  const yieldNow = () => Promise.resolve(meanwhile());
+  return (from, to) =>
+    copyLog(from, to, { membership: initialMembers, term: 1, commands: [], yieldNow });
 }
 
-Deno.test("a creation that a crash cuts short leaves nothing, or a replica that is blank", async () => {
+Deno.test("an interrupted creation leaves either nothing or an empty replica", async () => {
   const seen = await crashEverywhere(await directoryWith(), async (opened, allow) => {
     allow("none", "blank");
-    await create(opened, beginning("g"));
+    await create(opened, initialState("g"));
     allow("blank");
   });
   assertEquals(seen, ["blank", "none"]);
 });
 
-Deno.test("what a replica acknowledged is there after every crash, or the replica is fenced", async () => {
+Deno.test("after every crash a replica either has what it acknowledged or is quarantined", async () => {
   const seen = await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "quarantined");
-    hosting.quarantine(hosting.get("g")!, rotten);
+    hosting.quarantine(hosting.get("g")!, corruption);
     allow("quarantined");
   });
   assertEquals(seen, ["epoch 1 last 5", "quarantined"]);
 });
 
-Deno.test("a replica that a killed process fenced stays fenced after a later power loss", async () => {
+Deno.test("a replica that a killed process quarantined stays quarantined after a later power loss", async () => {
   const opened = openImage(await withUsed());
   const { disk, hosting } = opened;
   const sync = disk.syncDirectory.bind(disk);
   disk.syncDirectory = (path) => disk.failIf(true, "sync", path);
-  assertThrows(() => hosting.quarantine(hosting.get("g")!, rotten), TrilogError);
+  assertThrows(() => hosting.quarantine(hosting.get("g")!, corruption), TrilogError);
   disk.syncDirectory = sync;
   opened.identity.close();
   assertEquals(stateOf(open(disk), "g"), "quarantined", "as the cache shows it");
@@ -228,18 +239,21 @@ Deno.test("a replica that a killed process fenced stays fenced after a later pow
   assertEquals(stateOf(openImage(lost), "g"), "quarantined");
 });
 
-Deno.test("a fenced replica begins again in one step: before it is fenced, after it is blank", async () => {
-  const fenced = await withUsed(({ hosting }) => hosting.quarantine(hosting.get("g")!, rotten));
+Deno.test("a rebuild is atomic: a crash leaves either the quarantined replica or an empty one", async () => {
+  const fenced = await withUsed(({ hosting }) => hosting.quarantine(hosting.get("g")!, corruption));
   const rejoinFence = { index: 9, term: 2 };
   const seen = await crashEverywhere(fenced, async ({ hosting }, allow) => {
     allow("quarantined", "again blank");
-    await hosting.beginAgain(hosting.get("g")!, beginning("g", { bootstrap: null, rejoinFence }));
+    await hosting.replaceQuarantined(
+      hosting.get("g")!,
+      initialState("g", { bootstrap: null, rejoinFence }),
+    );
     allow("again blank");
   });
   assertEquals(seen, ["again blank", "quarantined"]);
 });
 
-Deno.test("a removal that a crash cuts short is finished, and never begins the group again", async () => {
+Deno.test("an interrupted deletion is completed, and never bootstraps the group again", async () => {
   const seen = await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
     hosting.delete(hosting.get("g")!);
@@ -248,19 +262,19 @@ Deno.test("a removal that a crash cuts short is finished, and never begins the g
   assertEquals(seen, ["epoch 1 last 5", "none"]);
 });
 
-Deno.test("an epoch that is given up is there or set aside after every crash", async () => {
+Deno.test("an abandoned epoch is either open or set aside after every crash", async () => {
   await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
-    hosting.giveUp(hosting.get("g")!);
+    hosting.abandon(hosting.get("g")!);
     allow("none");
   });
 });
 
-Deno.test("the next epoch's copy counts from one moment on", async () => {
+Deno.test("the copy for the next epoch takes effect atomically", async () => {
   const seen = await crashEverywhere(await withUsed(), async ({ hosting }, allow) => {
     allow("epoch 1 last 5", "epoch 2 last 5");
-    const next = beginning("g", { epoch: 2 });
-    await hosting.succeed(hosting.get("g")!, next, copying());
+    const next = initialState("g", { epoch: 2 });
+    await hosting.continueInNewEpoch(hosting.get("g")!, next, copying());
     allow("epoch 2 last 5");
   });
   assertEquals(seen, ["epoch 1 last 5", "epoch 2 last 5"]);
@@ -270,28 +284,32 @@ Deno.test("a topic that is deleted while its log is copied for the next epoch st
   const opened = openImage(await withUsed());
   const { hosting } = opened;
   const copy = copying(() => hosting.delete(hosting.get("g")!));
-  const succession = hosting.succeed(hosting.get("g")!, beginning("g", { epoch: 2 }), copy);
+  const succession = hosting.continueInNewEpoch(
+    hosting.get("g")!,
+    initialState("g", { epoch: 2 }),
+    copy,
+  );
   const error = await assertRejects(() => succession, TrilogError);
-  assertEquals(error.message, "Cannot copy the log of g: its replica was removed meanwhile");
+  assertEquals(error.message, "Cannot copy the log of g: the replica was removed during the copy");
   assertEquals(stateOf(opened, "g"), "none");
   assertEquals(stateOf(openImage(opened.disk.image()), "g"), "none");
 });
 
-/** The image without the files for which `gone` holds. */
-function without(image: Image, gone: (path: string) => boolean): Image {
-  return new Map([...image].filter(([path]) => !gone(path)));
+/** Returns the disk image without the files for which `isMissing` returns true. */
+function without(image: Image, isMissing: (path: string) => boolean): Image {
+  return new Map([...image].filter(([path]) => !isMissing(path)));
 }
 
-Deno.test("a named group whose directory, log or notes are gone is fenced, at every later start", async () => {
+Deno.test("a listed group whose directory, log or notes are missing is quarantined at every later start", async () => {
   const used = await withUsed();
   const inside = (path: string) => path.startsWith("groups/00000002/");
   const cases: Record<string, (path: string) => boolean> = {
     "the directory": inside,
-    "the log": (path) => inside(path) && !path.endsWith(NOTES_FILE),
-    "the notes": (path) => inside(path) && path.endsWith(NOTES_FILE),
+    "the log": (path) => inside(path) && !path.endsWith(HOSTING_FILE),
+    "the notes": (path) => inside(path) && path.endsWith(HOSTING_FILE),
   };
-  for (const [what, gone] of Object.entries(cases)) {
-    const image = without(used, gone);
+  for (const [what, isMissing] of Object.entries(cases)) {
+    const image = without(used, isMissing);
     const told = verifyDirectory(new JournalDisk(image)).map(({ problem }) => problem);
     if (what !== "the notes") assert(told[0]?.includes("names group g@1"), `${what}: ${told}`);
     let opened = openImage(image);
@@ -305,12 +323,12 @@ Deno.test("a named group whose directory, log or notes are gone is fenced, at ev
   assertEquals([stateOf(all, "g"), stateOf(all, "other")], ["quarantined", "quarantined"]);
 });
 
-Deno.test("another replica's directory is set aside, and the group that was there is fenced", async () => {
+Deno.test("another replica's directory is set aside, and the group that it replaced is quarantined", async () => {
   const used = await withUsed();
   const foreign = open(new JournalDisk(), "b2", "r2");
-  for (const groupId of ["other", "g", "third"]) {
-    await create(foreign, beginning(groupId));
-    use(foreign, groupId, 2);
+  for (const raftGroupId of ["other", "g", "third"]) {
+    await create(foreign, initialState(raftGroupId));
+    use(foreign, raftGroupId, 2);
   }
   const image = new Map([...used].filter(([path]) => !path.startsWith("groups/")));
   for (const [path, bytes] of foreign.disk.image()) {
@@ -319,7 +337,7 @@ Deno.test("another replica's directory is set aside, and the group that was ther
   const told = verifyDirectory(new JournalDisk(image)).map(({ problem }) => problem).join("\n");
   assert(told.includes("belongs to replica r2"), told);
   const opened = openImage(image);
-  const states = ["g", "other", "third"].map((groupId) => stateOf(opened, groupId));
+  const states = ["g", "other", "third"].map((raftGroupId) => stateOf(opened, raftGroupId));
   assertEquals(states, ["quarantined", "quarantined", "none"]);
   assert(opened.disk.image().keys().some((path) => path.startsWith("set-aside")));
 });
@@ -333,14 +351,14 @@ Deno.test("files of a removed replica that are put back are set aside", async ()
   assert(again.disk.exists("set-aside-00000001/groups/00000002"));
 });
 
-Deno.test("a replica that the managers have recorded and that is gone is held as fenced", async () => {
+Deno.test("a missing replica that the managers have recorded is quarantined", async () => {
   const opened = openImage(await directoryWith());
-  const lost = { groupId: "g", epoch: 1, topic: "logs", partition: 0 };
+  const lost = { raftGroupId: "g", epoch: 1, topic: "logs", partition: 0 };
   opened.hosting.recordLost(lost);
   assertEquals(stateOf(openImage(opened.disk.image()), "g"), "quarantined");
 });
 
-Deno.test("a directory of format version 1 names its groups at its first start", async () => {
+Deno.test("a directory of format version 1 gets its list of groups at its first start", async () => {
   const used = await withUsed();
   const { replicaId, name, cluster, startCounter } = readIdentity(new JournalDisk(used))!;
   const fields = [replicaId, name, cluster, startCounter, null, [], []];
@@ -349,33 +367,34 @@ Deno.test("a directory of format version 1 names its groups at its first start",
   const opened = openImage(new Map([...used, [IDENTITY_FILE, bytes]]));
   assertEquals(stateOf(opened, "g"), "epoch 1 last 5");
   assertEquals(opened.identity.groups?.map(({ group }) => group), ["other@1", "g@1"]);
-  // Its entries can be told from later ones, in this and in every later start.
+  // Its entries can be distinguished from later ones, in this start and in every later one.
   const termOf = ({ hosting }: Opened) => hosting.get("g")!.partition!.replica.status().term;
   const term = termOf(opened);
-  assert(isFirstTerm(1, term));
+  assert(isFirstReleaseTerm(1, term));
   assertEquals(termOf(openImage(opened.disk.image())), term);
 });
 
-Deno.test("notes of another replica or group do not pass for lost ones", async () => {
+Deno.test("notes of another replica or group are not accepted in place of lost ones", async () => {
   const notesOf = (image: Image, number: string) =>
-    image.get(`groups/0000000${number}/${NOTES_FILE}`)!;
+    image.get(`groups/0000000${number}/${HOSTING_FILE}`)!;
   const used = await withUsed();
   const foreign = open(new JournalDisk(), "b2", "r2");
-  await create(foreign, beginning("other"));
-  await create(foreign, beginning("g"));
+  await create(foreign, initialState("other"));
+  await create(foreign, initialState("g"));
   for (const notes of [notesOf(foreign.disk.image(), "2"), notesOf(used, "1")]) {
-    const image = new Map([...used, [`groups/00000002/${NOTES_FILE}`, notes]]);
+    const image = new Map([...used, [`groups/00000002/${HOSTING_FILE}`, notes]]);
     const opened = openImage(image);
     assertEquals(stateOf(opened, "g"), "quarantined");
     assertEquals(stateOf(opened, "other"), "epoch 1 last 3");
   }
 });
 
-Deno.test("a start on a full disk that cannot name what it found goes on", async () => {
+Deno.test("a start continues if the disk is too full to update the list of groups", async () => {
   const opened = openImage(await withUsed());
   const named = opened.identity.groups;
   opened.hosting.delete(opened.hosting.get("g")!);
-  // As if the removal had come as far as the files, on a disk that was full.
+  // This simulates a deletion on a full disk, which removed the files but could not update the
+  // list.
   opened.identity.setGroups(named!);
   const disk = new JournalDisk(opened.disk.image());
   const identity = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
@@ -383,15 +402,15 @@ Deno.test("a start on a full disk that cannot name what it found goes on", async
     throw new TrilogError("disk_full", "Cannot store: a test says so");
   };
   const full = openWith(disk, identity);
-  assertEquals([...full.all()].map(({ notes }) => notes.groupId).sort(), ["g", "other"]);
+  assertEquals([...full.all()].map(({ manifest }) => manifest.raftGroupId).sort(), ["g", "other"]);
 });
 
-Deno.test("a replica that is removed to make room on a full disk is named no more", async () => {
+Deno.test("a replica that is deleted to free space on a full disk is removed from the list", async () => {
   const { disk, identity, hosting } = openImage(await withUsed());
   const setGroups = identity.setGroups.bind(identity);
   let isFull = true;
   identity.setGroups = (groups) => {
-    // The removal of the files makes room.
+    // Removing the files frees space.
     isFull = disk.exists("groups/00000002");
     if (isFull) throw new TrilogError("disk_full", "Cannot store: a test says so");
     setGroups(groups);

@@ -1,4 +1,7 @@
-/** A partition of a leader without a cluster around it, for the tests of what reads its log. */
+/**
+ * This module simulates the leader of a partition without a cluster, for tests of the code that
+ * reads its log.
+ */
 
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -9,32 +12,32 @@ import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { Applier } from "../partition/support.ts";
-import { Fetching } from "../../../lib/queue/broker/fetching.ts";
+import { FetchService } from "../../../lib/queue/broker/fetching.ts";
 
 export const MESSAGE_BYTES = 256 * 1024;
 
-/** A leader's partition whose entries have one large message each. */
+/** A leader's partition in which each entry has one large message. */
 export class PartitionWorld {
   protected entries: Entry[] = [];
-  private readonly fetching = new Fetching(systemClock);
+  private readonly fetching = new FetchService(systemClock);
   applier = new Applier();
-  /** How many bytes were read. */
+  /** The number of bytes that have been read. */
   readBytes = 0;
-  /** Entries from here on have no room on the disk. */
+  /** The first entry that a full disk could not store. */
   writtenTo = Infinity;
-  /** Entries from here on have rotted. */
-  rottenFrom = Infinity;
-  /** First entry of the segment that is being written. */
+  /** The first corrupt entry. */
+  corruptFrom = Infinity;
+  /** The first entry of the active segment. */
   protected segmentFirst = 1;
   readonly replica = {
     isLeader: true,
     level: 1,
     raft: { term: 1 },
-    stampMs: () => this.applier.timeMs ?? 0,
-    divergence: { mayShow: true },
+    logTimeMs: () => this.applier.timeMs ?? 0,
+    divergence: { mayExposeState: true },
     onApplied: () => {},
     readBarrier: () => Promise.resolve(this.applier.index),
-    propose: (command: Uint8Array) => Promise.resolve({ answer: this.appendBatch(command) }),
+    propose: (command: Uint8Array) => Promise.resolve({ response: this.appendBatch(command) }),
     store: {
       firstIndex: () => this.entries[0]?.index ?? this.applier.index + 1,
       lastIndex: () => 0,
@@ -45,7 +48,7 @@ export class PartitionWorld {
   partition = this.served();
 
   protected served(): ServedPartition {
-    const identity = { groupId: "g", epoch: 1, topic: "t", partition: 0 };
+    const identity = { raftGroupId: "g", epoch: 1, topic: "t", partition: 0 };
     const replica = this.replica as unknown as Replica;
     return new ServedPartition(identity, this.applier.machine, replica, systemClock);
   }
@@ -56,27 +59,31 @@ export class PartitionWorld {
     this.appendBatch(builder.finish({ compression }));
   }
 
-  /** A fetch of committed messages that does not wait. */
+  /** Fetches committed messages without waiting. */
   fetch(offset: number, maxBytes: number, signal = new AbortController().signal) {
-    const wanted = { groupId: "g", epoch: 1, offset, maxBytes, minBytes: 1, maxWaitMs: 0 };
-    return this.fetching.fetch(this.partition, { ...wanted, isolation: "committed" }, () => signal);
+    const request = { raftGroupId: "g", epoch: 1, offset, maxBytes, minBytes: 1, maxWaitMs: 0 };
+    return this.fetching.fetch(
+      this.partition,
+      { ...request, isolation: "committed" },
+      () => signal,
+    );
   }
 
-  /** Or a command; returns the machine's answer. */
+  /** Appends a batch or a command, and returns the state machine's response. */
   appendBatch(data: Uint8Array): Packable {
-    const answer = this.applier.data(data);
+    const response = this.applier.data(data);
     const { index, timeMs } = this.applier;
     this.entries.push({ index, term: 1, timeMs: timeMs ?? 0, kind: EntryKind.command, data });
-    return answer;
+    return response;
   }
 
   private readEntries(from: number, maxBytes: number): Entry[] {
-    if (from >= this.rottenFrom) throw new TrilogError("unavailable", "Cannot read entries: rot");
+    if (from >= this.corruptFrom) throw new TrilogError("unavailable", "Cannot read entries: rot");
     if (from < this.entries[0]?.index) return [];
     const found: Entry[] = [];
     let bytes = 0;
     for (const entry of this.entries) {
-      if (entry.index < from || entry.index >= Math.min(this.writtenTo, this.rottenFrom)) continue;
+      if (entry.index < from || entry.index >= Math.min(this.writtenTo, this.corruptFrom)) continue;
       if (found.length > 0 && bytes + entry.data.length > maxBytes) break;
       found.push({ ...entry, data: entry.data.slice() });
       bytes += entry.data.length;

@@ -1,31 +1,34 @@
-/** A replica that begins again while the managers change their mind. */
+/** These tests check the rebuild of a replica while its assignment changes or its disk is full. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Beginning } from "../../../lib/queue/broker/hosting.ts";
+import type { InitialState } from "../../../lib/queue/broker/hosting.ts";
 import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
 import {
   type BrokerContext,
   rebuild,
   releaseMethod,
 } from "../../../lib/queue/broker/rebuilding.ts";
-import type { Hosted } from "../../../lib/queue/broker/served_partition.ts";
+import type { HostedReplica } from "../../../lib/queue/broker/served_partition.ts";
 import type { AssignedReplica } from "../../../lib/queue/protocol/mod.ts";
 
 const peers = [{ replicaId: "r2", id: "b2", address: "b2:1" }];
 const nothing = { replicas: [], superseded: [], tombstones: [], peers };
 
-/** Gives an attempt to rebuild `g`, whose group lets its replica go each time that `onAsked` hears of. */
+/**
+ * Returns a function that attempts to rebuild `g`. The group grants every release request, and
+ * `onAsked` is called for each.
+ */
 function rebuilding(
   assignments: LatestAssignments,
   onAsked: () => void,
-  onBegin: (beginning: Beginning) => void,
+  onBegin: (beginning: InitialState) => void,
 ): () => Promise<unknown> {
-  const assigned = { groupId: "g", epoch: 1, topic: "t", partition: 0, replicas: ["r1", "r2"] };
-  const quarantined = {} as Hosted;
+  const assigned = { raftGroupId: "g", epoch: 1, topic: "t", partition: 0, replicas: ["r1", "r2"] };
+  const quarantined = {} as HostedReplica;
   const hosting = {
     get: () => quarantined,
-    beginAgain: (_: Hosted, how: Beginning) => onBegin(how),
+    replaceQuarantined: (_: HostedReplica, how: InitialState) => onBegin(how),
   };
   const call = () => {
     onAsked();
@@ -40,20 +43,20 @@ function rebuilding(
   return () => rebuild(context, quarantined, assigned as unknown as AssignedReplica);
 }
 
-Deno.test("a tombstone that comes while a replica is rebuilt allows the new one to be deleted", async () => {
+Deno.test("a tombstone that arrives while a replica is rebuilt allows the new one to be deleted", async () => {
   const assignments = new LatestAssignments();
-  assignments.take({ ...nothing, version: 10 });
-  const begun: Beginning[] = [];
+  assignments.update({ ...nothing, version: 10 });
+  const begun: InitialState[] = [];
   const bury = () =>
-    assignments.take({ ...nothing, version: 11, tombstones: [{ groupId: "g", epoch: 1 }] });
+    assignments.update({ ...nothing, version: 11, tombstones: [{ raftGroupId: "g", epoch: 1 }] });
   await rebuilding(assignments, bury, (beginning) => begun.push(beginning))();
   assertEquals(begun.map(({ assignedVersion }) => assignedVersion), [10]);
 });
 
-Deno.test("a group lets a replica go once, however long that has no room to begin again", async () => {
+Deno.test("a group releases a replica only once, however long a full disk delays the rebuild", async () => {
   const assignments = new LatestAssignments();
-  assignments.take({ ...nothing, version: 1 });
-  const fences: Beginning["rejoinFence"][] = [];
+  assignments.update({ ...nothing, version: 1 });
+  const fences: InitialState["rejoinFence"][] = [];
   let asked = 0;
   const attempt = rebuilding(assignments, () => asked += 1, ({ rejoinFence }) => {
     fences.push(rejoinFence);

@@ -1,11 +1,13 @@
+/** These tests check the actions that a broker plans to make its replicas match its assignments. */
+
 import { assert, assertEquals } from "@std/assert";
 import {
   type Action,
+  type DesiredReplica,
+  type DesiredState,
   type HostedGroup,
-  type Leading,
+  type LeaderView,
   reconcile,
-  type Wanted,
-  type WantedReplica,
 } from "../../../lib/queue/broker/reconcile.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { votersOf } from "../../../lib/queue/protocol/voters.ts";
@@ -13,86 +15,90 @@ import { votersOf } from "../../../lib/queue/protocol/voters.ts";
 const self = "a";
 const group = "p/1/0";
 
-function want(replicas: readonly string[], epoch = 1): WantedReplica {
-  return { groupId: group, epoch, replicas };
+function want(replicas: readonly string[], epoch = 1): DesiredReplica {
+  return { raftGroupId: group, epoch, replicas };
 }
 
-function lead(voters: readonly string[], more: Partial<Leading> = {}): Leading {
+function lead(voters: readonly string[], more: Partial<LeaderView> = {}): LeaderView {
   return { voters, outgoing: [], learners: [], committed: true, caughtUp: [], ...more };
 }
 
-function host(leading: Leading | null, more: Partial<HostedGroup> = {}): HostedGroup {
-  return { groupId: group, epoch: 1, open: true, leading, ...more };
+function host(leaderView: LeaderView | null, more: Partial<HostedGroup> = {}): HostedGroup {
+  return { raftGroupId: group, epoch: 1, open: true, leaderView, ...more };
 }
 
 function plan(
-  replicas: readonly WantedReplica[],
+  replicas: readonly DesiredReplica[],
   hosted: readonly HostedGroup[],
-  tombstones: Wanted["tombstones"] = [],
+  tombstones: DesiredState["tombstones"] = [],
 ): readonly Action[] {
   return reconcile(self, { replicas, tombstones }, hosted);
 }
 
-const create = { kind: "create", groupId: group, epoch: 1 } as const;
-const open = { kind: "open", groupId: group, epoch: 1 } as const;
-const erase = { kind: "delete", groupId: group, epoch: 1 } as const;
+const create = { kind: "create", raftGroupId: group, epoch: 1 } as const;
+const open = { kind: "open", raftGroupId: group, epoch: 1 } as const;
+const erase = { kind: "delete", raftGroupId: group, epoch: 1 } as const;
 const change = (voters: readonly string[], learners: readonly string[]) =>
-  ({ kind: "change_members", groupId: group, voters, learners }) as const;
+  ({ kind: "change_members", raftGroupId: group, voters, learners }) as const;
 
-Deno.test("a wanted replica that is missing is created, one on the disk is opened", () => {
+Deno.test("an assigned replica is created if it is missing, and opened if it is on the disk", () => {
   assertEquals(plan([want(["a", "b", "c"])], []), [create]);
   assertEquals(plan([want(["a", "b", "c"])], [host(null, { open: false })]), [open]);
   assertEquals(plan([want(["a", "b", "c"])], [host(null)]), []);
 });
 
-Deno.test("a founder that is moved away from before it founded creates its replica", () => {
+Deno.test("an initial member creates its replica even if the partition was moved before it bootstrapped", () => {
   const moved = want(["b", "c", "d"]);
   assertEquals(plan([{ ...moved, bootstrap: true }], []), [create]);
   assertEquals(plan([{ ...moved, bootstrap: true }], [host(null)]), []);
   assertEquals(plan([{ ...moved, bootstrap: false }], []), []);
 });
 
-Deno.test("a replica that is not wanted is kept open until a tombstone names it", () => {
+Deno.test("an unassigned replica is kept open until a tombstone names it", () => {
   assertEquals(plan([], [host(null)]), []);
   assertEquals(plan([], [host(null, { open: false })]), [open]);
-  assertEquals(plan([], [host(null)], [{ groupId: group, epoch: 1 }]), [erase]);
+  assertEquals(plan([], [host(null)], [{ raftGroupId: group, epoch: 1 }]), [erase]);
 });
 
-Deno.test("a tombstone of another group or epoch, or of a wanted replica, deletes nothing", () => {
-  assertEquals(plan([], [host(null)], [{ groupId: "p/1/1", epoch: 1 }]), []);
-  assertEquals(plan([want(["a"])], [host(null)], [{ groupId: group, epoch: 1 }]), []);
+Deno.test("a tombstone of another group or epoch, or of an assigned replica, deletes nothing", () => {
+  assertEquals(plan([], [host(null)], [{ raftGroupId: "p/1/1", epoch: 1 }]), []);
+  assertEquals(plan([want(["a"])], [host(null)], [{ raftGroupId: group, epoch: 1 }]), []);
 });
 
-Deno.test("a broker that is moved away from creates nothing, but goes on leading the way out", () => {
+Deno.test("a broker that loses a partition creates nothing, but as its leader completes the move", () => {
   const wanted = [want(["b", "c", "d"])];
   assertEquals(plan(wanted, []), []);
   assertEquals(plan(wanted, [host(lead(["a", "b", "c"]))]), [change(["a", "b", "c"], ["d"])]);
   const level = lead(["a", "b", "c"], { learners: ["d"], caughtUp: ["b", "c", "d"] });
   assertEquals(plan(wanted, [host(level)]), [change(["b", "c", "d"], [])]);
-  assertEquals(plan(wanted, [host(null)], [{ groupId: group, epoch: 1 }]), [erase]);
+  assertEquals(plan(wanted, [host(null)], [{ raftGroupId: group, epoch: 1 }]), [erase]);
 });
 
-Deno.test("a replica of an epoch that was given up is kept elsewhere, or goes on in the next", () => {
-  const giveUp = { kind: "give_up", groupId: group, epoch: 2 } as const;
-  const succeed = { kind: "succeed", groupId: group, epoch: 2 } as const;
+Deno.test("a replica of an obsolete epoch is set aside, or continues in the next epoch", () => {
+  const abandon = { kind: "abandon", raftGroupId: group, epoch: 2 } as const;
+  const continueInNewEpoch = {
+    kind: "continue_in_new_epoch",
+    raftGroupId: group,
+    epoch: 2,
+  } as const;
   for (const hosted of [host(null), host(null, { open: false }), host(lead(["a", "b"]))]) {
-    assertEquals(plan([want(["a", "b", "c"], 2)], [hosted]), [giveUp]);
-    assertEquals(plan([want(["b", "c", "d"], 2)], [hosted]), [giveUp]);
-    assertEquals(plan([], [hosted], [{ groupId: group, epoch: 2 }]), [giveUp]);
+    assertEquals(plan([want(["a", "b", "c"], 2)], [hosted]), [abandon]);
+    assertEquals(plan([want(["b", "c", "d"], 2)], [hosted]), [abandon]);
+    assertEquals(plan([], [hosted], [{ raftGroupId: group, epoch: 2 }]), [abandon]);
     const recovered = { ...want(["a", "b", "c"], 2), recovery: { endOffset: 9 } };
-    assertEquals(plan([recovered], [hosted]), [succeed]);
+    assertEquals(plan([recovered], [hosted]), [continueInNewEpoch]);
   }
 });
 
-Deno.test("a replica of a later epoch than the wanted one is left as it is", () => {
+Deno.test("a replica of a later epoch than the assigned one is left unchanged", () => {
   const later = host(lead(["a", "b", "c"]), { epoch: 2 });
   assertEquals(plan([want(["a", "b", "d"])], [later]), []);
-  assertEquals(plan([], [later], [{ groupId: group, epoch: 1 }]), []);
+  assertEquals(plan([], [later], [{ raftGroupId: group, epoch: 1 }]), []);
 });
 
-Deno.test("a leader replaces a voter by learner, catching up and one joint change", () => {
+Deno.test("a leader replaces a voter by adding a learner, waiting for it, and making one joint change", () => {
   const wanted = [want(["a", "b", "d"])];
-  const steps: [Leading, readonly Action[]][] = [
+  const steps: [LeaderView, readonly Action[]][] = [
     [lead(["a", "b", "c"]), [change(["a", "b", "c"], ["d"])]],
     [lead(["a", "b", "c"], { learners: ["d"], committed: false }), []],
     [lead(["a", "b", "c"], { learners: ["d"] }), []],
@@ -105,28 +111,28 @@ Deno.test("a leader replaces a voter by learner, catching up and one joint chang
   for (const [leading, actions] of steps) assertEquals(plan(wanted, [host(leading)]), actions);
 });
 
-Deno.test("voters that are too many are removed, unwanted learners too", () => {
+Deno.test("surplus voters and unassigned learners are removed", () => {
   for (const leading of [lead(["a", "b", "c", "d"]), lead(["a", "b", "c"], { learners: ["d"] })]) {
     assertEquals(plan([want(["a", "b", "c"])], [host(leading)]), [change(["a", "b", "c"], [])]);
   }
 });
 
-Deno.test("a change of mind swaps the learner before it became a voter", () => {
+Deno.test("a changed assignment replaces a learner before it has become a voter", () => {
   const leading = lead(["a", "b", "c"], { learners: ["d"], caughtUp: ["d"] });
   assertEquals(plan([want(["a", "b", "e"])], [host(leading)]), [change(["a", "b", "c"], ["e"])]);
 });
 
-Deno.test("leadership goes to the preferred leader once it is level, and not before", () => {
+Deno.test("leadership moves to the preferred leader once it has caught up, and not before", () => {
   const wanted = [want(["b", "a", "c"])];
   assertEquals(plan(wanted, [host(lead(["a", "b", "c"], { caughtUp: ["b"] }))]), [
-    { kind: "transfer_leadership", groupId: group, to: "b" },
+    { kind: "transfer_leadership", raftGroupId: group, to: "b" },
   ]);
   assertEquals(plan(wanted, [host(lead(["a", "b", "c"], { caughtUp: ["c"] }))]), []);
   const changing = lead(["a", "b", "d"], { learners: ["c"], caughtUp: ["b"] });
   assertEquals(plan(wanted, [host(changing)]), [], "not while the members change");
 });
 
-Deno.test("carrying out the plan over and over ends at the wanted membership, from anywhere", () => {
+Deno.test("executing the plan repeatedly reaches the assigned membership from any state", () => {
   const ids = ["a", "b", "c", "d", "e", "f"];
   for (let seed = 0; seed < 300; seed += 1) {
     const random = new Prng(seed);
@@ -153,8 +159,8 @@ Deno.test("carrying out the plan over and over ends at the wanted membership, fr
   }
 });
 
-Deno.test("of two replicas the second has a copy and no vote; a third makes three by one change", () => {
-  const steps: [string, Leading, readonly Action[]][] = [
+Deno.test("the second of two replicas is a learner, and a third replica makes three voters in one change", () => {
+  const steps: [string, LeaderView, readonly Action[]][] = [
     ["ab", lead(["a"]), [change(["a"], ["b"])]],
     ["ab", lead(["a"], { learners: ["b"] }), []],
     ["abc", lead(["a"], { learners: ["b"], caughtUp: ["b"] }), [change(["a"], ["b", "c"])]],

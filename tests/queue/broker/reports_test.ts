@@ -1,13 +1,15 @@
+/** This test checks when a broker reuses the replica lists of its previous heartbeat. */
+
 import { assert, assertEquals } from "@std/assert";
 import type { Hosting } from "../../../lib/queue/broker/hosting.ts";
-import { Reports } from "../../../lib/queue/broker/reports.ts";
+import { ReplicaReports } from "../../../lib/queue/broker/reports.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
-Deno.test("while all partitions rest a heartbeat says what the last one said, else what is now", async () => {
+Deno.test("a heartbeat reuses the last lists while all partitions are quiescent, and is current otherwise", async () => {
   const clock = new VirtualClock();
   let activity: number | null = 1;
-  const hosting = { closings: 0, size: 0, served: () => [], listed: () => [] };
-  const reports = new Reports(hosting as unknown as Hosting, clock, () => activity);
+  const hosting = { closedCount: 0, size: 0, served: () => [], listed: () => [] };
+  const reports = new ReplicaReports(hosting as unknown as Hosting, clock, () => activity);
   const first = reports.lists();
   assert(reports.lists() === first);
   activity = null;
@@ -15,7 +17,7 @@ Deno.test("while all partitions rest a heartbeat says what the last one said, el
   activity = 2;
   const second = reports.lists();
   assertEquals([reports.lists() === second, second === first], [true, false]);
-  hosting.closings = 1;
+  hosting.closedCount = 1;
   assert(reports.lists() !== second);
   const third = reports.lists();
   await clock.runTo(60_000);

@@ -1,10 +1,12 @@
+/** These tests check how the client routes and retries requests to partitions. */
+
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
-import type { RequestBounds } from "../../../lib/queue/client/access.ts";
+import type { RequestOptions } from "../../../lib/queue/client/access.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import {
   type ClusterMetadata,
@@ -33,9 +35,9 @@ class World implements Caller {
   brokers = [brokerOf(1)];
   topic: TopicMetadata = topicOf("t", 1, 1);
   asked = 0;
-  /** Whether the connections are. */
+  /** Whether the connections are closed. */
   closed = false;
-  /** How long managers take to answer. */
+  /** How long the managers take to respond. */
   managerMs = 1;
 
   async call(
@@ -46,12 +48,12 @@ class World implements Caller {
   ): Promise<Packable> {
     this.asked += 1;
     if (this.closed) throw closedError;
-    const answerMs = method === metadataUpdateMethod.name ? this.managerMs : 1;
-    await sleep(this.clock, answerMs);
+    const responseMs = method === metadataUpdateMethod.name ? this.managerMs : 1;
+    await sleep(this.clock, responseMs);
     if (method === listOffsetsMethod.name) {
-      const { groupId } = listOffsetsMethod.request.decode(params, method);
-      if (groupId !== this.topic.partitions[0].groupId) {
-        throw new TrilogError("unknown_group", `Cannot use ${groupId}: there is no such group`);
+      const { raftGroupId } = listOffsetsMethod.request.decode(params, method);
+      if (raftGroupId !== this.topic.partitions[0].raftGroupId) {
+        throw new TrilogError("unknown_group", `Cannot use ${raftGroupId}: there is no such group`);
       }
       return listOffsetsMethod.answer.encode({ offset: 7 });
     }
@@ -71,8 +73,8 @@ class World implements Caller {
     return metadataUpdateMethod.answer.encode({ metadata: this.metadata(topics) });
   }
 
-  /** The end of the first partition. */
-  end(bounds: Partial<RequestBounds> = {}): Promise<{ offset: number }> {
+  /** Requests the end offset of the first partition. */
+  end(bounds: Partial<RequestOptions> = {}): Promise<{ offset: number }> {
     const request = { at: "latest", timeMs: 0 } as const;
     const usual = { deadlineMs: 5_000, ...bounds };
     return this.clock.settle(
@@ -80,7 +82,7 @@ class World implements Caller {
     );
   }
 
-  /** Another topic takes the name. */
+  /** Replaces the topic with a new one of the same name. */
   replace(number: number): void {
     this.topic = topicOf("t", 1, number);
     this.version += 1;
@@ -93,12 +95,12 @@ class World implements Caller {
   }
 }
 
-/** As of connections that were closed. */
+/** The error of a call on closed connections. */
 const closedError = new TrilogError("unavailable", "Cannot reach b1:1: this client was closed", {
   retryable: false,
 });
 
-Deno.test("a partition none of whose brokers is in the cluster is unavailable, and used once one is", async () => {
+Deno.test("a partition without a registered broker is unavailable until one registers", async () => {
   const world = new World();
   const { brokers } = world;
   world.brokers = [];
@@ -120,7 +122,7 @@ Deno.test("a partition that a topic does not have is refused", async () => {
   }
 });
 
-Deno.test("a change that was under way when its client was closed has an unknown outcome", async () => {
+Deno.test("a change that was in flight when its client was closed has an unknown outcome", async () => {
   const requests = [
     (client: Client) => {
       const request = { group: "g", generation: 1, member: "m", offset: 5 };
@@ -136,31 +138,31 @@ Deno.test("a change that was under way when its client was closed has an unknown
   }
 });
 
-Deno.test("a reader begins in the topic there is, though the client knew the one before it", async () => {
+Deno.test("a reader starts in the current topic even if the client has cached its deleted predecessor", async () => {
   const world = new World();
   await world.end();
   world.replace(2);
-  const pin = { groupId: null };
-  assertEquals([(await world.end({ pin })).offset, pin.groupId], [7, "p/2/0"]);
+  const pin = { raftGroupId: null };
+  assertEquals([(await world.end({ pin })).offset, pin.raftGroupId], [7, "p/2/0"]);
   world.replace(3);
   await rejectsWith("topic_replaced", () => world.end({ pin }));
 });
 
-Deno.test("a request for the present topic is not refused by what the client knows of the one before it", async () => {
+Deno.test("a request for the current topic is not refused because of cached metadata of its predecessor", async () => {
   const world = new World();
   await world.end();
   world.replace(2);
-  assertEquals((await world.end({ pin: { groupId: "p/2/0" } })).offset, 7);
+  assertEquals((await world.end({ pin: { raftGroupId: "p/2/0" } })).offset, 7);
 });
 
-Deno.test("a request to a partition ends at its deadline, also where finding the leader takes longer", async () => {
+Deno.test("a request to a partition ends at its deadline, even if finding the leader takes longer", async () => {
   const world = new World();
   world.managerMs = 900;
   await rejectsWith("unavailable", () => world.end({ deadlineMs: 200 }), "t/0");
   assertEquals(Math.round(world.clock.nowMs), 200);
 });
 
-Deno.test("a reader may let its broker wait for longer than another request takes", async () => {
+Deno.test("a reader's long poll may last longer than the timeout of other requests", async () => {
   const world = new World();
   const reader = world.client.reader("t", 0, { from: 7, maxWaitMs: 10_000 });
   const startMs = world.clock.monotonicMs();

@@ -1,4 +1,4 @@
-/** When a client concludes that another cluster has replaced its own. */
+/** These tests check when a client concludes that another cluster has replaced its own. */
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -11,25 +11,25 @@ const own = new TrilogError("not_leader", "Cannot fetch: another leads", { answe
 
 Deno.test("a cluster is lost at once when all of its managers are replaced", () => {
   const loss = new ClusterLoss(new VirtualClock(), () => ["m1", "m2"]);
-  loss.note("m1", foreign);
+  loss.recordOutcome("m1", foreign);
   assertEquals(loss.errorAfter(foreign), null);
-  loss.note("m2", foreign);
+  loss.recordOutcome("m2", foreign);
   const { code, retryable } = loss.errorAfter(silent)!;
   assertEquals([code, retryable], ["wrong_cluster", false]);
   assertEquals(loss.errorAfter(own), null, "a broker of the own cluster still responds");
 });
 
-Deno.test("silent managers get half a minute to return, and any response of theirs ends the doubt", async () => {
+Deno.test("unresponsive managers get 30 seconds to return, and any response from them resets that time", async () => {
   const clock = new VirtualClock();
   const loss = new ClusterLoss(clock, () => ["m1", "m2"]);
-  loss.note("m2", silent);
+  loss.recordOutcome("m2", silent);
   await clock.run(60_000);
   assertEquals(loss.errorAfter(silent), null, "an outage alone is no loss");
-  loss.note("m1", foreign);
+  loss.recordOutcome("m1", foreign);
   await clock.run(29_000);
   assertEquals(loss.errorAfter(silent), null);
   await clock.run(1_000);
   assertEquals(loss.errorAfter(silent)?.code, "wrong_cluster");
-  loss.note("m2", own);
+  loss.recordOutcome("m2", own);
   assertEquals(loss.errorAfter(silent), null);
 });

@@ -1,17 +1,17 @@
-/** `trilog consume` without a group, against partitions on virtual time. */
+/** These tests check `trilog consume` without a group, against partitions on virtual time. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
   consumeLast,
+  type ConsumeOptions,
   consumePartitions,
-  type Consumption,
   type Queue,
-} from "../../../lib/tools/messages/consume_partitions.ts";
-import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
-import { Progress } from "../../../lib/tools/cli/progress.ts";
+} from "../../../lib/cli/consume/consume_partitions.ts";
+import { MessagePrinter } from "../../../lib/cli/consume/message_printer.ts";
+import { Progress } from "../../../lib/terminal/progress.ts";
 import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
 import { PartitionReads } from "../../../lib/queue/client/partition_reads.ts";
-import { FakeTerminal } from "../../tools/cli/fake_terminal.ts";
+import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { FakeProcess, second, type World, worldWith } from "./consumer_world.ts";
 
 function queueOf(world: World): Queue {
@@ -24,14 +24,16 @@ function queueOf(world: World): Queue {
   };
 }
 
-/** One command on `t`; by default it prints the first partition from its beginning. */
+/**
+ * One run of the command on topic `t`. By default it prints the first partition from the beginning.
+ */
 class Run {
   readonly controller = new AbortController();
   private readonly terminal = new FakeTerminal();
-  private readonly options: Consumption;
+  private readonly options: ConsumeOptions;
   private running = Promise.resolve();
 
-  constructor(private readonly world: World, more: Partial<Consumption> = {}) {
+  constructor(private readonly world: World, more: Partial<ConsumeOptions> = {}) {
     const { terminal, controller: { signal } } = this;
     const progress = new Progress({ terminal, clock: world.clock, verb: "consumed", silent: true });
     const topic = "t";
@@ -44,7 +46,7 @@ class Run {
     return this.terminal.stdout.split("\n").slice(0, -1);
   }
 
-  /** `last`: only so many of the latest messages are printed. */
+  /** Starts the command. If `last` is set, it prints only that many of the latest messages. */
   start(last?: number, queue = queueOf(this.world)): this {
     this.running = last === undefined
       ? consumePartitions(queue, this.options)
@@ -52,31 +54,31 @@ class Run {
     return this;
   }
 
-  /** What it has printed when it ends by itself. */
+  /** Waits until the command exits and returns its output. */
   async end(): Promise<string[]> {
     await this.world.settle(this.running);
     return this.lines;
   }
 
-  /** The same after Ctrl-C. */
+  /** Interrupts the command, as Ctrl-C does, and returns its output. */
   interrupt(): Promise<string[]> {
     this.controller.abort();
     return this.end();
   }
 }
 
-Deno.test("following a partition for thousands of fetches leaves nothing on the signal", async () => {
+Deno.test("following a partition for thousands of fetches leaks no abort listeners", async () => {
   await using world = await worldWith(1);
   const run = new Run(world, { follow: true });
   const { signal } = run.controller;
   let listeners = 0;
-  let most = 0;
+  let maximum = 0;
   let added = 0;
   const { addEventListener: add, removeEventListener: remove } = signal;
   signal.addEventListener = (...args: Parameters<typeof add>) => {
     added += 1;
     listeners += 1;
-    most = Math.max(most, listeners);
+    maximum = Math.max(maximum, listeners);
     add.apply(signal, args);
   };
   signal.removeEventListener = (...args: Parameters<typeof remove>) => {
@@ -91,10 +93,10 @@ Deno.test("following a partition for thousands of fetches leaves nothing on the 
   assertEquals(run.lines.length, 1_000);
   await run.interrupt();
   assert(added > 300, `${added} fetches were waited for`);
-  assertEquals([most, listeners], [1, 0]);
+  assertEquals([maximum, listeners], [1, 0]);
 });
 
-Deno.test("with follow an outage ends nothing, however long it lasts", async () => {
+Deno.test("with follow, the command survives an outage of any length", async () => {
   await using world = await worldWith(1);
   const run = new Run(world, { follow: true }).start();
   world.partition("t", 0).produce("before");
@@ -103,18 +105,18 @@ Deno.test("with follow an outage ends nothing, however long it lasts", async () 
   await world.pass(100 * second);
   world.loses = () => false;
   world.partition("t", 0).produce("after");
-  // The attempt under way is lost as well.
+  // The attempt in flight is lost as well.
   await world.pass(40 * second);
   assertEquals(run.lines, ["before", "after"]);
   await run.interrupt();
 });
 
-Deno.test("with follow the first offset is waited for, until the signal; without, it is given up", async () => {
+Deno.test("with follow, the first offset lookup is retried until the signal; without it, the lookup fails", async () => {
   await using world = await worldWith(1);
   world.partition("t", 0).produce("a", "b");
   world.loses = (method) => method === "broker.list_offsets";
   await assertRejects(() => new Run(world).start().end());
-  const follow = (position: Consumption["position"], last?: number) =>
+  const follow = (position: ConsumeOptions["position"], last?: number) =>
     new Run(world, { follow: true, position }).start(last);
   const runs = [
     follow({ kind: "earliest" }),
@@ -165,7 +167,7 @@ Deno.test("from an offset beyond the end nothing is printed until a message has 
   await run.interrupt();
 });
 
-Deno.test("a position before the end counts offsets of each partition, down to the first", async () => {
+Deno.test("a position relative to the end applies to each partition and stops at its first offset", async () => {
   await using world = await worldWith(2);
   world.partition("t", 0).produce("a0", "a1", "a2");
   world.partition("t", 1).produce("b0");
@@ -193,7 +195,7 @@ Deno.test("the last messages are those of all partitions together, by time", asy
   await run.interrupt();
 });
 
-Deno.test("messages that come while a position before the end is looked up take no place of others", async () => {
+Deno.test("messages that arrive during the lookup of a relative position do not displace earlier ones", async () => {
   await using world = await worldWith(1);
   world.partition("t", 0).produce("1", "2", "3");
   const queue = queueOf(world);

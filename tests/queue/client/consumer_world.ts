@@ -1,8 +1,8 @@
-/** Managers, partitions and consumers' clients in one process, on virtual time. */
+/** This module simulates managers, partitions and consumers in one process, on virtual time. */
 
 import { type Clock, sleep, type Timer } from "../../../lib/base/clock.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { Changes } from "../../../lib/base/changes.ts";
+import { ChangeNotifier } from "../../../lib/base/change_notifier.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -12,7 +12,7 @@ import {
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
+import { groupResponse, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
 import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consumer.ts";
 import type { ConsumerOptions } from "../../../lib/queue/client/consumer_options.ts";
 import { Managers as ManagersClient } from "../../../lib/queue/client/managers.ts";
@@ -22,14 +22,14 @@ import {
   type claimMethod,
   type commitMethod,
   type committedOffsetMethod,
-  type FetchAnswer,
   type FetchRequest,
+  type FetchResponse,
   type listOffsetsMethod,
   type Method,
   type RequestOf,
 } from "../../../lib/queue/protocol/mod.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
-import { Applier, batchOf, keptBy } from "../partition/support.ts";
+import { Applier, batchOf, committedBy } from "../partition/support.ts";
 import { type Managers, managersWith } from "../manager/manager_fixture.ts";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 
@@ -40,20 +40,20 @@ const GROUP = "g";
 export class FakePartition {
   readonly applier = new Applier();
   readonly machine = this.applier.machine;
-  /** Groups' claims, in order: `member@generation`. */
+  /** The claims that groups have made, in order, as `member@generation`. */
   readonly claims: string[] = [];
   private batches: { readonly index: number; readonly bytes: Uint8Array }[] = [];
-  private readonly changes: Changes;
+  private readonly changes: ChangeNotifier;
 
   constructor(clock: Clock) {
-    this.changes = new Changes(clock);
+    this.changes = new ChangeNotifier(clock);
   }
 
   produce(...values: string[]): void {
     this.produceAt(1_000, ...values);
   }
 
-  /** Messages of a transaction that is aborted, as readers get them. */
+  /** Appends the messages of an aborted transaction, in the form in which readers get them. */
   abort(count: number): void {
     const base = this.machine.endOffset;
     this.applier.data(batchOf(count));
@@ -61,7 +61,7 @@ export class FakePartition {
     this.changes.notify();
   }
 
-  /** Messages with this timestamp. */
+  /** Appends messages with this timestamp. */
   produceAt(timestampMs: number, ...values: string[]): void {
     const builder = new BatchBuilder();
     for (const value of values) builder.add(null, utf8(value), timestampMs);
@@ -73,7 +73,7 @@ export class FakePartition {
     this.changes.notify();
   }
 
-  /** Retention drops everything before the last batch. */
+  /** Deletes everything before the last batch, as retention would. */
   trim(): void {
     const { index } = this.batches[this.batches.length - 1];
     this.applier.command({ kind: "trim", index });
@@ -86,13 +86,13 @@ export class FakePartition {
 
   run(command: PartitionCommand & { kind: "claim" | "commit" }): { offset: number | null } {
     if (command.kind === "claim") this.claims.push(`${command.member}@${command.generation}`);
-    return groupAnswer.decode(this.applier.command(command));
+    return groupResponse.decode(this.applier.command(command));
   }
 
-  async fetch({ offset, maxWaitMs }: FetchRequest): Promise<FetchAnswer> {
+  async fetch({ offset, maxWaitMs }: FetchRequest): Promise<FetchResponse> {
     const { startOffset, endOffset } = this.machine;
     if (offset < startOffset || offset > endOffset) {
-      const state = `it goes from ${startOffset} to ${endOffset}`;
+      const state = `the valid offsets are ${startOffset} to ${endOffset}`;
       throw new TrilogError("offset_out_of_range", `Cannot fetch at ${offset}: ${state}`);
     }
     if (offset === endOffset) await this.changes.wait(() => true, maxWaitMs);
@@ -108,7 +108,7 @@ export class FakePartition {
   }
 }
 
-/** A process with a client; paused, it does nothing and hears nothing until it goes on. */
+/** A process with a client. While it is paused, it runs no timers and receives no responses. */
 export class FakeProcess {
   private paused = false;
   private readonly held: (() => void)[] = [];
@@ -128,13 +128,13 @@ export class FakeProcess {
     this.paused = true;
   }
 
-  goOn(): void {
+  resume(): void {
     this.paused = false;
     for (const run of this.held.splice(0)) run();
   }
 
-  /** What `work` ends in, but not while the process is paused. */
-  async heard<T>(work: Promise<T>): Promise<T> {
+  /** Returns the result of `work`, but only once the process is not paused. */
+  async whenRunning<T>(work: Promise<T>): Promise<T> {
     this.requests += 1;
     await work.catch(() => {});
     while (this.paused) await new Promise<void>((resolve) => this.held.push(resolve));
@@ -156,15 +156,15 @@ export class FakeProcess {
   }
 }
 
-/** A consumer and what it was given. */
+/** A consumer and the messages that it has received. */
 export class Member {
   readonly seen: Message[] = [];
-  /** Null while the iteration goes on; then how it ended. */
+  /** How the iteration ended, or null while it is running. */
   end: "done" | TrilogError | null = null;
 
   constructor(readonly consumer: Consumer, readonly process: FakeProcess) {}
 
-  /** Iterates; `work` is done with each message before the next is asked for. */
+  /** Iterates over the consumer, and runs `work` on each message before requesting the next. */
   iterate(work: (message: Message) => Promise<void> | void = () => {}): this {
     this.end = null;
     const run = async () => {
@@ -177,7 +177,7 @@ export class Member {
     return this;
   }
 
-  /** Demands that the iteration has ended with this error, whose message includes `words`. */
+  /** Asserts that the iteration has ended with this error, whose message includes `words`. */
   assertFailed(code: ErrorCode, words = ""): void {
     assert(this.end instanceof TrilogError, `${this.end}`);
     assertEquals(this.end.code, code);
@@ -188,7 +188,7 @@ export class Member {
     return this.seen.map(({ value }) => textOf(value!));
   }
 
-  /** `topic/partition` of all it has now. */
+  /** The assigned partitions, as `topic/partition`. */
   get assigned(): string[] {
     return this.consumer.assigned.map(({ topic, partition }) => `${topic}/${partition}`);
   }
@@ -198,9 +198,9 @@ export class World {
   readonly partitions = new Map<string, FakePartition>();
   readonly members: Member[] = [];
   readonly random: Prng;
-  /** Chance that an answer of a partition or a manager is lost. */
+  /** The probability that a response from a partition or a manager is lost. */
   loss = 0;
-  /** Which methods' answers are lost for certain: what was asked is done. */
+  /** Selects the methods whose responses are always lost. Their requests still take effect. */
   loses: (method: string) => boolean = () => false;
   private names = 0;
 
@@ -217,10 +217,10 @@ export class World {
   }
 
   pass(durationMs: number): Promise<void> {
-    return this.managers.pass(durationMs);
+    return this.managers.advance(durationMs);
   }
 
-  /** Lets time pass until `done` holds; fails after a minute. */
+  /** Advances time until `done` returns true. Fails after a minute. */
   async until(what: string, done: () => boolean): Promise<void> {
     const endMs = this.clock.monotonicMs() + 60_000;
     while (!done()) {
@@ -229,7 +229,7 @@ export class World {
     }
   }
 
-  /** What `work` comes to, with the time that it takes. */
+  /** Advances time until `work` has settled, and returns its result. */
   settle<T>(work: Promise<T>): Promise<T> {
     return this.managers.clock.settle(work);
   }
@@ -245,9 +245,9 @@ export class World {
   }
 
   partition(topic: string, number: number): FakePartition {
-    const { groupId } = this.placed(topic, number);
-    const found = this.partitions.get(groupId) ?? new FakePartition(this.clock);
-    this.partitions.set(groupId, found);
+    const { raftGroupId } = this.placed(topic, number);
+    const found = this.partitions.get(raftGroupId) ?? new FakePartition(this.clock);
+    this.partitions.set(raftGroupId, found);
     return found;
   }
 
@@ -259,19 +259,19 @@ export class World {
     return member;
   }
 
-  /** A member that takes every message at once. */
+  /** Starts a member that processes every message immediately. */
   consume(topics: readonly string[], options: ConsumerOptions = {}): Member {
     return this.join(topics, options).iterate();
   }
 
-  /** The same in `t`, a second later. */
+  /** Starts such a member on topic `t` and advances time by a second. */
   async started(options: ConsumerOptions = {}): Promise<Member> {
     const member = this.consume(["t"], options);
     await this.pass(second);
     return member;
   }
 
-  /** The same when it has seen so many messages. */
+  /** Starts such a member on topic `t` and waits until it has received `count` messages. */
   async consumed(count: number, options: ConsumerOptions = {}): Promise<Member> {
     const member = this.consume(["t"], options);
     await this.until(`${count} messages`, () => member.seen.length === count);
@@ -282,15 +282,15 @@ export class World {
   async pause({ process }: Member, durationMs: number): Promise<void> {
     process.pause();
     await this.pass(durationMs);
-    process.goOn();
+    process.resume();
   }
 
-  /** Ends everything that was begun. */
+  /** Stops everything that was started. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.loss = 0;
     this.loses = () => false;
     for (const { process, consumer } of this.members) {
-      process.goOn();
+      process.resume();
       await this.settle(consumer.stop({ failed: true })).catch(() => {});
     }
     this.managers.stop();
@@ -303,12 +303,12 @@ export class World {
     throw new TrilogError("no_such_topic", `Cannot use ${topic}/${number}: there is none`);
   }
 
-  /** What a client of that process offers to consumers and readers. */
+  /** Returns the client interface for consumers and readers in that process. */
   access(process: FakeProcess): ConsumerAccess {
     const { clock } = process;
     const caller = {
       call: (address: string, method: string, params: Packable, options: { deadlineMs: number }) =>
-        process.heard(this.callManager(address, method, params, options.deadlineMs)),
+        process.whenRunning(this.callManager(address, method, params, options.deadlineMs)),
     };
     const bootstrap = [...this.managers.servers.keys()].map((name) => `${name}:9001`);
     return {
@@ -317,7 +317,9 @@ export class World {
       groups: new ManagersClient(caller, clock, this.random, bootstrap),
       newRequestId: () => `member-${++this.names}`,
       partitionRequest: (topic, partition, method, request, { deadlineMs }) =>
-        process.heard(this.askPartition(topic, partition, method, request, deadlineMs)) as never,
+        process.whenRunning(
+          this.callPartition(topic, partition, method, request, deadlineMs),
+        ) as never,
     };
   }
 
@@ -329,7 +331,7 @@ export class World {
   ): Promise<Packable> {
     await sleep(this.clock, 1);
     const handler = this.managers.servers.get(address.split(":")[0])!.handlers.get(method)!;
-    const answer = await handler(params, {
+    const response = await handler(params, {
       deadlineMs,
       method,
       principal: { kind: "peer" },
@@ -337,12 +339,12 @@ export class World {
       signal: new AbortController().signal,
     } as Call);
     await sleep(this.clock, 1);
-    if (!this.loses(method) && !this.random.chance(this.loss)) return answer as Packable;
+    if (!this.loses(method) && !this.random.chance(this.loss)) return response as Packable;
     await sleep(this.clock, deadlineMs);
     throw new TrilogError("deadline_exceeded", `Cannot call ${address}: no answer`);
   }
 
-  private async askPartition(
+  private async callPartition(
     topic: string,
     number: number,
     { name: method, isRead }: Method<unknown, unknown>,
@@ -351,15 +353,15 @@ export class World {
   ): Promise<unknown> {
     await sleep(this.clock, 1 + this.random.below(3));
     const partition = this.partition(topic, number);
-    const answer = await this.answerOf(partition, method, request);
+    const response = await this.responseOf(partition, method, request);
     await sleep(this.clock, 1 + this.random.below(3));
-    if (!this.loses(method) && !this.random.chance(this.loss)) return answer;
+    if (!this.loses(method) && !this.random.chance(this.loss)) return response;
     await sleep(this.clock, deadlineMs);
     const code = isRead ? "unavailable" : "outcome_unknown";
     throw new TrilogError(code, `Cannot determine the outcome for ${topic}: no answer`);
   }
 
-  private async answerOf(partition: FakePartition, method: string, request: unknown) {
+  private async responseOf(partition: FakePartition, method: string, request: unknown) {
     const { machine } = partition;
     switch (method) {
       case "broker.fetch":
@@ -375,7 +377,7 @@ export class World {
       case "broker.committed_offset": {
         const { group, born } = request as RequestOf<typeof committedOffsetMethod>;
         const { startOffset, endOffset } = machine;
-        const offset = keptBy(machine, group, born)?.offset ?? null;
+        const offset = committedBy(machine, group, born)?.offset ?? null;
         return { offset, startOffset, endOffset, lag: machine.messagesFrom(offset ?? startOffset) };
       }
       default:
@@ -384,21 +386,24 @@ export class World {
   }
 }
 
-/** A world with a topic `t`. */
+/** Returns a world with a topic `t`. */
 export async function worldWith(partitions: number, seed = 1): Promise<World> {
   const world = await World.create(seed);
   await world.createTopic("t", partitions);
   return world;
 }
 
-/** The same with `count` messages in each partition, as of `produceToAll`. */
+/** Returns a world whose topic `t` has `count` messages in each partition. See `produceToAll`. */
 export async function worldWithMessages(partitions: number, count: number): Promise<World> {
   const world = await worldWith(partitions);
   produceToAll(world, partitions, 0, count);
   return world;
 }
 
-/** A group at offset 5 of partition 0, where retention dropped up to offset 10. */
+/**
+ * Returns a world with a group at offset 5 of partition 0, in which retention has deleted
+ * everything before offset 10.
+ */
 export async function worldBehind(partitions: number): Promise<World> {
   const world = await worldWith(partitions);
   produceTo(world, 0, 0, 5);
@@ -410,7 +415,10 @@ export async function worldBehind(partitions: number): Promise<World> {
   return world;
 }
 
-/** `count` messages for a partition of `t`, `partition:number`, from the number `first` on. */
+/**
+ * Appends `count` messages to a partition of `t`. Their values are `partition:number`, with numbers
+ * from `first` on.
+ */
 export function produceTo(world: World, partition: number, first: number, count: number): void {
   world.partition("t", partition).produce(...valuesOf(partition, first, count));
 }
@@ -419,13 +427,13 @@ export function valuesOf(partition: number, first: number, count: number): strin
   return Array.from({ length: count }, (_, at) => `${partition}:${first + at}`);
 }
 
-/** The same for each of the first partitions. */
+/** Calls {@link produceTo} for each of the first `partitions` partitions. */
 export function produceToAll(world: World, partitions: number, first: number, count: number): void {
   for (let at = 0; at < partitions; at += 1) produceTo(world, at, first, count);
 }
 
-/** Values that were handed out more than once, by all members together. */
-export function repeatedBy(...members: readonly Member[]): string[] {
+/** Returns the values that were delivered more than once, across all members. */
+export function duplicatesOf(...members: readonly Member[]): string[] {
   const values = members.flatMap(({ values }) => values).sort();
   return values.filter((value, at) => value === values[at - 1]);
 }

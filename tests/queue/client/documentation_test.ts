@@ -1,9 +1,11 @@
+/** This test checks the doc comments of the client library's public API. */
+
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 
 const FOLDER = join(import.meta.dirname!, "../../../lib/queue/client");
 
-Deno.test("everything that programs can name is documented, and names nothing that they cannot", async () => {
+Deno.test("every public declaration is documented and refers to no private type", async () => {
   const files = ["mod.ts", "examples.ts"].map((name) => join(FOLDER, name));
   const command = new Deno.Command(Deno.execPath(), {
     args: ["doc", "--lint", ...files],

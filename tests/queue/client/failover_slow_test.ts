@@ -1,21 +1,24 @@
-/** How long messages wait when the leading broker fails: production code on virtual time. */
+/**
+ * These tests measure how long messages are delayed when the leading broker fails. They run
+ * production code on virtual time.
+ */
 
 import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { raftGroup } from "../../../lib/queue/broker/hosting_notes.ts";
-import type { Machine } from "../../../lib/tools/sim/deployment/machine.ts";
+import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
+import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
-/** Virtual time from one failure to the next: the failed broker has returned and caught up. */
+/** The virtual time between failures, which lets the failed broker return and catch up. */
 const EVERY_MS = 2_000;
-/** How long a broker hangs: longer than an election takes. */
+/** How long a broker hangs. It is longer than an election takes. */
 const HANG_MS = 1_500;
-/** Between the answer to a message and the next one. */
+/** The delay between the acknowledgement of a message and the next message. */
 const PAUSE_MS = 5;
 
 /**
- * A producer sends one message after the other, and `fault` befalls the leader so many times. Gives
- * the longest time between two answers after each, in milliseconds.
+ * Sends one message after another while `fault` hits the leader `times` times. Returns the longest
+ * gap between two acknowledgements after each fault, in milliseconds.
  */
 async function gapsAfter(
   cluster: VirtualCluster,
@@ -24,7 +27,7 @@ async function gapsAfter(
 ): Promise<number[]> {
   const { deployment, program: { client, clock }, scheduler, random } = cluster;
   await cluster.settle(cluster.createTopic("t"));
-  const group = raftGroup(deployment.metadata!.topics.get("t")!.partitions[0]);
+  const group = raftGroupName(deployment.metadata!.topics.get("t")!.partitions[0]);
   const producer = client.producer();
   let answeredMs = clock.monotonicMs();
   let longestMs = 0;
@@ -39,7 +42,7 @@ async function gapsAfter(
   const gaps: number[] = [];
   while (gaps.length < times) {
     longestMs = 0;
-    // A broker that has returned may just be getting its leadership back.
+    // A broker that has returned may be in the middle of regaining its leadership.
     await cluster.until("it has a leader", () => deployment.leader(group) !== null);
     fault(deployment.leader(group)!.machine);
     await cluster.run(EVERY_MS + random.below(100));
@@ -48,7 +51,7 @@ async function gapsAfter(
   return gaps;
 }
 
-Deno.test("of a hundred kills of the leading broker none holds messages up for 200 ms", async () => {
+Deno.test("none of a hundred kills of the leading broker delays messages for 200 ms", async () => {
   const cluster = await VirtualCluster.start(1);
   const kill = (leader: Machine) => cluster.deployment.crash(leader, "kill", 300);
   const gaps = await gapsAfter(cluster, 100, kill);
@@ -56,7 +59,7 @@ Deno.test("of a hundred kills of the leading broker none holds messages up for 2
   assert(Math.max(...gaps) < 200, `longest ${Math.max(...gaps)} ms`);
 });
 
-Deno.test("a leading broker that hangs holds messages up for less than 1.5 s", async () => {
+Deno.test("a leading broker that hangs delays messages for less than 1.5 s", async () => {
   const cluster = await VirtualCluster.start(2);
   const gaps = await gapsAfter(cluster, 30, ({ process }) => {
     process.pause();

@@ -1,4 +1,4 @@
-/** Producers that the partition does not remember any more. */
+/** These tests check producers whose state the partition has discarded. */
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -7,7 +7,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import { FakePartition, numbered, prepared, produceAll } from "./producer_world.ts";
 
-/** A producer that has sent one message and that the partition has forgotten since. */
+/** Returns a producer that has sent one message and that the partition has since forgotten. */
 async function forgottenProducer(partition: FakePartition): Promise<Producer> {
   const { producer } = await prepared({ deliveryMs: 60_000 }, partition);
   producer.enqueue("t", { value: utf8("first") }, () => {});
@@ -18,7 +18,7 @@ async function forgottenProducer(partition: FakePartition): Promise<Producer> {
   return producer;
 }
 
-Deno.test("a producer that was forgotten goes on under another identity, and no send of it fails", async () => {
+Deno.test("a forgotten producer continues under a new producer id, and none of its sends fails", async () => {
   const partition = new FakePartition();
   const producer = await forgottenProducer(partition);
   const errors: (TrilogError | null)[] = [];
@@ -31,7 +31,7 @@ Deno.test("a producer that was forgotten goes on under another identity, and no 
   assertEquals(partition.log, ["first", "other", ...numbered(20)]);
 });
 
-Deno.test("a producer goes on after a recovery that lost its last messages", async () => {
+Deno.test("a producer continues after a recovery that lost its last messages", async () => {
   const { partition, producer } = await prepared();
   const errors: (TrilogError | null)[] = [];
   const send = async (text: string) => {
@@ -46,7 +46,7 @@ Deno.test("a producer goes on after a recovery that lost its last messages", asy
   assertEquals([errors, partition.applier.machine.endOffset], [[null, null, null], 2]);
 });
 
-Deno.test("with requests and answers lost, a forgotten producer stores nothing twice", async () => {
+Deno.test("a forgotten producer stores nothing twice when requests and responses are lost", async () => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const partition = new FakePartition(seed);
     const producer = await forgottenProducer(partition);
@@ -75,5 +75,5 @@ Deno.test("a retry of a first batch ends before the partition may have forgotten
   const startMs = partition.clock.nowMs;
   const results = await produceAll(partition, numbered(1), { deliveryMs: 24 * 3_600_000 });
   assertEquals(results[0].error?.code, "outcome_unknown");
-  assert(partition.clock.nowMs - startMs < limits.producerLeastMemoryMs);
+  assert(partition.clock.nowMs - startMs < limits.minProducerMemoryMs);
 });

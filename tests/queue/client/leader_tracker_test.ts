@@ -1,3 +1,7 @@
+/**
+ * These tests check which server `LeaderTracker` chooses after each failure, and after what delay.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -26,7 +30,7 @@ Deno.test("a hint is followed at once", () => {
   assertEquals(leader.current, "z:1");
 });
 
-Deno.test("two servers that name each other are not asked in a tight circle", () => {
+Deno.test("two servers that name each other as leader are not retried in a tight loop", () => {
   const leader = tracker(["a:1", "b:1"]);
   let waitedMs = 0;
   for (let attempt = 0; attempt < 20; attempt += 1) {
@@ -38,7 +42,7 @@ Deno.test("two servers that name each other are not asked in a tight circle", ()
   assert(waitedMs > 15 * 5, `waited ${waitedMs} ms`);
 });
 
-Deno.test("a hint that names the server that gave it is no hint", () => {
+Deno.test("a hint that names the server that gave it is ignored", () => {
   const leader = tracker();
   const advice = leader.failed("a:1", failure("not_leader", "a:1"));
   assert(advice.kind === "retry" && advice.delayMs > 0 && advice.refresh);
@@ -54,7 +58,7 @@ Deno.test("without a hint the candidates are asked one after the other, all of t
   assertEquals(asked, ["a:1", "b:1", "c:1", "a:1", "b:1", "c:1"]);
 });
 
-function assertPauses(leader: LeaderTracker, code: ErrorCode, longest: readonly number[]): void {
+function assertDelays(leader: LeaderTracker, code: ErrorCode, longest: readonly number[]): void {
   for (const longestMs of longest) {
     const advice = leader.failed(leader.current, failure(code));
     assert(advice.kind === "retry");
@@ -63,26 +67,26 @@ function assertPauses(leader: LeaderTracker, code: ErrorCode, longest: readonly 
   }
 }
 
-Deno.test("pauses double up to the longest and start again after a success", () => {
+Deno.test("delays double up to the maximum and reset after a success", () => {
   const leader = tracker();
-  assertPauses(leader, "overloaded", [10, 20, 40, 80, 80, 80]);
+  assertDelays(leader, "overloaded", [10, 20, 40, 80, 80, 80]);
   leader.succeeded("a:1");
-  assertPauses(leader, "overloaded", [10, 20]);
+  assertDelays(leader, "overloaded", [10, 20]);
 });
 
-Deno.test("pauses stay short while a new leader may appear at any moment, and grow later", () => {
+Deno.test("delays stay short while a new leader may appear at any moment, and grow later", () => {
   const leader = tracker();
-  assertPauses(leader, "unavailable", [10, 20, ...Array(10).fill(40), 10, 20, 40, 80, 80]);
+  assertDelays(leader, "unavailable", [10, 20, ...Array(10).fill(40), 10, 20, 40, 80, 80]);
 });
 
-Deno.test("an overloaded server is asked again after a pause, without new metadata", () => {
+Deno.test("an overloaded server is retried after a delay, without new metadata", () => {
   const leader = tracker();
   const advice = leader.failed("a:1", failure("overloaded"));
   assert(advice.kind === "retry" && advice.delayMs > 0 && !advice.refresh);
   assertEquals(leader.current, "a:1");
 });
 
-Deno.test("of many failures under way the first moves the choice and the others follow it", () => {
+Deno.test("only the first of many concurrent failures changes the chosen server", () => {
   const leader = tracker();
   leader.failed("a:1", failure("connection_closed"));
   assertEquals(leader.current, "b:1");
@@ -91,13 +95,13 @@ Deno.test("of many failures under way the first moves the choice and the others 
   assertEquals(leader.current, "b:1");
 });
 
-Deno.test("an error that a repeat cannot mend is the answer", () => {
+Deno.test("an error that a retry cannot fix is final", () => {
   for (const code of ["invalid_batch", "not_enough_brokers"] as const) {
     assertEquals(tracker().failed("a:1", failure(code)), { kind: "give_up" });
   }
 });
 
-Deno.test("a choice that is no longer a candidate is dropped, a leader that is news is taken", () => {
+Deno.test("a server that is no longer a candidate is dropped, and a newly reported leader is chosen", () => {
   const leader = tracker();
   leader.update(["b:1", "c:1"], null);
   assertEquals(leader.current, "b:1");
@@ -107,7 +111,7 @@ Deno.test("a choice that is no longer a candidate is dropped, a leader that is n
   assertEquals(leader.current, "c:1");
 });
 
-Deno.test("after a hint that leads nowhere the candidates go on, not from the first again", () => {
+Deno.test("after a hinted server fails, the rotation continues instead of restarting", () => {
   const leader = tracker();
   const asked: string[] = [];
   for (let attempt = 0; attempt < 6; attempt += 1) {

@@ -1,3 +1,8 @@
+/**
+ * These tests check how the client detects a leader change while a request to the old leader is
+ * pending.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -33,7 +38,7 @@ class World {
       this.asked.push({ broker, groups: groups.length });
       await sleep(this.clock, 1);
       return leadersMethod.answer.encode({
-        leaders: groups.map(({ groupId }) => ({ groupId, ...this.leader })),
+        leaders: groups.map(({ raftGroupId }) => ({ raftGroupId, ...this.leader })),
       });
     };
     this.watch = new LeaderWatch(this.clock, { call }, this.routing);
@@ -43,17 +48,20 @@ class World {
     return this.routing.route("t", partition)!;
   }
 
-  /** Watches a request to the first partition that is answered after `delayMs`, and waits for it. */
+  /**
+   * Watches a request to the first partition that is answered after `delayMs`, and waits for the
+   * response.
+   */
   async ask(delayMs: number, heldMs: number, withinMs: number): Promise<void> {
-    const answer = sleep(this.clock, delayMs).then(() => "answer");
-    const watched = this.watch.watch(this.route(), heldMs, answer);
+    const response = sleep(this.clock, delayMs).then(() => "answer");
+    const watched = this.watch.watch(this.route(), heldMs, response);
     assertEquals(await this.clock.settle(watched, withinMs), "answer");
   }
 }
 
 const never = new Promise<never>(() => {});
 
-Deno.test("a request to a hung leader fails within 200 ms of the start of another, which is asked next", async () => {
+Deno.test("a request to a hung leader fails within 200 ms of a leader change, and the new leader is tried next", async () => {
   const world = new World();
   const waiting = Array.from(
     { length: PARTITIONS },
@@ -81,26 +89,26 @@ Deno.test("a leader that is only slow is waited for", async () => {
 
 Deno.test("the answer of an old leader's follower is ignored", async () => {
   const world = new World();
-  world.routing.moved("p/1/0", "b2:1", 3);
+  world.routing.recordLeader("p/1/0", "b2:1", 3);
   world.leader = { address: "b3:1", term: 2 };
   await world.ask(1_000, 0, 5_000);
   assertEquals(world.route().address, "b2:1");
 });
 
-Deno.test("quick answers and requests that are held back cause no questions", async () => {
+Deno.test("fast responses and long polls cause no leader queries", async () => {
   const world = new World();
   for (let count = 0; count < 20; count += 1) await world.ask(5, 0, 1_000);
   await world.ask(500, 500, 1_000);
   assertEquals(world.asked, []);
 });
 
-Deno.test("a leader that stays slow is asked about less and less", async () => {
+Deno.test("leader queries become less frequent while a leader stays slow", async () => {
   const world = new World();
   await world.ask(60_000, 0, 61_000);
   assert(world.asked.length < 60, `${world.asked.length} questions in a minute`);
 });
 
-Deno.test("where every answer is late, late answers are the usual and cause no questions", async () => {
+Deno.test("if every response is slow, the expected latency adapts and no leader queries are sent", async () => {
   const world = new World();
   for (let count = 0; count < 60; count += 1) await world.ask(600, 500, 2_000);
   world.asked.length = 0;

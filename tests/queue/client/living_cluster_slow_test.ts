@@ -1,4 +1,6 @@
-/** One cluster, one client that lives through what happens to servers and topics. */
+/**
+ * These tests check that one long-lived client keeps working while servers fail and topics change.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
@@ -7,7 +9,7 @@ import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-/** A cluster with a topic `t` that has a leader, and a client of it. */
+/** Starts a cluster with a topic `t` that has a leader, and connects a client. */
 async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {
   const cluster = await QueueCluster.withTopic(harness);
   await cluster.leader("t");
@@ -16,7 +18,7 @@ async function started(harness: Harness): Promise<{ cluster: QueueCluster; clien
   return { cluster, client };
 }
 
-/** All messages of a partition, from its first on. */
+/** Returns all messages of a partition. */
 async function messages(client: Client, topic: string, partition = 0): Promise<string[]> {
   const end = await client.offset(topic, partition, "latest");
   const reader = client.reader(topic, partition, { from: 0 });
@@ -27,7 +29,7 @@ async function messages(client: Client, topic: string, partition = 0): Promise<s
   return texts;
 }
 
-processes.test("a hung leader costs clients little more than the time to another, and nothing is sent twice", async (harness) => {
+processes.test("a hung leader delays clients little longer than its replacement takes, and nothing is stored twice", async (harness) => {
   const { cluster, client } = await started(harness);
   const producer = client.producer();
   let sent = 0;
@@ -41,8 +43,8 @@ processes.test("a hung leader costs clients little more than the time to another
     }
   })();
   await eventually("messages to flow", () => sent > 50);
-  // Elections take 300 to 600 ms, and on a busy machine now and then seconds. A client that waits
-  // for the end of its attempt takes 3 s each time.
+  // Elections take 300 to 600 ms, and occasionally seconds on a busy machine. A client that waited
+  // for its attempt to time out would take 3 s each time.
   await eventually("a hang that costs less than an attempt", async () => {
     const leader = await eventually("the first replica to lead", async () => {
       const { partitions: [{ leader, replicas }] } = await cluster.status();
@@ -62,7 +64,7 @@ processes.test("a hung leader costs clients little more than the time to another
   await producer.stop();
 });
 
-processes.test("added partitions and topics made again are learnt by a client that goes on", async (harness) => {
+processes.test("a running client discovers added partitions and recreated topics", async (harness) => {
   const { cluster, client } = await started(harness);
   const producer = client.producer();
   const reader = client.reader("t", 0, { from: 0 });
@@ -71,7 +73,7 @@ processes.test("added partitions and topics made again are learnt by a client th
   assertEquals((await reader.next()).records.length, 5);
   assertEquals((await restarting.next()).records.length, 5);
 
-  await cluster.done(["topic", "alter", "t", "--partitions", "8"]);
+  await cluster.runOk(["topic", "alter", "t", "--partitions", "8"]);
   const last = await producer.send("t", { value: utf8("to the last"), partition: 7 });
   assertEquals(last, { partition: 7, offset: 0 });
   await eventually("keys to be spread over all partitions", async () => {
@@ -79,7 +81,7 @@ processes.test("added partitions and topics made again are learnt by a client th
     return (await producer.send("t", { key, value: utf8("spread") })).partition > 1;
   });
 
-  await cluster.done(["topic", "delete", "t"]);
+  await cluster.runOk(["topic", "delete", "t"]);
   await cluster.createTopic("t");
   const again = await producer.send("t", { value: utf8("new"), partition: 0 });
   assertEquals(again, { partition: 0, offset: 0 });
@@ -93,13 +95,13 @@ processes.test("added partitions and topics made again are learnt by a client th
   await producer.stop();
 });
 
-processes.test("without a majority of the managers messages go on, and what needs one names the missing managers", async (harness) => {
+processes.test("without a manager quorum messages still flow, and operations that need one name the missing managers", async (harness) => {
   const { cluster } = await started(harness);
   await cluster.managers[0].process.kill();
   assertEquals((await cluster.run(["produce", "t"], "one\n")).code, 0);
   await cluster.managers[1].process.kill();
   assertEquals((await cluster.run(["produce", "t"], "two\n")).code, 0);
-  // The manager that is left must first miss the others.
+  // The remaining manager must first detect that the others are gone.
   await eventually("the missing managers to be named", async () => {
     const { code, stderr } = await cluster.run(["topic", "create", "u"]);
     assert(code !== 0);

@@ -1,3 +1,5 @@
+/** These tests check how the client chooses among managers and reports their failures. */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -15,12 +17,12 @@ import { NO_METADATA } from "./topic_metadata.ts";
 
 type Behaviour = () => Promise<Packable>;
 
-const answers: Behaviour = () => Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
+const responses: Behaviour = () => Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
 const late = new TrilogError("deadline_exceeded", "Cannot call it: no answer in time");
 const hangs: Behaviour = () => new Promise(() => {});
 const refuses: Behaviour = () =>
   Promise.reject(new TrilogError("unavailable", "Cannot reach m: connection refused"));
-const says = (code: ErrorCode, text: string): Behaviour => () =>
+const failsWith = (code: ErrorCode, text: string): Behaviour => () =>
   Promise.reject(new TrilogError(code, `Cannot do it: ${text}`, { answered: true }));
 
 /** Managers at the given addresses on virtual time. */
@@ -39,36 +41,36 @@ class World {
     this.managers = new Managers(caller, this.clock, new Prng(1), Object.keys(servers));
   }
 
-  /** Asks for metadata; gives the answer and how long it took. */
-  async metadata(deadlineMs = 5_000): Promise<{ answer: ClusterMetadata; tookMs: number }> {
+  /** Requests metadata, and returns the response and how long it took. */
+  async metadata(deadlineMs = 5_000): Promise<{ response: ClusterMetadata; tookMs: number }> {
     const startMs = this.clock.nowMs;
     const request = { topics: null, consistency: "linearizable" } as const;
     const work = this.managers.request(metadataMethod, request, deadlineMs);
-    const answer = await this.clock.settle(work, 2 * deadlineMs);
-    return { answer, tookMs: this.clock.nowMs - startMs };
+    const response = await this.clock.settle(work, 2 * deadlineMs);
+    return { response, tookMs: this.clock.nowMs - startMs };
   }
 }
 
-Deno.test("a dead first manager is passed over at once", async () => {
-  const { tookMs } = await new World({ "m1:1": refuses, "m2:1": answers }).metadata();
+Deno.test("a dead first manager is skipped immediately", async () => {
+  const { tookMs } = await new World({ "m1:1": refuses, "m2:1": responses }).metadata();
   assert(tookMs < 50, `took ${tookMs} ms`);
 });
 
-Deno.test("attack: a manager without room for clients keeps them from the others", async () => {
-  const full = says("overloaded", "too many clients are connected");
-  const { tookMs } = await new World({ "m1:1": full, "m2:1": answers }).metadata();
+Deno.test("attack: a manager at its connection limit keeps clients from reaching the others", async () => {
+  const full = failsWith("overloaded", "too many clients are connected");
+  const { tookMs } = await new World({ "m1:1": full, "m2:1": responses }).metadata();
   assert(tookMs < 50, `took ${tookMs} ms`);
 });
 
 Deno.test("addresses that a user gave stay candidates when the managers name others", async () => {
-  const world = new World({ "given:1": answers });
+  const world = new World({ "given:1": responses });
   world.managers.update([{ id: "m1", address: "old:1" }, { id: "m2", address: "old:2" }]);
-  const { answer } = await world.metadata();
-  assertEquals([answer.clusterId, world.asked], [NO_METADATA.clusterId, ["given:1"]]);
+  const { response } = await world.metadata();
+  assertEquals([response.clusterId, world.asked], [NO_METADATA.clusterId, ["given:1"]]);
 });
 
-Deno.test("a hung first manager is passed over after 300 ms, and not asked first again", async () => {
-  const world = new World({ "m1:1": hangs, "m2:1": answers });
+Deno.test("a hung first manager is skipped after 300 ms, and not tried first again", async () => {
+  const world = new World({ "m1:1": hangs, "m2:1": responses });
   const { tookMs } = await world.metadata();
   assert(tookMs <= 301, `took ${tookMs} ms`);
   world.asked.length = 0;
@@ -77,7 +79,7 @@ Deno.test("a hung first manager is passed over after 300 ms, and not asked first
 });
 
 Deno.test("without a quorum the error names the managers that do not answer", async () => {
-  const noQuorum = says("unavailable", "no leader is known");
+  const noQuorum = failsWith("unavailable", "no leader is known");
   const world = new World({ "m1:1": refuses, "m2:1": refuses, "m3:1": noQuorum });
   world.managers.update([1, 2, 3].map((n) => ({ id: `m${n}`, address: `m${n}:1` })));
   const error = await rejectsWith("unavailable", () => world.metadata(1_000));
@@ -87,13 +89,13 @@ Deno.test("without a quorum the error names the managers that do not answer", as
   );
 });
 
-Deno.test("a last attempt that is cut short does not hide what the manager said before", async () => {
+Deno.test("a last attempt that is cut short does not hide the manager's earlier error", async () => {
   let asked = 0;
   const state = "m2 (m2:1) and m3 (m3:1) not heard for 8 s";
   const world: World = new World({
     "m1:1": () => {
       asked += 1;
-      if (asked === 1) return says("unavailable", state)();
+      if (asked === 1) return failsWith("unavailable", state)();
       return new Promise((_, reject) => world.clock.after(1_000, () => reject(late)));
     },
   });
@@ -111,8 +113,8 @@ Deno.test("without an answer the outcome of a change is unknown, and a read is u
   assertEquals([read.code, (await changed).code], ["unavailable", "outcome_unknown"]);
 });
 
-Deno.test("a login that a change of users may have ended itself leaves its outcome unknown", async () => {
-  const wrong = says("unauthorized", "the password is wrong");
+Deno.test("a change to users that may have ended the caller's own login has an unknown outcome", async () => {
+  const wrong = failsWith("unauthorized", "the password is wrong");
   const key = new Uint8Array(1);
   const verifier = { salt: key, iterations: 4_096, storedKey: key, serverKey: key };
   const verifiers = { "sha-256": verifier, "sha-512": verifier };
@@ -130,7 +132,7 @@ Deno.test("a login that a change of users may have ended itself leaves its outco
   assertEquals(await codeOf(hangs, false), "unauthorized");
 });
 
-Deno.test("where no manager answers the error lists the addresses and the reason", async () => {
+Deno.test("if no manager answers, the error lists the addresses and the reason", async () => {
   const world = new World({ "m1:1": refuses, "m2:1": refuses });
   const error = await assertRejects(() => world.metadata(1_000), TrilogError);
   assertEquals(
@@ -139,17 +141,17 @@ Deno.test("where no manager answers the error lists the addresses and the reason
   );
 });
 
-Deno.test("a broker among the addresses is passed over, and named where it is the only one", async () => {
-  const broker = says("unknown_method", "it is a broker");
-  await new World({ "b1:1": broker, "m1:1": answers }).metadata();
+Deno.test("a broker among the addresses is skipped, and named if it is the only one", async () => {
+  const broker = failsWith("unknown_method", "it is a broker");
+  await new World({ "b1:1": broker, "m1:1": responses }).metadata();
   const error = await assertRejects(() => new World({ "b1:1": broker }).metadata(), TrilogError);
   assertEquals(error.message, "Cannot use b1:1: it is a broker, a manager is needed");
   assertEquals(error.retryable, false);
 });
 
-Deno.test("another cluster at a manager's former address is passed over, and named where all are", async () => {
-  const foreign = says("wrong_cluster", "they belong to different clusters");
-  await new World({ "m1:1": foreign, "m2:1": answers }).metadata();
+Deno.test("another cluster at a manager's former address is skipped, and named if it has all addresses", async () => {
+  const foreign = failsWith("wrong_cluster", "they belong to different clusters");
+  await new World({ "m1:1": foreign, "m2:1": responses }).metadata();
   const error = await assertRejects(() => new World({ "m1:1": foreign }).metadata(), TrilogError);
   assertEquals(error.message, "Cannot use m1:1: it belongs to another cluster");
   assertEquals([error.code, error.retryable], ["wrong_cluster", false]);

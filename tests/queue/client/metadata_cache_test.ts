@@ -1,3 +1,5 @@
+/** These tests check when the client refreshes its metadata and which topics it requests. */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -17,23 +19,23 @@ import { VirtualClock } from "../../virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-/** Managers that count what they are asked, on virtual time. */
+/** Fake managers that record their requests, on virtual time. */
 class World {
   readonly clock = new VirtualClock(1_000);
   readonly routing = new Routing(new Prng(1));
   readonly asked: MetadataUpdateRequest[] = [];
-  /** Answers that carried topics. */
+  /** The number of responses that carried topics. */
   sent = 0;
   version = 1;
-  /** How long answers are on their way, in milliseconds. */
-  wayMs = 0;
-  /** Whether the managers have one. */
+  /** The network delay of responses, in milliseconds. */
+  delayMs = 0;
+  /** Whether the managers have a quorum. */
   majority = true;
-  /** What a manager that is behind answers to those who do not ask for the latest. */
+  /** The metadata that a lagging manager returns for stale reads. */
   behind: ClusterMetadata | null = null;
-  /** Their list has no version. */
+  /** The current managers. Changing them does not change the metadata version. */
   present: readonly ManagerMetadata[] = [];
-  /** As the client knows them. */
+  /** The managers that the client knows. */
   known: readonly string[] = [];
   topics = new Map([["t", topicOf("t", 2)], ["other", topicOf("other", 500, 2)]]);
   readonly cache: MetadataCache;
@@ -43,27 +45,27 @@ class World {
       update: (managers: readonly { readonly id: string }[]) => {
         this.known = managers.map(({ id }) => id);
       },
-      request: async <Request, Answer>(
-        method: Method<Request, Answer>,
+      request: async <Request, Reply>(
+        method: Method<Request, Reply>,
         request: Request,
-      ): Promise<Answer> => {
+      ): Promise<Reply> => {
         await sleep(this.clock, 1);
-        if (method.name === metadataMethod.name) return this.metadata([]) as Answer;
+        if (method.name === metadataMethod.name) return this.metadata([]) as Reply;
         assertEquals(method.name, metadataUpdateMethod.name);
         const { consistency } = request as MetadataUpdateRequest;
         if (!this.majority && consistency === "linearizable") {
           throw new TrilogError("unavailable", "Cannot read metadata: no leader is known");
         }
-        const answer = this.answer(request as MetadataUpdateRequest) as Answer;
-        await sleep(this.clock, this.wayMs);
-        return answer;
+        const response = this.response(request as MetadataUpdateRequest) as Reply;
+        await sleep(this.clock, this.delayMs);
+        return response;
       },
     };
     this.cache = new MetadataCache(this.clock, new Prng(2), managers, this.routing);
   }
 
-  /** Gives the metadata, or that nothing is newer. */
-  private answer(request: MetadataUpdateRequest): { metadata: ClusterMetadata | null } {
+  /** Returns the metadata, or null if it has not changed. */
+  private response(request: MetadataUpdateRequest): { metadata: ClusterMetadata | null } {
     this.asked.push(request);
     if (this.behind !== null && request.consistency === "stale") return { metadata: this.behind };
     if (this.version <= request.knownVersion) return { metadata: null };
@@ -82,21 +84,21 @@ class World {
     for (const changed of topics) this.topics.set(changed.name, changed);
   }
 
-  /** Looks a topic up, with the time that it takes. */
+  /** Looks up a topic and advances time until that is done. */
   topic(name: string, deadlineMs = 1_000): Promise<TopicMetadata> {
     return this.clock.settle(this.cache.topic(name, deadlineMs));
   }
 
-  /** Uses `t` ten times a second. */
+  /** Uses `t` ten times per second. */
   async use(seconds: number): Promise<void> {
     for (let at = 0; at < 10 * seconds; at += 1) {
-      assert(this.cache.known("t") !== undefined);
+      assert(this.cache.cached("t") !== undefined);
       await this.clock.run(100);
     }
   }
 }
 
-/** A world whose client has looked `t` up. */
+/** Returns a world whose client has looked up `t`. */
 async function knowingT(): Promise<World> {
   const world = new World();
   await world.topic("t");
@@ -116,7 +118,7 @@ Deno.test("a change is known within seconds where the topic is used", async () =
   await world.clock.run(5_000);
   world.change(topicOf("t", 8));
   let tookMs = 0;
-  while (world.cache.known("t")!.partitions.length === 2) {
+  while (world.cache.cached("t")!.partitions.length === 2) {
     tookMs += 100;
     await world.clock.run(100);
   }
@@ -129,14 +131,14 @@ Deno.test("a topic that comes into use later is as new as the others", async () 
   await world.clock.settle(world.cache.update("linearizable", 1_000));
   const found = await world.topic("other");
   assertEquals(found.partitions.length, 501);
-  assertEquals(world.cache.known("t")?.partitions.length, 2);
+  assertEquals(world.cache.cached("t")?.partitions.length, 2);
 });
 
-Deno.test("while requests fail without news, the managers are asked less and less", async () => {
+Deno.test("while requests fail and the metadata does not change, the managers are polled less and less often", async () => {
   const world = await knowingT();
   world.asked.length = 0;
   for (let at = 0; at < 1_000; at += 1) {
-    world.cache.failed();
+    world.cache.requestRefresh();
     await world.clock.run(10);
   }
   assert(world.asked.length < 30, `${world.asked.length} requests in ten seconds`);
@@ -145,7 +147,7 @@ Deno.test("while requests fail without news, the managers are asked less and les
   assertEquals(world.sent, 1);
 });
 
-Deno.test("a topic that does not exist is looked for each time, and one that is made is found", async () => {
+Deno.test("a missing topic is looked up each time, and found once it is created", async () => {
   const world = new World();
   const missing = () => world.topic("new");
   await rejectsWith("no_such_topic", missing);
@@ -153,7 +155,7 @@ Deno.test("a topic that does not exist is looked for each time, and one that is 
   assertEquals((await missing()).partitions.length, 3);
 });
 
-Deno.test("a name that no topic can have is refused, and spoils no request for others", async () => {
+Deno.test("an invalid topic name is refused and does not break requests for other topics", async () => {
   const world = new World();
   await rejectsWith("invalid_topic", () => world.topic("no name"));
   await world.topic("t");
@@ -181,33 +183,33 @@ Deno.test("without a majority of the managers a new client uses what one of them
   assertEquals(code, "unavailable", "a manager that is behind cannot say that a topic is missing");
 });
 
-Deno.test("without a majority of the managers a client learns what any of them has, however long it ran", async () => {
+Deno.test("without a manager quorum a long-running client still gets updates from any manager", async () => {
   const world = await knowingT();
   await world.use(10);
   world.change(topicOf("t", 3));
   world.majority = false;
   await world.use(10);
-  assertEquals(world.cache.known("t")?.partitions.length, 3);
+  assertEquals(world.cache.cached("t")?.partitions.length, 3);
 });
 
-Deno.test("the latest metadata are not those of a manager that is behind and was asked just before", async () => {
+Deno.test("a request for the latest metadata does not share an earlier request to a lagging manager", async () => {
   const world = await knowingT();
   world.behind = world.metadata(["t"]);
   world.change(topicOf("t", 3), topicOf("new", 1, 3));
   await world.clock.run(5_000);
-  assertEquals(world.cache.known("t")?.partitions.length, 2);
+  assertEquals(world.cache.cached("t")?.partitions.length, 2);
   await world.clock.settle(world.cache.update("linearizable", 1_000));
-  assertEquals(world.cache.known("t")?.partitions.length, 3);
+  assertEquals(world.cache.cached("t")?.partitions.length, 3);
   await world.clock.run(5_000);
   const found = world.cache.topic("new", 1_000);
-  world.cache.known("t");
+  world.cache.cached("t");
   assertEquals((await world.clock.settle(found)).partitions.length, 1);
 });
 
-Deno.test("a topic is found by those who ask after it was made, though others asked before", async () => {
+Deno.test("a lookup after a topic was created finds it, even if an earlier lookup is pending", async () => {
   const world = new World();
   const before = assertRejects(() => world.cache.topic("new", 1_000), TrilogError);
-  world.wayMs = 5;
+  world.delayMs = 5;
   await world.clock.run(2);
   world.change(topicOf("new", 1, 3));
   const after = [1, 2].map(() => world.cache.topic("new", 1_000));
@@ -215,7 +217,7 @@ Deno.test("a topic is found by those who ask after it was made, though others as
   for (const found of after) assertEquals((await world.clock.settle(found)).partitions.length, 1);
 });
 
-Deno.test("a topic that was looked for without managers is not asked for ever after", async () => {
+Deno.test("a topic whose lookup failed without managers is not requested forever", async () => {
   const world = new World();
   world.majority = false;
   await assertRejects(() => world.topic("missing"), TrilogError);
@@ -237,15 +239,15 @@ Deno.test("a topic that was deleted is not asked for any more, until it is used 
   assertEquals(world.asked.at(-1)?.topics, ["other", "t"]);
 });
 
-Deno.test("what is asked of the managers now is not answered by a request that began before", async () => {
+Deno.test("a request for the latest metadata is not answered by a request that began before it", async () => {
   const world = await knowingT();
-  world.wayMs = 5;
+  world.delayMs = 5;
   const before = world.cache.update("linearizable", 1_000);
   await world.clock.run(2);
   world.change(topicOf("t", 3));
   const after = world.cache.latest(1_000);
   await world.clock.settle(before);
-  assertEquals(world.cache.known("t")?.partitions.length, 2);
+  assertEquals(world.cache.cached("t")?.partitions.length, 2);
   await world.clock.settle(after);
-  assertEquals(world.cache.known("t")?.partitions.length, 3);
+  assertEquals(world.cache.cached("t")?.partitions.length, 3);
 });

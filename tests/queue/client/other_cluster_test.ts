@@ -1,4 +1,4 @@
-/** Servers of another cluster at the addresses that a client knows. */
+/** This test checks a client whose known addresses have been taken over by another cluster. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
@@ -14,10 +14,10 @@ import {
 import { TestNode } from "../../consensus/net/helpers.ts";
 import { topicOf } from "./topic_metadata.ts";
 
-/** A cluster of one process, with topics in the order in which they were made. */
+/** A cluster of one process, whose topics are numbered in the given order. */
 class OneServer {
   readonly node: TestNode;
-  /** Topic and text of each message. */
+  /** The topic and text of each message. */
   readonly log: string[] = [];
 
   constructor(cluster: string, version: number, names: readonly string[], listen?: string) {
@@ -36,15 +36,15 @@ class OneServer {
     serve(rpc, metadataUpdateMethod, ({ knownVersion }) => ({
       metadata: version <= knownVersion ? null : metadata,
     }));
-    serve(rpc, produceMethod, ({ groupId, batch }) => {
-      const { name } = topics.find(({ partitions }) => partitions[0].groupId === groupId)!;
+    serve(rpc, produceMethod, ({ raftGroupId, batch }) => {
+      const { name } = topics.find(({ partitions }) => partitions[0].raftGroupId === raftGroupId)!;
       for (const { value } of recordsOf(batch)) this.log.push(`${name}: ${textOf(value!)}`);
       return { baseOffset: this.log.length - 1, timeMs: 1, duplicate: false };
     });
   }
 }
 
-Deno.test("messages do not go to another cluster that has taken the place of a client's own", async () => {
+Deno.test("messages do not go to another cluster that has replaced the client's own", async () => {
   const own = new OneServer("c1", 9, ["apples", "pears"]);
   const bootstrap = [own.node.address];
   const client = await Client.connect({ bootstrap });

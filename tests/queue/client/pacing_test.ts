@@ -1,4 +1,4 @@
-/** Producers of many partitions, on virtual time. */
+/** These tests check how a producer paces its batches across many partitions, on virtual time. */
 
 import { assert } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -12,13 +12,16 @@ import type { produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.t
 import { VirtualClock } from "../../virtual_time.ts";
 import { topicOf } from "./topic_metadata.ts";
 
-/** A topic whose brokers need 0.2 ms for a batch, one after the other, and `syncMs` for their syncs. */
+/**
+ * A topic whose brokers process batches sequentially in 0.2 ms each, and need `syncMs` for an
+ * fsync.
+ */
 class BusyTopic implements PartitionAccess {
   readonly clock = new VirtualClock();
   readonly random = new Prng(1);
   batches = 0;
   messages = 0;
-  /** Partitions from this one on never answer. */
+  /** The first of the partitions that never answer. */
   dead: number;
   private freeAtMs = 0;
 
@@ -35,28 +38,33 @@ class BusyTopic implements PartitionAccess {
   }
 
   route(_topic: string, partition: number): Promise<Route> {
-    return Promise.resolve({ groupId: `p/1/${partition}`, epoch: 0, address: "b1:1" });
+    return Promise.resolve({ raftGroupId: `p/1/${partition}`, epoch: 0, address: "b1:1" });
   }
 
-  async askLeader<_Request, Answer>(
+  async askLeader<_Request, Reply>(
     route: Route,
     _method: unknown,
     request: unknown,
-  ): Promise<Answer> {
-    if (Number(route.groupId.slice("p/1/".length)) >= this.dead) return await new Promise(() => {});
+  ): Promise<Reply> {
+    if (Number(route.raftGroupId.slice("p/1/".length)) >= this.dead) {
+      return await new Promise(() => {});
+    }
     this.batches += 1;
     this.messages += validateBatch((request as RequestOf<typeof produceMethod>).batch).count;
     this.freeAtMs = Math.max(this.freeAtMs, this.clock.nowMs) + 0.2;
     const answeredMs = this.freeAtMs + this.syncMs - this.clock.nowMs;
     await sleep(this.clock, answeredMs);
-    return { baseOffset: 0, timeMs: 1, duplicate: false } as Answer;
+    return { baseOffset: 0, timeMs: 1, duplicate: false } as Reply;
   }
 
   noteFailure(): null {
     return null;
   }
 
-  /** Keeps `inFlight` messages under way, in all living partitions alike; returns their longest time. */
+  /**
+   * Keeps `inFlight` messages in flight, spread evenly over the live partitions. Returns the
+   * highest latency.
+   */
   async produce(inFlight: number, forMs: number): Promise<number> {
     const producer = new Producer(this, {});
     await producer.prepare("t");
@@ -79,23 +87,23 @@ class BusyTopic implements PartitionAccess {
   }
 }
 
-for (const [partitions, least] of [[64, 14], [500, 2.5]]) {
-  Deno.test(`where ${partitions} partitions are busy their batches grow, instead of leaving one by one`, async () => {
+for (const [partitions, minimum] of [[64, 14], [500, 2.5]]) {
+  Deno.test(`when ${partitions} partitions are busy, messages are sent in larger batches instead of one by one`, async () => {
     const topic = new BusyTopic(partitions);
     await topic.produce(1_000, 1_000);
     const size = topic.messages / topic.batches;
-    assert(size > least, `${size} messages in a batch, where 1,000 are under way`);
+    assert(size > minimum, `${size} messages in a batch, where 1,000 are under way`);
   });
 }
 
-Deno.test("beside several others a batch waits for the answer to the last one of its partition", async () => {
+Deno.test("with several batches in flight, a batch waits until the previous one of its partition is acknowledged", async () => {
   const topic = new BusyTopic(8, 8);
   await topic.produce(1_000, 1_000);
   const size = topic.messages / topic.batches;
   assert(size > 80, `${size} messages in a batch, where 125 of each partition are under way`);
 });
 
-Deno.test("partitions whose broker does not answer hold the others up for their first 200 ms at most", async () => {
+Deno.test("partitions whose broker does not answer delay the others for at most 200 ms", async () => {
   const topic = new BusyTopic();
   topic.dead = 24;
   const longestMs = await topic.produce(10, 190);

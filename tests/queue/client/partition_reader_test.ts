@@ -1,12 +1,14 @@
+/** These tests check reading one partition without a group. */
+
 import { assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { PartitionRequests, RequestBounds } from "../../../lib/queue/client/access.ts";
+import type { PartitionRequests, RequestOptions } from "../../../lib/queue/client/access.ts";
 import { PartitionReader, type ReaderOptions } from "../../../lib/queue/client/partition_reader.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
-/** With the messages a to d. */
+/** Returns a world with the messages a to d. */
 async function filledWorld(): Promise<World> {
   const world = await worldWith(1);
   world.partition("t", 0).produce("a", "b", "c");
@@ -18,7 +20,7 @@ function readerOf(world: World, options: ReaderOptions): PartitionReader {
   return new PartitionReader(world.access(new FakeProcess(world.clock)), "t", 0, options);
 }
 
-Deno.test("a reader gives the messages from its offset on, and waits for more", async () => {
+Deno.test("a reader returns the messages from its offset on, and waits for more", async () => {
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 1 });
   const seen: string[] = [];
@@ -37,7 +39,7 @@ Deno.test("a reader gives the messages from its offset on, and waits for more", 
   assertEquals(reader.offset, 5);
 });
 
-Deno.test("a reader that is behind the trim says so, and goes on where it is sent", async () => {
+Deno.test("a reader whose offset was deleted reports an error, and continues after a seek", async () => {
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 0 });
   world.partition("t", 0).trim();
@@ -48,7 +50,7 @@ Deno.test("a reader that is behind the trim says so, and goes on where it is sen
   assertEquals([startOffset, endOffset], [3, 4]);
 });
 
-Deno.test("a reader goes on at the earliest or latest message if its options say so", async () => {
+Deno.test("a reader continues at the earliest or latest message if its options say so", async () => {
   for (const onBehind of ["earliest", "latest"] as const) {
     await using world = await filledWorld();
     const partition = world.partition("t", 0);
@@ -62,7 +64,7 @@ Deno.test("a reader goes on at the earliest or latest message if its options say
   }
 });
 
-Deno.test("a reader comes to the end where a recovery has left out the last offsets", async () => {
+Deno.test("a reader reaches the end when a recovery has lost the last offsets", async () => {
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 0 });
   const partition = world.partition("t", 0);
@@ -88,7 +90,7 @@ Deno.test("after a failure a reader asks again", async () => {
   assertEquals(records.map(({ value }) => textOf(value!)), ["e"]);
 });
 
-Deno.test("a seek while a fetch is under way decides what comes next", async () => {
+Deno.test("a seek during a fetch determines the next messages", async () => {
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 0 });
   const under = reader.next();
@@ -98,11 +100,13 @@ Deno.test("a seek while a fetch is under way decides what comes next", async () 
   assertEquals(records.map(({ offset }) => offset), [3]);
 });
 
-Deno.test("a reader of a topic that was made again begins at its first message, also where that fails once", async () => {
+Deno.test("a reader of a recreated topic starts at its first message, even if the first attempt fails", async () => {
   let listed = 0;
-  const answer = (name: string, { pin }: RequestBounds) => {
-    pin!.groupId ??= "p/2/0";
-    if (pin!.groupId !== "p/2/0") throw new TrilogError("topic_replaced", "Cannot go on in t/0");
+  const response = (name: string, { pin }: RequestOptions) => {
+    pin!.raftGroupId ??= "p/2/0";
+    if (pin!.raftGroupId !== "p/2/0") {
+      throw new TrilogError("topic_replaced", "Cannot go on in t/0");
+    }
     if (name === "broker.fetch") return { batches: [], startOffset: 0, endOffset: 100 };
     listed += 1;
     if (listed === 1) throw new TrilogError("unavailable", "Cannot use t/0: no leader yet");
@@ -110,7 +114,7 @@ Deno.test("a reader of a topic that was made again begins at its first message, 
   };
   const client = {
     partitionRequest: async (_topic, _partition, { name }, _request, bounds) =>
-      await answer(name, bounds),
+      await response(name, bounds),
   } as PartitionRequests;
   const options = { from: 50, onReplaced: "restart", groupId: "p/1/0" } as const;
   const reader = new PartitionReader(client, "t", 0, options);

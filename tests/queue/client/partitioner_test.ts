@@ -1,3 +1,5 @@
+/** These tests check which partition the producer chooses for each message. */
+
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -43,7 +45,7 @@ Deno.test("closing batches in turn visits every partition equally", () => {
   assertEquals(visits, [10, 10, 10, 10, 10]);
 });
 
-Deno.test("producers do not all begin on the same partition, and topics do not share a place", () => {
+Deno.test("producers do not all start on the same partition, and each topic has its own rotation", () => {
   const starts = new Set<number>();
   for (let seed = 0; seed < 40; seed += 1) {
     starts.add(new Partitioner(new Prng(seed)).choose("logs", 4, null));

@@ -1,3 +1,8 @@
+/**
+ * These tests check the producer's batching, ordering, retries and buffer limits against one fake
+ * partition.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import process from "node:process";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -15,7 +20,7 @@ Deno.test("messages get the offsets of the log, in the order in which they were 
   assertEquals(results.map(({ offset }) => offset), texts.map((_, at) => at));
 });
 
-Deno.test("with requests and answers lost every message is in the log once and in order", async () => {
+Deno.test("when requests and responses are lost, every message is in the log once and in order", async () => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const partition = new FakePartition(seed);
     partition.loss = 0.2;
@@ -26,14 +31,14 @@ Deno.test("with requests and answers lost every message is in the log once and i
   }
 });
 
-Deno.test("no more than five batches are under way", async () => {
+Deno.test("no more than five batches are in flight", async () => {
   const partition = new FakePartition();
   await produceAll(partition, numbered(1_000), { batchBytes: 150 });
   assertEquals(partition.mostInFlight, 5);
 });
 
-Deno.test("a second batch leaves at once if it is a quarter full", async () => {
-  const underWay = async (messages: number) => {
+Deno.test("a second batch is sent immediately if it is a quarter full", async () => {
+  const batchesInFlight = async (messages: number) => {
     const { partition, producer } = await prepared({ batchBytes: 2_000, lingerMs: 1_000 });
     const value = utf8("x".repeat(100));
     for (let at = 0; at < messages; at += 1) producer.enqueue("t", { value }, () => {});
@@ -42,31 +47,31 @@ Deno.test("a second batch leaves at once if it is a quarter full", async () => {
     await partition.settle(producer.stop());
     return count;
   };
-  // The first 18 fill a batch.
-  assertEquals([await underWay(20), await underWay(23)], [1, 2]);
+  // The first 18 messages fill a batch.
+  assertEquals([await batchesInFlight(20), await batchesInFlight(23)], [1, 2]);
 });
 
-Deno.test("while five batches are under way the next one grows, to four times the size", async () => {
+Deno.test("while five batches are in flight, the next one grows to four times the size", async () => {
   const partition = new FakePartition();
   await produceAll(partition, numbered(1_000), { batchBytes: 150 });
   const largest = Math.max(...partition.batchSizes);
   assert(largest >= 4 * 150 && largest < 5 * 150, `${largest} bytes`);
 });
 
-Deno.test("messages that come while a batch is under way share the next one", async () => {
+Deno.test("messages that arrive while a batch is in flight share the next one", async () => {
   const partition = new FakePartition();
   await produceAll(partition, numbered(200));
   assert(partition.batchSizes.length < 60, `${partition.batchSizes.length} batches`);
 });
 
-Deno.test("a message without an acknowledgement fails when its time is over, with its outcome unknown", async () => {
+Deno.test("an unacknowledged message times out with an unknown outcome", async () => {
   const partition = new FakePartition();
   partition.loss = 1;
   const results = await produceAll(partition, numbered(3), { deliveryMs: 5_000 });
   assertEquals(results.map(({ error }) => error?.code), Array(3).fill("outcome_unknown"));
 });
 
-Deno.test("a message that is refused until its time is over, even for its sequence number, fails as unavailable", async () => {
+Deno.test("a message that is refused until it times out, even as out of order, fails as unavailable", async () => {
   for (
     const [code, deliveryMs] of [["not_leader", 5_000], ["out_of_order_sequence", 100]] as const
   ) {
@@ -77,7 +82,7 @@ Deno.test("a message that is refused until its time is over, even for its sequen
   }
 });
 
-Deno.test("after a refusal the messages behind it go on under a new producer", async () => {
+Deno.test("after a refusal, later messages continue under a new producer id", async () => {
   const { partition, producer } = await prepared();
   const codes: (string | undefined)[] = [];
   const note = (error: TrilogError | null) => codes.push(error?.code);
@@ -192,7 +197,7 @@ Deno.test("flush resolves when its messages fail", async () => {
   assertEquals((await failed).code, "outcome_unknown");
 });
 
-Deno.test("the limit of a message is that of its value: a key and headers fit beside it", async () => {
+Deno.test("the size limit applies to a message's value, and a key and headers fit in addition", async () => {
   const { partition, producer } = await prepared();
   const value = new Uint8Array(limits.messageBytes).fill(97);
   const headers = [{ key: "trace", value: new Uint8Array(16 * 1024) }];
@@ -206,7 +211,7 @@ Deno.test("the limit of a message is that of its value: a key and headers fit be
   await partition.settle(producer.stop());
 });
 
-Deno.test("a batch that has no room for the next message leaves at once, whatever the linger", async () => {
+Deno.test("a batch that cannot hold the next message is sent immediately, regardless of the linger time", async () => {
   const { partition, producer } = await prepared({
     batchBytes: limits.batchBytes,
     lingerMs: 60_000,
@@ -285,7 +290,7 @@ Deno.test("a callback that throws does not make a delivered message look like a 
   assertEquals([partition.log, thrown], [["a", "b"], [own]]);
 });
 
-Deno.test("a topic that is made again gets a producer's next messages, the first included, once and in order", async () => {
+Deno.test("a recreated topic gets all later messages of a producer, once and in order", async () => {
   const { partition, producer } = unprepared({ lingerMs: 1 }, new FakePartition(3));
   const send = (value: string) => partition.settle(producer.send("t", { value }));
   for (const value of numbered(20)) await send(`old ${value}`);
@@ -296,7 +301,7 @@ Deno.test("a topic that is made again gets a producer's next messages, the first
   await partition.settle(producer.stop());
 });
 
-Deno.test("a batch whose time is over before it was sent fails as unavailable, and is not sent", async () => {
+Deno.test("a batch that times out before it was sent fails as unavailable, and is not sent", async () => {
   const { partition, producer } = await prepared({ deliveryMs: 5_000, batchBytes: 100 });
   partition.loss = 1;
   const codes: (string | undefined)[] = [];
@@ -310,12 +315,12 @@ Deno.test("a batch whose time is over before it was sent fails as unavailable, a
     producer.enqueue("t", { value: new Uint8Array(400) }, (error) => codes.push(error?.code));
   }
   await partition.settle(producer.stop());
-  // Each of the first five was tried twice.
+  // Each of the first five batches was attempted twice.
   const expected = [...Array(5).fill("outcome_unknown"), ...Array(15).fill("unavailable")];
   assertEquals([codes, attempts], [expected, 10]);
 });
 
-Deno.test("while no route is to be had a producer asks for one a few times a second", async () => {
+Deno.test("while there is no route, a producer looks one up a few times per second", async () => {
   const { partition, producer } = unprepared();
   const { route } = partition;
   let asked = 0;
@@ -329,9 +334,9 @@ Deno.test("while no route is to be had a producer asks for one a few times a sec
   await partition.settle(producer.stop());
 });
 
-Deno.test("a topic that is made again gets each message once, also where an answer is lost just then", async () => {
+Deno.test("a recreated topic gets each message once, even if a response is lost at that moment", async () => {
   const { partition, producer } = unprepared({ batchBytes: 1 });
-  // After a refusal the next messages have the first sequence numbers of another identity.
+  // After a refusal, the next messages have the first sequence numbers of a new producer id.
   partition.refusal = new TrilogError("invalid_batch", "Cannot append batch: broken");
   await partition.settle(assertRejects(() => producer.send("t", { value: "refused" })));
   partition.refusal = null;
@@ -339,17 +344,17 @@ Deno.test("a topic that is made again gets each message once, also where an answ
   partition.replace();
   const { route, askLeader } = partition;
   let routes = 0;
-  // The first of two batches finds its leader after the second.
+  // The first of two batches gets its route after the second.
   partition.route = async () => {
     routes += 1;
     for (let turn = 0; routes === 1 && turn < 5; turn += 1) await undefined;
     return await route.call(partition);
   };
-  let answers = 0;
-  partition.askLeader = async <_Request, Answer>(...args: Parameters<typeof askLeader>) => {
-    const answer = await askLeader.call(partition, ...args);
-    answers += 1;
-    if (answers > 1) return answer as Answer;
+  let responses = 0;
+  partition.askLeader = async <_Request, Reply>(...args: Parameters<typeof askLeader>) => {
+    const response = await askLeader.call(partition, ...args);
+    responses += 1;
+    if (responses > 1) return response as Reply;
     throw new TrilogError("deadline_exceeded", "Cannot call b1: no answer");
   };
   const sent = ["a", "b"].map((value) => producer.send("t", { value }));
@@ -358,7 +363,7 @@ Deno.test("a topic that is made again gets each message once, also where an answ
   await partition.settle(producer.stop());
 });
 
-Deno.test("messages that wait through an outage do not cost their checksums for each one that is given up", async () => {
+Deno.test("during an outage, queued batches are not checksummed again for each batch that times out", async () => {
   const { partition, producer } = await prepared({ batchBytes: 1, deliveryMs: 1_000 });
   partition.refusal = new TrilogError("unavailable", "Cannot reach b1: it is down");
   const value = new Uint8Array(50_000);

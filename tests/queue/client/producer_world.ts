@@ -1,4 +1,4 @@
-/** One partition for the tests of producers, on virtual time. */
+/** This module provides one fake partition for the producer tests, on virtual time. */
 
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -6,30 +6,30 @@ import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
+import { produceResponse } from "../../../lib/queue/partition/commands.ts";
 import type { PartitionAccess } from "../../../lib/queue/client/access.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
-import type { ProduceAnswer, produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
+import type { produceMethod, ProduceResponse, RequestOf } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Applier } from "../partition/support.ts";
 import { topicOf } from "./topic_metadata.ts";
 
-/** One partition behind a network that loses requests and answers, on virtual time. */
+/** One partition behind a network that loses requests and responses. */
 export class FakePartition implements PartitionAccess {
   readonly clock = new VirtualClock(10_000_000);
   readonly random = new Prng(5);
   readonly faults: Prng;
   applier = new Applier();
   readonly log: string[] = [];
-  groupId = "p/1/0";
+  raftGroupId = "p/1/0";
   readonly batchSizes: number[] = [];
   inFlight = 0;
   mostInFlight = 0;
   loss = 0;
-  /** Added to the log's stamps. */
+  /** An offset that is added to the log append times. */
   aheadMs = 0;
-  /** Refuses every request with this. */
+  /** If it is set, every request is refused with this error. */
   refusal: TrilogError | null = null;
 
   constructor(seed = 1) {
@@ -37,8 +37,8 @@ export class FakePartition implements PartitionAccess {
   }
 
   topic(name: string) {
-    const place = { groupId: this.groupId, epoch: 0 };
-    return Promise.resolve(topicOf(name, 1, 1, place));
+    const partitionRef = { raftGroupId: this.raftGroupId, epoch: 0 };
+    return Promise.resolve(topicOf(name, 1, 1, partitionRef));
   }
 
   partitionCount() {
@@ -46,25 +46,25 @@ export class FakePartition implements PartitionAccess {
   }
 
   route() {
-    return Promise.resolve({ groupId: this.groupId, epoch: 0, address: "b1:1" });
+    return Promise.resolve({ raftGroupId: this.raftGroupId, epoch: 0, address: "b1:1" });
   }
 
-  async askLeader<_Request, Answer>(
+  async askLeader<_Request, Reply>(
     _route: unknown,
     _method: unknown,
     request: unknown,
     deadlineMs: number,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     this.inFlight += 1;
     this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
     try {
       await sleep(this.clock, 1 + this.faults.below(3));
       if (this.refusal !== null) throw this.refusal;
       if (this.faults.chance(this.loss)) return await this.lost(deadlineMs);
-      const answer = this.append((request as RequestOf<typeof produceMethod>).batch);
+      const response = this.append((request as RequestOf<typeof produceMethod>).batch);
       await sleep(this.clock, 1 + this.faults.below(3));
       if (this.faults.chance(this.loss)) return await this.lost(deadlineMs);
-      return answer as Answer;
+      return response as Reply;
     } finally {
       this.inFlight -= 1;
     }
@@ -74,10 +74,10 @@ export class FakePartition implements PartitionAccess {
     return error.retryable ? 10 : null;
   }
 
-  /** The topic is deleted and made again, under another number. */
+  /** Deletes the topic and creates it again under another number. */
   replace(): void {
     this.applier = new Applier();
-    this.groupId = "p/2/0";
+    this.raftGroupId = "p/2/0";
     this.log.length = 0;
   }
 
@@ -90,11 +90,11 @@ export class FakePartition implements PartitionAccess {
     throw new TrilogError("deadline_exceeded", "Cannot call b1: no answer");
   }
 
-  private append(batch: Uint8Array): ProduceAnswer {
+  private append(batch: Uint8Array): ProduceResponse {
     validateBatch(batch);
     this.batchSizes.push(batch.length);
     this.applier.timeMs = 1_000 + Math.floor(this.clock.nowMs) + this.aheadMs;
-    const result = produceAnswer.decode(this.applier.data(batch));
+    const result = produceResponse.decode(this.applier.data(batch));
     if (!result.duplicate) {
       for (const record of recordsOf(batch)) this.log.push(textOf(record.value!));
     }
@@ -102,12 +102,12 @@ export class FakePartition implements PartitionAccess {
   }
 }
 
-/** A partition, and a producer that has not looked its topic up yet. */
+/** Returns a partition and a producer that has not looked up its topic yet. */
 export function unprepared(options: ProducerOptions = {}, partition = new FakePartition()) {
   return { partition, producer: new Producer(partition, options) };
 }
 
-/** The same when it has. */
+/** Returns a partition and a producer that has looked up its topic. */
 export async function prepared(options: ProducerOptions = {}, partition = new FakePartition()) {
   const both = unprepared(options, partition);
   await both.producer.prepare("t");

@@ -1,3 +1,5 @@
+/** These tests check the encoding and decoding of the methods of the queue's protocol. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -32,19 +34,19 @@ import {
 interface Sample {
   readonly method: Method<unknown, unknown>;
   readonly request: unknown;
-  readonly answer: unknown;
+  readonly response: unknown;
 }
 
-function sample<Request, Answer>(
-  method: Method<Request, Answer>,
+function sample<Request, Reply>(
+  method: Method<Request, Reply>,
   request: Request,
-  answer: Answer,
+  response: Reply,
 ): Sample {
-  return { method: method as Method<unknown, unknown>, request, answer };
+  return { method: method as Method<unknown, unknown>, request, response };
 }
 
 const settings = { retentionBytes: 1024, retentionMs: 0 };
-const where = { groupId: "p/42/0", epoch: 1 };
+const where = { raftGroupId: "p/42/0", epoch: 1 };
 const claim = { ...where, group: "g", generation: 7, member: "consumer-1" };
 const offsets = { startOffset: 3, endOffset: 2 ** 40 };
 const broker = { id: "b1", replicaId: "00ff", address: "127.0.0.1:9101", rack: "", alive: true };
@@ -115,7 +117,7 @@ const samples: readonly Sample[] = [
       hosted: [{ ...where, quarantined: true, repairing: false }],
       maxWaitMs: 900,
       commitMs: null,
-      news: { number: 8, after: 7, gone: ["p/3/0"], ledNoMore: [] },
+      updates: { number: 8, after: 7, gone: ["p/3/0"], noLongerLed: [] },
     },
     {
       intervalMs: 1000,
@@ -126,9 +128,9 @@ const samples: readonly Sample[] = [
           topic: "logs",
           partition: 0,
           replicas: ["00ff"],
-          founders: ["00ff"],
+          initialMembers: ["00ff"],
           bootstrap: true,
-          begun: false,
+          hadDurableFiles: false,
           leaderTerm: 7,
           membershipIndex: 40,
           settings,
@@ -222,7 +224,7 @@ const samples: readonly Sample[] = [
     {
       ...member,
       generation: 16,
-      released: [{ groupId: "p/42/0", generation: 3 }],
+      released: [{ raftGroupId: "p/42/0", generation: 3 }],
       maxWaitMs: 2_500,
       instance: null,
       suspends: true,
@@ -230,7 +232,7 @@ const samples: readonly Sample[] = [
     {
       generation: 17,
       partitions: [{
-        groupId: "p/42/0",
+        raftGroupId: "p/42/0",
         generation: 3,
         topic: "logs",
         partition: 0,
@@ -262,7 +264,7 @@ const samples: readonly Sample[] = [
   }),
   sample(deleteGroupMethod, { requestId: "r", group: "billing" }, { generation: 19 }),
   sample(deletedGroupsMethod, { groups: [{ group: "billing", generation: 3 }] }, {
-    invented: [{ group: "billing", generation: 3 }],
+    neverIssued: [{ group: "billing", generation: 3 }],
     groups: [{ group: "billing", below: 20 }],
   }),
   sample(committedOffsetMethod, { ...where, group: "billing", born: 2 }, {
@@ -272,12 +274,12 @@ const samples: readonly Sample[] = [
   }),
 ];
 
-Deno.test("every request and answer returns from its bytes as it was", () => {
-  for (const { method, request, answer } of samples) {
+Deno.test("every request and response survives encoding and decoding", () => {
+  for (const { method, request, response } of samples) {
     const through = (packed: Packable) => unpack(pack(packed));
-    const { request: requests, answer: answers } = method;
+    const { request: requests, answer: responses } = method;
     assertEquals(requests.decode(through(requests.encode(request)), "request"), request);
-    assertEquals(answers.decode(through(answers.encode(answer)), "answer"), answer);
+    assertEquals(responses.decode(through(responses.encode(response)), "answer"), response);
   }
 });
 
@@ -291,9 +293,9 @@ Deno.test("a changed, missing or added field is malformed, or decodes to what it
   const junk: Packable[] = [null, -1, 1.5, 2 ** 60, "", "a b", "\u0000", [], [[]], true, { a: 1 }];
   let refused = 0;
   for (let round = 0; round < 3000; round += 1) {
-    const { method, request, answer } = random.pick(samples);
+    const { method, request, response } = random.pick(samples);
     const codec = random.chance(0.5) ? method.request : method.answer;
-    const value = codec === method.request ? request : answer;
+    const value = codec === method.request ? request : response;
     const damaged = damage(random, codec.encode(value), junk);
     try {
       assertEquals(codec.encode(codec.decode(damaged, "damaged")), damaged);
@@ -326,7 +328,7 @@ Deno.test("a batch to produce is a view into the received bytes, not a copy", ()
   assertEquals(decoded.batch.length, limits.batchBytes);
 });
 
-Deno.test("topic names are judged by the managers, so that they can say invalid_topic", () => {
+Deno.test("topic names are validated by the managers, so that they can return invalid_topic", () => {
   const request = { requestId: "r", name: "../x", partitions: 1, settings };
   const packed = createTopicMethod.request.encode(request);
   assertEquals(createTopicMethod.request.decode(packed, "request").name, "../x");

@@ -1,3 +1,5 @@
+/** These tests check how the client's routing table follows metadata and leader hints. */
+
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -11,14 +13,17 @@ const managers = [
   { id: "m2", replicaId: "r-m2", address: "m2:1", leader: true },
 ];
 
-/** `partition`: the only one of the topic `logs`; null: there is no topic. */
+/**
+ * Returns metadata in which `partition` is the only partition of the topic `logs`, or without that
+ * topic if it is null.
+ */
 function metadata(
   version: number,
   partition: Partial<PartitionMetadata> | null = {},
   b1 = brokerOf(1),
 ): ClusterMetadata {
-  const place = { replicas, leader: null, leaderTerm: 0, ...partition };
-  const topics = partition === null ? [] : [topicOf("logs", 1, 1, place)];
+  const partitionRef = { replicas, leader: null, leaderTerm: 0, ...partition };
+  const topics = partition === null ? [] : [topicOf("logs", 1, 1, partitionRef)];
   return {
     clusterId: "c",
     version,
@@ -38,9 +43,9 @@ const closed = new TrilogError("connection_closed", "Cannot produce: test");
 const notLeader = (leader: string) =>
   new TrilogError("not_leader", "Cannot produce: test", { leader });
 
-Deno.test("a partition is asked of its known leader, else of the preferred one", () => {
+Deno.test("a partition is routed to its known leader, or else to the preferred one", () => {
   const route = routing(metadata(1)).route("logs", 0);
-  assertEquals(route, { groupId: "p/1/0", epoch: 1, address: "b1:1" });
+  assertEquals(route, { raftGroupId: "p/1/0", epoch: 1, address: "b1:1" });
   const led = { leader: "r3", leaderTerm: 4 };
   assertEquals(routing(metadata(1, led)).route("logs", 0)?.address, "b3:1");
 });
@@ -71,7 +76,7 @@ Deno.test("older metadata never replaces newer", () => {
   assert(routes.route("logs", 0) !== null);
 });
 
-Deno.test("what a broker said outlives metadata of the same term and yields to a later term", () => {
+Deno.test("a broker's leader hint overrides metadata of the same term, but not of a later term", () => {
   const led = (version: number, leader: string, leaderTerm: number) =>
     metadata(version, { leader, leaderTerm });
   const routes = routing(led(1, "r1", 3));
@@ -108,7 +113,7 @@ Deno.test("managers are listed with the leading one first", () => {
   assertEquals(new Routing(new Prng(1)).managers, []);
 });
 
-Deno.test("wherever the leader moves, a client that follows the advice finds it", () => {
+Deno.test("wherever the leader moves, a client that follows the retry decisions finds it", () => {
   for (let seed = 0; seed < 200; seed += 1) {
     const random = new Prng(seed);
     const routes = routing(metadata(1));

@@ -1,3 +1,5 @@
+/** This module builds cluster metadata for the client tests. */
+
 import type {
   BrokerMetadata,
   ClusterMetadata,
@@ -5,7 +7,10 @@ import type {
   TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
 
-/** The topic of that number as managers describe it; `r1` has each partition and leads it, unless `more` differs. */
+/**
+ * Returns the metadata of a topic. `r1` hosts and leads each partition, unless `more` overrides
+ * that.
+ */
 export function topicOf(
   name: string,
   partitions = 1,
@@ -17,7 +22,7 @@ export function topicOf(
     settings: { retentionBytes: 0, retentionMs: 0 },
     partitions: Array.from({ length: partitions }, (_, partition) => ({
       partition,
-      groupId: `p/${number}/${partition}`,
+      raftGroupId: `p/${number}/${partition}`,
       epoch: 1,
       replicas: ["r1"],
       leader: "r1",
@@ -27,7 +32,7 @@ export function topicOf(
   };
 }
 
-/** Of a cluster without topics and servers. */
+/** The metadata of a cluster without topics or servers. */
 export const NO_METADATA: ClusterMetadata = {
   clusterId: "c",
   version: 1,
@@ -36,7 +41,7 @@ export const NO_METADATA: ClusterMetadata = {
   managers: [],
 };
 
-/** The broker `bN` at `bN:1`, with the replica id `rN`. */
+/** Returns the broker `bN` at `bN:1`, with the replica id `rN`. */
 export function brokerOf(number: number, more: Partial<BrokerMetadata> = {}): BrokerMetadata {
   const id = `b${number}`;
   return { id, replicaId: `r${number}`, address: `${id}:1`, rack: "", alive: true, ...more };

@@ -1,4 +1,7 @@
-/** Messages that are sent before their topic or partition is known. */
+/**
+ * These tests check messages that are sent before the metadata of their topic or partition is
+ * known.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -24,7 +27,7 @@ Deno.test("messages that are sent while their topic is being looked up stay in o
   }
 });
 
-/** A partition whose topic is found once `delay` has ended. */
+/** Returns a partition whose topic lookup finishes when `delay` has resolved. */
 function foundAfter(delay: (partition: FakePartition) => Promise<void>): FakePartition {
   const partition = new FakePartition();
   const topic = partition.topic.bind(partition);
@@ -35,14 +38,17 @@ function foundAfter(delay: (partition: FakePartition) => Promise<void>): FakePar
   return partition;
 }
 
-/** A topic whose second partition the managers are asked for; they answer after `answerMs`. */
-function growing(answerMs: number, grows: boolean) {
+/**
+ * Returns a topic whose second partition must be looked up at the managers, which respond after
+ * `responseMs`.
+ */
+function growing(responseMs: number, grows: boolean) {
   const partition = new FakePartition();
   let count = 1;
   partition.partitionCount = () => count;
   const { route } = partition;
   partition.route = async (_topic?: string, number = 0) => {
-    if (number >= count) await sleep(partition.clock, answerMs);
+    if (number >= count) await sleep(partition.clock, responseMs);
     if (grows) count = 2;
     return await route.call(partition);
   };
@@ -81,7 +87,7 @@ Deno.test("a message to a partition that has just become known does not overtake
   assertEquals(partition.log, ["first", "second"]);
 });
 
-Deno.test("messages that wait for their topic count in the buffer, and are as they were when sent", async () => {
+Deno.test("messages that wait for their topic count towards the buffer limit, and are copied when sent", async () => {
   const partition = foundAfter((own) => sleep(own.clock, 1_000));
   const producer = new Producer(partition, { bufferBytes: 10_000 });
   const value = new Uint8Array(1_000);

@@ -1,13 +1,19 @@
-/** A consumer group that started at the end of a topic still reads all messages of later partitions. */
+/**
+ * These tests check that a consumer group that started at the end of a topic still reads all
+ * messages of partitions that are added later.
+ */
 
 import { assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { HomeMembers } from "../../../lib/queue/groups/members.ts";
+import { MembershipState } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 import { groupOf } from "../metadata/fixture.ts";
 import { GroupCluster } from "./group_cluster.ts";
 
-/** Runs a member that starts at the end for a few seconds; returns the values that it received. */
+/**
+ * Runs a member that starts at the end of the topic for a few seconds, and returns the values that
+ * it received.
+ */
 async function consume(
   { client, time }: GroupCluster,
   meanwhile = async () => {},
@@ -44,18 +50,18 @@ Deno.test("a group that starts at the end reads added partitions and a recreated
   assertEquals(await consume(cluster), ["recreated"]);
 });
 
-Deno.test("added partitions are recorded from level 3 on, survive a snapshot, and go with their group", () => {
+Deno.test("added partitions are recorded from feature level 3 on, survive a snapshot, and are deleted with their group", () => {
   const grown = (level: number) => {
-    const members = new HomeMembers();
+    const members = new MembershipState();
     members.groups.set("g", groupOf("g", ["a"], ["t"]));
     members.groups.set("other", groupOf("other", ["a"], ["u"]));
     for (const version of [1, 2, 3]) {
       const partitions = ["p/1/0", "p/1/1", "p/1/2"].slice(0, version);
-      members.learn({ version, topics: [{ name: "t", partitions }] }, level);
+      members.updateTopics({ version, topics: [{ name: "t", partitions }] }, level);
     }
-    return HomeMembers.restore(members.store());
+    return MembershipState.restore(members.store());
   };
-  const addedIn = (members: HomeMembers, group = "g") =>
+  const addedIn = (members: MembershipState, group = "g") =>
     [0, 1, 2].filter((partition) => members.isAddedPartition(group, "t", partition));
   assertEquals(addedIn(grown(SECOND_LEVEL)), []);
   const members = grown(THIRD_LEVEL);

@@ -1,6 +1,12 @@
+/** These tests check the `range` and `round_robin` assignment strategies. */
+
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { assign, type GroupTopic, type Subscriber } from "../../../lib/queue/metadata/assign.ts";
+import {
+  assign,
+  type GroupTopic,
+  type Subscriber,
+} from "../../../lib/queue/coordinator/consumer_groups/state/assign.ts";
 import type { AssignmentStrategy } from "../../../lib/queue/protocol/mod.ts";
 import { processorMs } from "../../processor_time.ts";
 
@@ -14,7 +20,7 @@ function members(ids: string, ...topics: string[]): Subscriber[] {
   return [...ids].map((id) => ({ id, topics }));
 }
 
-/** `a: x0 x1 | b: x2`. */
+/** Formats an assignment as `a: x0 x1 | b: x2`. */
 function textOf(result: ReadonlyMap<string, string>): string {
   const byMember = Map.groupBy(result.keys(), (partition) => result.get(partition)!);
   return [...byMember.keys()].sort()
@@ -32,56 +38,56 @@ interface Case {
 
 const cases: readonly Case[] = [
   {
-    name: "a member with a comma in its name is not taken for two",
+    name: "a member id with a comma is not mistaken for two members",
     strategy: "round_robin",
     members: [...members("ab", "x"), { id: "a,b", topics: ["y"] }],
     topics: [topic("x", 2), topic("y", 2)],
     expected: "a: x0 | a,b: y0 y1 | b: x1",
   },
   {
-    name: "range gives ranges, the first members one more",
+    name: "range assigns contiguous ranges, and the first members get the remainder",
     strategy: "range",
     members: members("abc", "x"),
     topics: [topic("x", 7)],
     expected: "a: x0 x1 x2 | b: x3 x4 | c: x5 x6",
   },
   {
-    name: "range divides each topic by itself",
+    name: "range assigns each topic separately",
     strategy: "range",
     members: members("ab", "x", "y"),
     topics: [topic("x", 3), topic("y", 3)],
     expected: "a: x0 x1 y0 y1 | b: x2 y2",
   },
   {
-    name: "round robin deals all topics together",
+    name: "round robin assigns all topics together",
     strategy: "round_robin",
     members: members("ab", "x", "y"),
     topics: [topic("x", 3), topic("y", 3)],
     expected: "a: x0 x2 y1 | b: x1 y0 y2",
   },
   {
-    name: "more members than partitions: some have none",
+    name: "some members get nothing if there are more members than partitions",
     strategy: "round_robin",
     members: members("abcd", "x"),
     topics: [topic("x", 2)],
     expected: "a: x0 | b: x1",
   },
   {
-    name: "a topic without subscribers: its partitions go to no member",
+    name: "the partitions of a topic without subscribers are not assigned",
     strategy: "range",
     members: members("a", "x"),
     topics: [topic("x", 1), topic("y", 2)],
     expected: "a: x0",
   },
   {
-    name: "members with other topics get only those",
+    name: "members get only the topics that they subscribe to",
     strategy: "round_robin",
     members: [{ id: "a", topics: ["x"] }, { id: "b", topics: ["x", "y"] }],
     topics: [topic("x", 2), topic("y", 2)],
     expected: "a: x0 x1 | b: y0 y1",
   },
   {
-    name: "a newcomer takes the fewest that make it even, by range",
+    name: "range moves as few partitions as possible to a new member",
     strategy: "range",
     members: members("abc", "x"),
     topics: [topic("x", 6)],
@@ -89,7 +95,7 @@ const cases: readonly Case[] = [
     expected: "a: x0 x1 | b: x3 x4 | c: x2 x5",
   },
   {
-    name: "a newcomer takes the fewest that make it even, by round robin",
+    name: "round robin moves as few partitions as possible to a new member",
     strategy: "round_robin",
     members: members("abc", "x"),
     topics: [topic("x", 7)],
@@ -97,7 +103,7 @@ const cases: readonly Case[] = [
     expected: "a: x0 x1 | b: x4 x5 x6 | c: x2 x3",
   },
   {
-    name: "a member that has one more keeps it",
+    name: "a member that owns an extra partition keeps it",
     strategy: "range",
     members: members("ab", "x"),
     topics: [topic("x", 3)],
@@ -105,7 +111,7 @@ const cases: readonly Case[] = [
     expected: "a: x0 | b: x1 x2",
   },
   {
-    name: "only the partitions of a member that is gone move",
+    name: "only the partitions of a departed member move",
     strategy: "round_robin",
     members: members("bc", "x"),
     topics: [topic("x", 6)],
@@ -113,7 +119,7 @@ const cases: readonly Case[] = [
     expected: "b: x0 x2 x3 | c: x1 x4 x5",
   },
   {
-    name: "a holder that is not subscribed any more keeps nothing",
+    name: "an owner that has unsubscribed keeps nothing",
     strategy: "range",
     members: [{ id: "a", topics: ["y"] }, { id: "b", topics: ["x"] }],
     topics: [topic("x", 2), topic("y", 1)],
@@ -145,12 +151,12 @@ function loads(result: ReadonlyMap<string, string>, ids: readonly string[]): num
   return [...counts.values()];
 }
 
-/** Partitions that a second division by the same members moves, though no member came or went. */
+/** Counts the partitions whose member differs between two assignments. */
 function moves(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): number {
   return [...after].filter(([partition, member]) => before.get(partition) !== member).length;
 }
 
-Deno.test("random groups: all divided, evenly, to subscribers, and a second look moves nothing", () => {
+Deno.test("random groups: all partitions are assigned evenly to subscribers, and reassigning moves nothing", () => {
   for (let seed = 0; seed < 400; seed += 1) {
     const random = new Prng(seed);
     const strategy = random.pick(strategies);
@@ -187,7 +193,7 @@ Deno.test("random groups: all divided, evenly, to subscribers, and a second look
   }
 });
 
-Deno.test("random comings and goings of like members move no more partitions than they must", () => {
+Deno.test("random joins and leaves with equal subscriptions move as few partitions as possible", () => {
   for (let seed = 0; seed < 200; seed += 1) {
     const random = new Prng(seed);
     const strategy = random.pick(strategies);
@@ -213,7 +219,7 @@ Deno.test("random comings and goings of like members move no more partitions tha
   }
 });
 
-Deno.test("a large group whose members differ in one topic each is divided without stopping the managers", () => {
+Deno.test("a large group whose members differ in one topic each is assigned quickly", () => {
   const topics = Array.from({ length: 64 }, (_, at) => topic(`t${at}/`, 64));
   const members = Array.from({ length: 512 }, (_, at) => ({
     id: `m${at}`,
@@ -227,6 +233,6 @@ Deno.test("a large group whose members differ in one topic each is divided witho
   const tookMs = processorMs() - startMs;
   const counts = loads(given, members.map(({ id }) => id)).filter((count) => count > 0);
   assertEquals([counts.length, Math.max(...counts)], [512, 9]);
-  // It took 18 seconds when members were looked up by name.
+  // Looking members up by name would take 18 seconds.
   assert(tookMs < 5_000, `${Math.round(tookMs)} ms`);
 });

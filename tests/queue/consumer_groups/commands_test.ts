@@ -1,3 +1,8 @@
+/**
+ * These tests check the state machine commands that change the members and the assignments of
+ * consumer groups.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -5,31 +10,38 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   type AnyCommand,
-  decodeAnswer,
+  decodeCommandResult,
   encodeCommand,
 } from "../../../lib/queue/metadata/command.ts";
 import {
   joinMembers,
   leaveMembers,
   releaseMany,
-} from "../../../lib/queue/metadata/group_batches.ts";
-import { type ConsumerGroup, groupCodec } from "../../../lib/queue/metadata/group_records.ts";
+} from "../../../lib/queue/coordinator/consumer_groups/state/group_batches.ts";
+import {
+  type ConsumerGroup,
+  groupCodec,
+} from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
 import {
   expelMembers,
-  isSettled,
   joinGroup,
   leaveGroup,
   releasePartitions,
+} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+import {
+  isBalanced,
+  rebalanceGroups,
   reserveGeneration,
-  settleGroups,
-} from "../../../lib/queue/metadata/groups.ts";
-import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
+} from "../../../lib/queue/coordinator/consumer_groups/state/groups.ts";
+import { deleteGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 import { throwsWith } from "../../refusals.ts";
 
-/** A topic `t`, and a group `g` that these have joined one after the other. */
+/**
+ * Returns a cluster with a topic `t` and a group `g`, which the given members have joined in order.
+ */
 function clusterWith(partitions: number, ...members: string[]): Cluster {
   const cluster = clusterOf(3, 1).withTopic("t", partitions);
   for (const member of members) cluster.run(joinGroup, joining(member));
@@ -40,20 +52,20 @@ function group(cluster: Cluster, name = "g"): ConsumerGroup {
   return cluster.machine.state.groups.get(name)!;
 }
 
-/** `0:a@1 1:a@1>b`: owner, generation, and the next owner. */
+/** Formats the grants as `partition:owner@generation>target`, for example `0:a@1 1:a@1>b`. */
 function ownersOf(cluster: Cluster): string {
-  return group(cluster).partitions.map(({ groupId, owner, generation, target }) => {
+  return group(cluster).partitions.map(({ raftGroupId, owner, generation, target }) => {
     const moving = target === owner ? "" : `>${target ?? "none"}`;
-    return `${groupId.split("/")[2]}:${owner}@${generation}${moving}`;
+    return `${raftGroupId.split("/")[2]}:${owner}@${generation}${moving}`;
   }).join(" ");
 }
 
 function release(cluster: Cluster, member: string, partition: number, generation: number): void {
-  const partitions = [{ groupId: `p/1/${partition}`, generation }];
+  const partitions = [{ raftGroupId: `p/1/${partition}`, generation }];
   cluster.run(releasePartitions, { group: "g", member, partitions });
 }
 
-Deno.test("a partition moves only after its owner gave it up, and gets a generation of its own", () => {
+Deno.test("a partition moves only after its owner has released it, and gets its own generation", () => {
   const cluster = clusterWith(4, "a");
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1 2:a@1 3:a@1");
   cluster.run(joinGroup, joining("b"));
@@ -64,7 +76,7 @@ Deno.test("a partition moves only after its owner gave it up, and gets a generat
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1 2:b@3 3:b@4");
 });
 
-Deno.test("a release counts for its member and generation only, and once", () => {
+Deno.test("a release applies only to its member and generation, and only once", () => {
   const cluster = clusterWith(2, "a", "b");
   const before = ownersOf(cluster);
   release(cluster, "b", 1, 1);
@@ -77,13 +89,13 @@ Deno.test("a release counts for its member and generation only, and once", () =>
   assertEquals([ownersOf(cluster), group(cluster).generation], [after, 3]);
 });
 
-Deno.test("a partition given up without need is granted again, under a higher generation", () => {
+Deno.test("a partition that is released needlessly is granted again under a higher generation", () => {
   const cluster = clusterWith(1, "a");
   release(cluster, "a", 0, 1);
   assertEquals(ownersOf(cluster), "0:a@2");
 });
 
-Deno.test("a member that leaves or is expelled releases everything at once to the others", () => {
+Deno.test("the partitions of a member that leaves or is expelled pass to the others immediately", () => {
   const cluster = clusterWith(3, "a", "b", "c");
   release(cluster, "a", 1, 1);
   release(cluster, "a", 2, 1);
@@ -102,14 +114,14 @@ Deno.test("a decision of an earlier term expels no member", () => {
   assertEquals(group(cluster).members.length, 1);
 });
 
-Deno.test("a move that is not wanted any more is taken back", () => {
+Deno.test("a pending move is cancelled when it is no longer needed", () => {
   const cluster = clusterWith(2, "a", "b");
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1>b");
   cluster.run(leaveGroup, { group: "g", member: "b" });
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1");
 });
 
-Deno.test("to join again changes nothing, with other topics it divides again", () => {
+Deno.test("joining again changes nothing, unless the subscription has changed", () => {
   const cluster = clusterWith(1);
   cluster.createTopic("u", 1);
   cluster.run(joinGroup, joining("a"));
@@ -117,30 +129,30 @@ Deno.test("to join again changes nothing, with other topics it divides again", (
   assertEquals(group(cluster).generation, 1);
   cluster.run(joinGroup, joining("a", { topics: ["u"] }));
   assertEquals(
-    group(cluster).partitions.map(({ groupId, target }) => [groupId, target]),
+    group(cluster).partitions.map(({ raftGroupId, target }) => [raftGroupId, target]),
     [["p/1/0", null], ["p/2/0", "a"]],
   );
   release(cluster, "a", 0, 1);
-  assertEquals(group(cluster).partitions.map(({ groupId }) => groupId), ["p/2/0"]);
+  assertEquals(group(cluster).partitions.map(({ raftGroupId }) => raftGroupId), ["p/2/0"]);
 });
 
-Deno.test("topics that change are settled by a command of the leader", () => {
+Deno.test("the leader's command rebalances a group whose topics have changed", () => {
   const cluster = clusterWith(1, "a");
-  const settled = () => isSettled(cluster.machine.state, group(cluster));
+  const settled = () => isBalanced(cluster.machine.state, group(cluster));
   assert(settled());
   cluster.run(alterTopic, { name: "t", partitions: 2, retentionBytes: null, retentionMs: null });
   assert(!settled());
-  cluster.run(settleGroups, { groups: ["g", "none"] });
+  cluster.run(rebalanceGroups, { groups: ["g", "none"] });
   assertEquals([settled(), ownersOf(cluster)], [true, "0:a@1 1:a@2"]);
-  cluster.run(settleGroups, { groups: ["g"] });
+  cluster.run(rebalanceGroups, { groups: ["g"] });
   assertEquals(group(cluster).generation, 2, "what is settled stays");
   cluster.run(deleteTopic, { name: "t" });
   assert(!settled());
-  cluster.run(settleGroups, { groups: ["g"] });
+  cluster.run(rebalanceGroups, { groups: ["g"] });
   assertEquals([settled(), ownersOf(cluster)], [true, ""]);
 });
 
-Deno.test("a reset's generation is given while there are no members, above all earlier ones", () => {
+Deno.test("a reset gets a generation above all earlier ones, and only while the group is empty", () => {
   const cluster = clusterWith(1);
   const reserve = () => cluster.run(reserveGeneration, { group: "g", topic: "t" });
   assertEquals(reserve(), { generation: 1, born: 1 });
@@ -152,7 +164,7 @@ Deno.test("a reset's generation is given while there are no members, above all e
   assertEquals(reserve(), { generation: 4, born: 1 });
 });
 
-Deno.test("what cannot be is refused by name", () => {
+Deno.test("invalid requests are refused with specific error codes", () => {
   const cluster = clusterWith(1);
   const code = (more: Partial<ReturnType<typeof joining>>) =>
     assertThrows(() => cluster.run(joinGroup, joining("x", more)), TrilogError).code;
@@ -169,7 +181,7 @@ Deno.test("what cannot be is refused by name", () => {
   throwsWith("no_such_group", none);
 });
 
-Deno.test("groups and members are bounded, and those beyond the bounds are refused", () => {
+Deno.test("groups and members beyond the limits are refused", () => {
   const cluster = clusterWith(1);
   const reserve = (name: string) =>
     cluster.run(reserveGeneration, { group: name, topic: "t" }).generation;
@@ -185,18 +197,18 @@ Deno.test("groups and members are bounded, and those beyond the bounds are refus
   throwsWith("invalid_argument", crowded);
 });
 
-/** Groups `first`, `g1`, ... of 1,024 partitions each; the cluster has room for so many more. */
-function nearlyFull(room: number) {
+/** Creates groups `first`, `g1`, ... of 1,024 partitions each, leaving capacity for `capacity` more. */
+function nearlyFull(capacity: number) {
   const cluster = clusterWith(1_024);
   cluster.run(joinGroup, joining("a", { group: "first" }));
   const groups = cluster.machine.state.groups as Map<string, ConsumerGroup>;
-  for (let at = 1; at < limits.groupsPartitions / 1_024 - room; at += 1) {
+  for (let at = 1; at < limits.groupsPartitions / 1_024 - capacity; at += 1) {
     groups.set(`g${at}`, { ...group(cluster, "first"), name: `g${at}` });
   }
   return { cluster, groups };
 }
 
-Deno.test("attack: a client that makes many groups of all partitions", () => {
+Deno.test("attack: a client creates many groups that each consume all partitions", () => {
   const { cluster } = nearlyFull(0);
   const oneMore = () => cluster.run(joinGroup, joining("a", { group: "one-more" }));
   throwsWith("too_many_groups", oneMore);
@@ -205,7 +217,7 @@ Deno.test("attack: a client that makes many groups of all partitions", () => {
   oneMore();
 });
 
-Deno.test("a member that comes for a named place has what the last one had, and fences it", () => {
+Deno.test("a static member inherits the partitions of its predecessor and fences it", () => {
   const cluster = clusterWith(4);
   cluster.run(joinGroup, joining("a", { instance: "one" }));
   cluster.run(joinGroup, joining("b"));
@@ -220,7 +232,7 @@ Deno.test("a member that comes for a named place has what the last one had, and 
   assertEquals(group(cluster).members.length, 3, "another name is another place");
 });
 
-Deno.test("what is on its way when a named place changes hands goes on its way", () => {
+Deno.test("pending moves continue when a static member is replaced", () => {
   const cluster = clusterWith(4);
   cluster.run(joinGroup, joining("a", { instance: "one" }));
   cluster.run(joinGroup, joining("b", { instance: "two" }));
@@ -230,7 +242,7 @@ Deno.test("what is on its way when a named place changes hands goes on its way",
   assertEquals(ownersOf(cluster), "0:c@3 1:c@3 2:c@3>d 3:c@3>d");
 });
 
-Deno.test("a named place that returns with other topics is a change for all", () => {
+Deno.test("a static member that returns with another subscription triggers a rebalance", () => {
   const cluster = clusterWith(2);
   cluster.createTopic("u", 2);
   cluster.run(joinGroup, joining("a", { instance: "one" }));
@@ -238,7 +250,7 @@ Deno.test("a named place that returns with other topics is a change for all", ()
   assertEquals(group(cluster).partitions.filter(({ target }) => target === "b").length, 2);
 });
 
-Deno.test("groups and commands from before there were named places are read as without", () => {
+Deno.test("groups and commands that predate instance ids are read as having none", () => {
   const join = joinGroup.fields.encode(joining("a")) as Packable[];
   assertEquals(joinGroup.fields.decode(join.slice(0, -1), "join"), joining("a"));
   const cluster = clusterWith(1, "a");
@@ -249,7 +261,7 @@ Deno.test("groups and commands from before there were named places are read as w
   assertEquals(groupCodec.decode(packed, "group"), group(cluster));
 });
 
-Deno.test("a crowd that joins together is divided once, and each is admitted or refused by itself", () => {
+Deno.test("a batch of joins causes one rebalance, and each join is accepted or refused individually", () => {
   const cluster = clusterWith(8, "a");
   const before = group(cluster).generation;
   const joins = [
@@ -265,7 +277,7 @@ Deno.test("a crowd that joins together is divided once, and each is admitted or 
   assertEquals(group(cluster).generation, before + 1);
 });
 
-Deno.test("places that are taken over several times in a command go to the last members", () => {
+Deno.test("an instance id that is taken over several times in one command goes to the last member", () => {
   const cluster = clusterWith(4);
   for (const [member, instance] of [["a", "one"], ["b", "two"]]) {
     cluster.run(joinGroup, joining(member, { instance }));
@@ -283,7 +295,7 @@ Deno.test("places that are taken over several times in a command go to the last 
   assertEquals(group(cluster).generation, 6);
 });
 
-Deno.test("a crowd that leaves together is divided once, and to leave twice does no harm", () => {
+Deno.test("a batch of leaves causes one rebalance, and leaving twice is harmless", () => {
   const cluster = clusterWith(4, "a", "b", "c", "d");
   const before = group(cluster).generation;
   const members = ["b", "c", "nobody"].map((member) => ({ group: "g", member }));
@@ -294,7 +306,7 @@ Deno.test("a crowd that leaves together is divided once, and to leave twice does
   assertEquals(group(cluster).generation, before + 1);
 });
 
-Deno.test("a member that returns after one of its topics was deleted consumes the others, and the topic when it is made again", () => {
+Deno.test("a member that rejoins after one of its topics was deleted consumes the others, and that topic once it is recreated", () => {
   const cluster = clusterWith(2);
   const returns = {
     fields: joining("a", { topics: ["t", "u"] }),
@@ -304,11 +316,11 @@ Deno.test("a member that returns after one of its topics was deleted consumes th
   assertEquals(cluster.run(joinMembers, { joins: [returns] }).refusals, [null]);
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1");
   cluster.createTopic("u", 1);
-  cluster.run(settleGroups, { groups: ["g"] });
+  cluster.run(rebalanceGroups, { groups: ["g"] });
   assertEquals(group(cluster).partitions.length, 3);
 });
 
-Deno.test("members of many groups that join together are judged by each other, at one look", () => {
+Deno.test("joins to many groups in one command count towards the same limits, which are computed once", () => {
   const { cluster, groups } = nearlyFull(2);
   let looks = 0;
   groups.values = () => {
@@ -323,7 +335,7 @@ Deno.test("members of many groups that join together are judged by each other, a
   assertEquals(looks, 1);
 });
 
-Deno.test("attack: thousands of members take one place of a large group after each other", () => {
+Deno.test("attack: thousands of members take over one instance id of a large group in sequence", () => {
   const cluster = clusterOf(3, 1);
   const topics = ["t", "u", "v", "w"];
   for (const topic of topics) cluster.createTopic(topic, limits.topicPartitions);
@@ -337,13 +349,13 @@ Deno.test("attack: thousands of members take one place of a large group after ea
   cluster.run(joinMembers, { joins });
   const tookMs = Math.round(processorMs() - startMs);
   assertEquals(cluster.machine.state.groups.get("g")?.members.map(({ id }) => id), ["m7999"]);
-  // All managers wait meanwhile.
+  // Every manager is blocked during this time.
   assert(tookMs < 1_500, `${tookMs} ms`);
 });
 
 const memberNames = ["a", "b", "c", "d"];
 
-function draw(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
+function randomCommand(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
   const name = random.pick(["g", "h"]);
   const member = random.pick(memberNames);
   const present = cluster.machine.state.groups.get(name)?.partitions ?? [];
@@ -366,7 +378,7 @@ function draw(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
         retentionMs: null,
       }];
     case 5:
-      return [settleGroups, { groups: ["g", "h"] }];
+      return [rebalanceGroups, { groups: ["g", "h"] }];
     case 8: {
       const joins = memberNames.filter(() => random.chance(0.5)).map((member) => ({
         fields: joining(member, {
@@ -380,10 +392,10 @@ function draw(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
     }
     case 9: {
       const releases = present.filter(({ owner, target }) => owner !== target)
-        .map(({ groupId, owner, generation }) => ({
+        .map(({ raftGroupId, owner, generation }) => ({
           group: name,
           member: owner,
-          partitions: [{ groupId, generation }],
+          partitions: [{ raftGroupId, generation }],
         }));
       return [releaseMany, { releases }];
     }
@@ -395,25 +407,27 @@ function draw(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
       const revoked = present.filter(({ owner, target }) => owner !== target || random.chance(0.1));
       const owner = revoked.length === 0 ? member : random.pick(revoked).owner;
       const partitions = revoked.filter((partition) => partition.owner === owner)
-        .map(({ groupId, generation }) => ({ groupId, generation }));
+        .map(({ raftGroupId, generation }) => ({ raftGroupId, generation }));
       return [releasePartitions, { group: name, member: owner, partitions }];
     }
   }
 }
 
-/** What holds in every state; `grants` remembers the owner of each generation of a partition. */
-function check(cluster: Cluster, grants: Map<string, string>): void {
+/**
+ * Checks the invariants of the state. `grants` records the owner of each generation of a partition.
+ */
+function checkInvariants(cluster: Cluster, grants: Map<string, string>): void {
   const { state } = cluster.machine;
   for (const { name, members, partitions, generation } of state.groups.values()) {
     const ids = new Set(members.map(({ id }) => id));
     assertEquals(ids.size, members.length);
-    assertEquals(new Set(partitions.map(({ groupId }) => groupId)).size, partitions.length);
+    assertEquals(new Set(partitions.map(({ raftGroupId }) => raftGroupId)).size, partitions.length);
     assert(generation < (state.counters.get("generation") ?? 1));
-    for (const { groupId, owner, target, generation: granted } of partitions) {
+    for (const { raftGroupId, owner, target, generation: granted } of partitions) {
       assert(ids.has(owner), "an owner is a member");
       assert(target === null || ids.has(target), "a partition goes to a member, or to none");
       assert(granted <= generation);
-      const key = `${groupId} ${granted}`;
+      const key = `${raftGroupId} ${granted}`;
       const value = `${name}/${owner}`;
       assertEquals(grants.get(key) ?? value, value, "a generation of a partition has one owner");
       grants.set(key, value);
@@ -421,20 +435,20 @@ function check(cluster: Cluster, grants: Map<string, string>): void {
   }
 }
 
-/** All members release what is revoked, until nothing is. */
-function settle(cluster: Cluster): void {
-  cluster.run(settleGroups, { groups: ["g", "h"] });
+/** Makes all members release their revoked partitions until none is left. */
+function finishRebalance(cluster: Cluster): void {
+  cluster.run(rebalanceGroups, { groups: ["g", "h"] });
   for (const { name, members } of [...cluster.machine.state.groups.values()]) {
     for (const { id: member } of members) {
       const partitions = group(cluster, name).partitions
         .filter(({ owner, target }) => owner === member && target !== member)
-        .map(({ groupId, generation }) => ({ groupId, generation }));
+        .map(({ raftGroupId, generation }) => ({ raftGroupId, generation }));
       cluster.run(releasePartitions, { group: name, member, partitions });
     }
   }
 }
 
-Deno.test("random groups: once settled every partition has exactly one owner, and twins stay equal", () => {
+Deno.test("random groups: after a rebalance every partition has exactly one owner, and replicas stay equal", () => {
   let moved = 0;
   for (let seed = 0; seed < 60; seed += 1) {
     const random = new Prng(seed);
@@ -444,19 +458,19 @@ Deno.test("random groups: once settled every partition has exactly one owner, an
     let twin = cluster.restored();
     const grants = new Map<string, string>();
     for (let step = 0; step < 80; step += 1) {
-      const [command, fields] = draw(random, cluster);
+      const [command, fields] = randomCommand(random, cluster);
       const bytes = encodeCommand(command, fields);
       const snapshot = cluster.machine.snapshot();
-      const answer = cluster.apply(bytes);
+      const response = cluster.apply(bytes);
       const context = { index: cluster.index, term: 1, timeMs: 1_700_000_000_000 + cluster.index };
-      assertEquals(twin.apply(bytes, context), answer, `seed ${seed} step ${step}`);
+      assertEquals(twin.apply(bytes, context), response, `seed ${seed} step ${step}`);
       try {
-        decodeAnswer(command, answer);
+        decodeCommandResult(command, response);
       } catch (thrown) {
         assert(thrown instanceof TrilogError);
         assertEquals(cluster.machine.snapshot(), snapshot, "a refusal changes nothing");
       }
-      check(cluster, grants);
+      checkInvariants(cluster, grants);
       assertEquals(twin.snapshot(), cluster.machine.snapshot(), `seed ${seed} step ${step}`);
       assertEquals(twin.checksum(), cluster.machine.checksum());
       if (random.chance(0.1)) twin = cluster.restored();
@@ -464,15 +478,19 @@ Deno.test("random groups: once settled every partition has exactly one owner, an
     const { state } = cluster.machine;
     moved += [...state.groups.values()].flatMap(({ partitions }) => partitions)
       .filter(({ owner, target }) => owner !== target).length;
-    settle(cluster);
+    finishRebalance(cluster);
     for (const { name, members, partitions } of state.groups.values()) {
       const topics = new Set(members.flatMap(({ topics }) => topics));
       const wanted = [...topics].flatMap((topic) => state.topics.get(topic)?.partitions ?? [])
-        .map(({ groupId }) => groupId).sort();
-      assertEquals(partitions.map(({ groupId }) => groupId), wanted, `seed ${seed} group ${name}`);
-      for (const { groupId, owner, target } of partitions) {
+        .map(({ raftGroupId }) => raftGroupId).sort();
+      assertEquals(
+        partitions.map(({ raftGroupId }) => raftGroupId),
+        wanted,
+        `seed ${seed} group ${name}`,
+      );
+      for (const { raftGroupId, owner, target } of partitions) {
         assertEquals(owner, target);
-        const { topic } = state.partitionOf(groupId)!;
+        const { topic } = state.partitionOf(raftGroupId)!;
         assert(members.find(({ id }) => id === owner)!.topics.includes(topic.name));
       }
     }

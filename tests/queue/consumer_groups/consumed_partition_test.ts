@@ -1,3 +1,8 @@
+/**
+ * This test checks a race between a seek and a fetch that fails because the committed offset is out
+ * of range.
+ */
+
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -9,13 +14,13 @@ import type { FetchRequest } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 /**
- * Seeks to 7 so many microtask turns after the answer that there is nothing at the committed offset
- * has arrived. Returns the offset that is read in the end.
+ * Seeks to offset 7 the given number of microtasks after the out-of-range response has arrived.
+ * Returns the offset that is finally fetched.
  */
-async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<number> {
+async function seekAfter(microtasks: number, onBehind: "earliest" | "fail"): Promise<number> {
   const clock = new VirtualClock();
   let fetched = -1;
-  const answer = async (name: string, request: unknown): Promise<unknown> => {
+  const response = async (name: string, request: unknown): Promise<unknown> => {
     if (name !== "broker.fetch") return { offset: 3 };
     fetched = (request as FetchRequest).offset;
     await sleep(clock, 10);
@@ -26,20 +31,20 @@ async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<
   const access = {
     clock,
     random: new Prng(1),
-    partitionRequest: (_topic, _partition, { name }, request) => answer(name, request),
+    partitionRequest: (_topic, _partition, { name }, request) => response(name, request),
   } as PartitionRequests;
-  const grant = { topic: "t", partition: 0, groupId: "p/1/0", generation: 1, born: 1 };
+  const grant = { topic: "t", partition: 0, raftGroupId: "p/1/0", generation: 1, born: 1 };
   const partition = new ConsumedPartition(access, { ...grant, revoked: false, isAdded: false }, {
     ...consumerSettings({ onBehind, autoCommit: false }),
     group: "g",
     member: "m",
     signal: new AbortController().signal,
-    onNews: () => {},
+    onUpdate: () => {},
     onEnded: () => {},
     onFailed: () => {},
   });
   const seekLater = async () => {
-    for (let turn = 0; turn < turns; turn += 1) await undefined;
+    for (let turn = 0; turn < microtasks; turn += 1) await undefined;
     partition.seek(7);
   };
   partition.start();
@@ -49,10 +54,14 @@ async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<
   return fetched;
 }
 
-Deno.test("a seek counts however close it comes to the refusal of the offset before", async () => {
+Deno.test("a seek takes effect however closely it follows an out-of-range response", async () => {
   for (const onBehind of ["fail", "earliest"] as const) {
-    for (let turns = 0; turns < 40; turns += 1) {
-      assertEquals(await seekAfter(turns, onBehind), 7, `${onBehind}, after ${turns} turns`);
+    for (let microtasks = 0; microtasks < 40; microtasks += 1) {
+      assertEquals(
+        await seekAfter(microtasks, onBehind),
+        7,
+        `${onBehind}, after ${microtasks} turns`,
+      );
     }
   }
 });

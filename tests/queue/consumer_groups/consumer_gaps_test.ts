@@ -1,21 +1,24 @@
-/** Positions where messages are missing: beyond the end, and before what a recovery has cost. */
+/**
+ * These tests check consumers whose offset is at a gap, either beyond the end of a partition or
+ * before messages that an unclean recovery has lost.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Loss } from "../../../lib/queue/client/consumer_options.ts";
 import { produceToAll, second, valuesOf, worldWithMessages } from "../client/consumer_world.ts";
-import { keeping } from "../partition/support.ts";
+import { kafkaCommit } from "../partition/support.ts";
 
-Deno.test("beyond the end a consumer fails, or goes on where its options say", async () => {
+Deno.test("a consumer beyond the end fails, or continues as its options specify", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     for (const until of [Infinity, 5]) {
       await using world = await worldWithMessages(1, 5);
       const partition = world.partition("t", 0);
-      partition.applier.command(keeping("g", 50, { born: 1, member: "kafka" }));
+      partition.applier.command(kafkaCommit("g", 50, { born: 1, member: "kafka" }));
       const beyond = await world.started({ onBehind, until: () => until });
       if (onBehind === "fail") {
         assert(beyond.end instanceof TrilogError);
-        assert(/at offset 50 .* ends at 5/.test(beyond.end.message), beyond.end.message);
+        assert(/at offset 50 .* ends at offset 5/.test(beyond.end.message), beyond.end.message);
       } else {
         assertEquals(beyond.values, onBehind === "earliest" ? valuesOf(0, 0, 5) : []);
         await world.settle(beyond.consumer.stop());
@@ -25,7 +28,7 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
   }
 });
 
-Deno.test("a consumer tells of messages that were lost, and goes on behind them", async () => {
+Deno.test("a consumer reports lost messages and continues after them", async () => {
   await using world = await worldWithMessages(1, 5);
   const partition = world.partition("t", 0);
   partition.applier.command({ kind: "advance", offset: 100 });
@@ -36,7 +39,7 @@ Deno.test("a consumer tells of messages that were lost, and goes on behind them"
   assertEquals(losses, [{ topic: "t", partition: 0, from: 5, to: 100 }]);
 });
 
-Deno.test("a group comes to the end though the last messages were aborted", async () => {
+Deno.test("a group reaches the end even if the last messages were aborted", async () => {
   await using world = await worldWithMessages(1, 3);
   const partition = world.partition("t", 0);
   partition.abort(4);

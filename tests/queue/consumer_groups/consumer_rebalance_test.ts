@@ -1,4 +1,8 @@
-/** What a program sees of partitions that come, go, fail, pause and seek. */
+/**
+ * These tests check what an application observes when a consumer's partitions are assigned, revoked
+ * or paused, when they fail, and when it seeks. A message is "in progress" from its delivery until
+ * the application asks for the next one.
+ */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -8,24 +12,24 @@ import type { TopicPartition } from "../../../lib/queue/client/consumer_options.
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import {
+  duplicatesOf,
   type Member,
   produceTo,
   produceToAll,
-  repeatedBy,
   second,
   worldBehind,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
 
-/** No commit tick comes within a test. */
-const NO_TICK = { autoCommitMs: 3_600 * second } as const;
+/** An auto-commit interval that is longer than any test. */
+const NO_AUTO_COMMIT = { autoCommitMs: 3_600 * second } as const;
 
-function numbersOf(places: readonly TopicPartition[]): number[] {
-  return places.map(({ partition }) => partition);
+function numbersOf(partitions: readonly TopicPartition[]): number[] {
+  return partitions.map(({ partition }) => partition);
 }
 
-Deno.test("a partition that fails is heard of within a second, whatever backlog another has", async () => {
+Deno.test("a failed partition is reported within a second, whatever backlog another partition has", async () => {
   await using world = await worldBehind(2);
   produceTo(world, 1, 0, 1_000);
   const member = world.join(["t"]).iterate(() => sleep(world.clock, 100));
@@ -44,10 +48,10 @@ Deno.test("a partition that fails is heard of within a second, whatever backlog 
   member.consumer.seek("t", 0, 10);
   await world.pass(second);
   assertEquals(member.values.slice(-5), [10, 11, 12, 13, 14].map((at) => `0:${at}`));
-  assertEquals(repeatedBy(member), []);
+  assertEquals(duplicatesOf(member), []);
 });
 
-Deno.test("a partition that failed does not hold up the end of the others", async () => {
+Deno.test("a failed partition does not prevent the others from reaching their end", async () => {
   await using world = await worldBehind(2);
   produceTo(world, 1, 0, 5);
   const member = world.consume(["t"], { until: (_, partition) => partition === 0 ? 15 : 5 });
@@ -58,42 +62,42 @@ Deno.test("a partition that failed does not hold up the end of the others", asyn
   assertEquals([member.end, member.values.length], ["done", 5]);
 });
 
-Deno.test("a rebalance in peace repeats nothing, and does not wait for the next commit tick", async () => {
+Deno.test("a rebalance without failures redelivers nothing, and does not wait for the next auto-commit", async () => {
   await using world = await worldWithMessages(4, 250);
-  const first = await world.consumed(1_000, NO_TICK);
-  const late = await world.started(NO_TICK);
+  const first = await world.consumed(1_000, NO_AUTO_COMMIT);
+  const late = await world.started(NO_AUTO_COMMIT);
   assertEquals([first.assigned.length, late.assigned.length], [2, 2], "it took less than a second");
   produceToAll(world, 4, 250, 10);
   await world.pass(second);
-  assertEquals(repeatedBy(first, late), []);
+  assertEquals(duplicatesOf(first, late), []);
   assertEquals(first.seen.length + late.seen.length, 1_040);
 });
 
-Deno.test("a message in hand when its partition is to go is committed once it is done", async () => {
+Deno.test("a message in progress when its partition is revoked is committed once it is done", async () => {
   await using world = await worldWithMessages(2, 20);
-  const first = world.join(["t"], NO_TICK);
+  const first = world.join(["t"], NO_AUTO_COMMIT);
   first.iterate(() => sleep(first.process.clock, 300));
   await world.pass(second);
-  const late = await world.started(NO_TICK);
+  const late = await world.started(NO_AUTO_COMMIT);
   assertEquals([first.assigned.length, late.assigned.length], [1, 1]);
   await world.until("all messages", () => first.seen.length + late.seen.length >= 40);
-  assertEquals(repeatedBy(first, late), []);
+  assertEquals(duplicatesOf(first, late), []);
   const moved = Number(late.assigned[0].slice(2));
   assert(first.seen.some(({ partition }) => partition === moved), "it had begun with that one");
 });
 
-Deno.test("a commit whose answers are lost while its partition is to go is repeated until it is done", async () => {
+Deno.test("a commit whose responses are lost during a revocation is retried until it succeeds", async () => {
   await using world = await worldWithMessages(2, 50);
-  const first = await world.started({ ...NO_TICK, revokeMs: 60 * second });
+  const first = await world.started({ ...NO_AUTO_COMMIT, revokeMs: 60 * second });
   let lost = 0;
   world.loses = (method) => method === "broker.commit" && (lost += 1) <= 2;
-  const late = world.consume(["t"], NO_TICK);
+  const late = world.consume(["t"], NO_AUTO_COMMIT);
   await world.pass(20 * second);
   assertEquals([lost > 2, first.assigned.length, late.assigned.length], [true, 1, 1]);
-  assertEquals(repeatedBy(first, late), []);
+  assertEquals(duplicatesOf(first, late), []);
 });
 
-Deno.test("listeners hear of partitions before their first message and before they go", async () => {
+Deno.test("listeners are called before a partition's first message and before its revocation", async () => {
   await using world = await worldWithMessages(2, 3);
   const heard: string[] = [];
   const first: Member = world.consume(["t"], {
@@ -112,7 +116,7 @@ Deno.test("listeners hear of partitions before their first message and before th
   assertEquals(heard, ["+0,1 seen 0"]);
   assertEquals(first.seen.length, 6);
   const late = await world.started({ autoCommit: false });
-  const moved = late.assigned.map((place) => Number(place.slice(2)));
+  const moved = late.assigned.map((partitionRef) => Number(partitionRef.slice(2)));
   assertEquals([heard[1], moved.length], [`-${moved}`, 1]);
   assertEquals(late.values, [], "what the first had handed out was committed by its listener");
   await world.settle(first.consumer.stop());
@@ -120,7 +124,7 @@ Deno.test("listeners hear of partitions before their first message and before th
   assertEquals(heard[2], `-${1 - moved[0]}`);
 });
 
-Deno.test("partitions that are another member's already are lost, not revoked", async () => {
+Deno.test("partitions that another member already owns are reported as lost, not revoked", async () => {
   await using world = await worldWith(2);
   const heard: string[] = [];
   const note = (sign: string) => (partitions: readonly TopicPartition[]) =>
@@ -135,7 +139,7 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
   assertEquals(heard, ["!0,1", "!0,1"]);
 });
 
-Deno.test("what a listener throws is heard of once, and the partitions come and go all the same", async () => {
+Deno.test("a listener's error is reported once, and does not prevent assignment or revocation", async () => {
   await using world = await worldWithMessages(1, 3);
   const own = new Error("a fault of the program");
   const member = await world.started({
@@ -163,7 +167,7 @@ Deno.test("a listener that never resolves delays a partition and the end by revo
   assert(world.clock.monotonicMs() - startedMs < 2 * second);
 });
 
-Deno.test("after a listener that never resolves a consumer goes on with what it is granted next", async () => {
+Deno.test("after a listener that never resolves, a consumer continues with its next assignment", async () => {
   await using world = await worldWith(2);
   const heard: string[] = [];
   const first = await world.started({
@@ -180,7 +184,7 @@ Deno.test("after a listener that never resolves a consumer goes on with what it 
   assertEquals([first.values.length, heard], [6, ["2 assigned", "1 assigned"]]);
 });
 
-Deno.test("a paused partition hands out nothing and stays; resumed it goes on where it was", async () => {
+Deno.test("a paused partition stays assigned, delivers nothing, and resumes at the same offset", async () => {
   await using world = await worldWith(2);
   const member = await world.started();
   member.consumer.pause([{ topic: "t", partition: 0 }]);
@@ -192,12 +196,12 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
   member.consumer.resume();
   await world.pass(second);
   assertEquals(member.seen.map(({ partition }) => partition).filter((at) => at === 0).length, 10);
-  assertEquals([member.consumer.paused, repeatedBy(member)], [[], []]);
+  assertEquals([member.consumer.paused, duplicatesOf(member)], [[], []]);
   const none = { topic: "t", partition: 7 };
   throwsWith("invalid_argument", () => member.consumer.pause([none]));
 });
 
-Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
+Deno.test("a seek forward skips and is committed, and a seek back redelivers without lowering the commit", async () => {
   await using world = await worldWithMessages(1, 10);
   const member = await world.started();
   member.consumer.seek("t", 0, 4);
@@ -217,7 +221,7 @@ Deno.test("a seek forward skips and is committed, a seek back repeats and commit
   assertThrows(() => member.consumer.seek("t", 0, -1), TrilogError, "offset");
 });
 
-Deno.test("a seek while a message is in hand counts it as done and hands out from there", async () => {
+Deno.test("a seek counts the message in progress as done and delivers from the new offset", async () => {
   await using world = await worldWithMessages(1, 10);
   const { consumer } = world.join(["t"]);
   const next = async () => textOf((await world.settle(consumer.next()))!.value!);
@@ -228,7 +232,7 @@ Deno.test("a seek while a message is in hand counts it as done and hands out fro
   assertEquals(await next(), "0:1");
 });
 
-Deno.test("onAssigned may seek, so that a program keeps its own positions", async () => {
+Deno.test("onAssigned may seek, so that an application can store its own offsets", async () => {
   await using world = await worldWithMessages(2, 10);
   const member: Member = world.consume(["t"], {
     onAssigned: (partitions) => {
@@ -241,7 +245,7 @@ Deno.test("onAssigned may seek, so that a program keeps its own positions", asyn
   assertEquals([0, 1].map((at) => world.partition("t", at).committed()), [10, 10]);
 });
 
-Deno.test("a consumer with an end does not end while a partition is paused before it", async () => {
+Deno.test("a consumer with an end offset does not finish while a partition is paused before it", async () => {
   await using world = await worldWithMessages(1, 3);
   const member = world.consume(["t"], {
     until: () => 3,
@@ -256,7 +260,7 @@ Deno.test("a consumer with an end does not end while a partition is paused befor
   assertEquals([member.end, member.values.length], ["done", 3]);
 });
 
-Deno.test("a consumer with an end reads on in a partition that returns from its revocation", async () => {
+Deno.test("a consumer with an end offset continues in a partition that is reassigned after its revocation", async () => {
   await using world = await worldWithMessages(2, 10);
   const untilTen = { until: () => 10 };
   const first = world.join(["t"], {
@@ -272,7 +276,7 @@ Deno.test("a consumer with an end reads on in a partition that returns from its 
   assertEquals([first.end, new Set(first.values).size], ["done", 20]);
 });
 
-Deno.test("a consumer with an end waits until the managers have taken what it released", async () => {
+Deno.test("a consumer with an end offset waits until the coordinator has recorded its releases", async () => {
   await using world = await worldWithMessages(2, 10);
   for (const { handlers } of world.managers.servers.values()) {
     const { name, request } = groupHeartbeatMethod;
@@ -284,8 +288,8 @@ Deno.test("a consumer with an end waits until the managers have taken what it re
   }
   const first: Member = world.consume(["t"], {
     until: () => 10,
-    onAssigned: (places) => {
-      if (places.length === 2) first.consumer.pause([{ topic: "t", partition: 1 }]);
+    onAssigned: (partitions) => {
+      if (partitions.length === 2) first.consumer.pause([{ topic: "t", partition: 1 }]);
     },
   });
   await world.until("the end of one", () => first.seen.length === 10);
@@ -296,7 +300,7 @@ Deno.test("a consumer with an end waits until the managers have taken what it re
   assertEquals([first.end, first.seen.length, late.seen.length], ["done", 20, 0]);
 });
 
-Deno.test("arguments that cannot be used are refused by name", async () => {
+Deno.test("invalid arguments are refused by name", async () => {
   await using world = await worldWith(1);
   const wrong = [
     { sessionTimeoutMs: 10 },
@@ -316,7 +320,7 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
   await rejectsWith("invalid_argument", () => consumer.nextBatch(0));
 });
 
-Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {
+Deno.test("a seek beyond the end is an error, and commits continue after a seek back", async () => {
   await using world = await worldWithMessages(1, 10);
   const member = await world.started();
   member.consumer.seek("t", 0, 1_000);

@@ -1,13 +1,16 @@
-/** The states of a member (`lib/queue/client/group_membership.ts`): each window that is named there. */
+/**
+ * These tests check each failure window in the states of a member that
+ * `lib/queue/client/group_membership.ts` lists.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import {
+  duplicatesOf,
   type Member,
   produceToAll,
-  repeatedBy,
   second,
   World,
   worldWith,
@@ -15,16 +18,21 @@ import {
 } from "../client/consumer_world.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-/** Loses the answers of the first `count` requests of a method; says how many it lost. */
+/**
+ * Drops the responses to the first `count` requests of a method. The returned function counts the
+ * dropped responses.
+ */
 function loseFirst(world: World, method: string, count: number): () => number {
-  let asked = 0;
-  world.loses = (name) => name === method && (asked += 1) <= count;
-  return () => Math.min(asked, count);
+  let requests = 0;
+  world.loses = (name) => name === method && (requests += 1) <= count;
+  return () => Math.min(requests, count);
 }
 
-/** Members that are in the group. */
+/** Returns the ids of the group's members. */
 function membersOf(world: World): readonly string[] {
-  const { machine: { members } } = world.managers.homes!.of(homeOf("g"));
+  const { machine: { members } } = world.managers.coordinatorPartitions!.of(
+    coordinatorPartitionOf("g"),
+  );
   return members.groups.get("g")?.members.map(({ id }) => id) ?? [];
 }
 
@@ -35,14 +43,14 @@ function claimsOf(world: World, partitions: number): number[] {
 /** A claim that fences the group's members. */
 const FENCE = { kind: "claim", group: "g", generation: 1_000, born: 1, member: "another" } as const;
 
-Deno.test("joining: a join whose answer is lost is repeated under the same name", async () => {
+Deno.test("joining: a join whose response is lost is retried under the same member id", async () => {
   await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "manager.join_group", 2);
   await world.consumed(3);
   assertEquals([lost(), membersOf(world).length], [2, 1]);
 });
 
-Deno.test("joining: a join that ends after stop leaves no member behind", async () => {
+Deno.test("joining: a join that completes after stop leaves no member behind", async () => {
   await using world = await worldWith(1);
   loseFirst(world, "manager.join_group", 1);
   const member = world.consume(["t"]);
@@ -52,7 +60,7 @@ Deno.test("joining: a join that ends after stop leaves no member behind", async 
   assertEquals([member.end, membersOf(world)], ["done", []]);
 });
 
-Deno.test("joining: a consumer that was never asked for a message joins nothing", async () => {
+Deno.test("joining: a consumer that was never asked for a message does not join", async () => {
   await using world = await worldWith(1);
   const member = world.join(["t"]);
   await world.pass(second);
@@ -60,11 +68,11 @@ Deno.test("joining: a consumer that was never asked for a message joins nothing"
   assertEquals([await world.settle(member.consumer.next()), membersOf(world)], [null, []]);
 });
 
-Deno.test("assigned: a claim whose answer is lost is repeated, and nothing is skipped", async () => {
+Deno.test("assigned: a claim whose response is lost is retried, and nothing is skipped", async () => {
   await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "broker.claim", 2);
   const member = await world.consumed(3);
-  assertEquals([lost(), repeatedBy(member)], [2, []]);
+  assertEquals([lost(), duplicatesOf(member)], [2, []]);
 });
 
 Deno.test("assigned: lost heartbeats within the session change nothing", async () => {
@@ -77,7 +85,7 @@ Deno.test("assigned: lost heartbeats within the session change nothing", async (
   assertEquals([membersOf(world), claimsOf(world, 2)], before);
 });
 
-Deno.test("revoking: a partition that returns before it was released goes on where it was", async () => {
+Deno.test("revoking: a partition that is reassigned before its release continues at the same offset", async () => {
   await using world = await worldWithMessages(2, 4);
   const first = await world.consumed(8, { autoCommit: false, revokeMs: 60 * second });
   const late = await world.started();
@@ -87,10 +95,10 @@ Deno.test("revoking: a partition that returns before it was released goes on whe
   assertEquals(first.seen.length, 9, "the revoked one hands out nothing");
   await world.settle(late.consumer.stop());
   await world.until("the last message", () => first.seen.length === 10);
-  assertEquals([repeatedBy(first), claimsOf(world, 2)], [[], [1, 1]]);
+  assertEquals([duplicatesOf(first), claimsOf(world, 2)], [[], [1, 1]]);
 });
 
-Deno.test("revoking: a release whose answer is lost is repeated by the next heartbeat", async () => {
+Deno.test("revoking: a release whose response is lost is retried by the next heartbeat", async () => {
   await using world = await worldWithMessages(2, 4);
   const first = await world.consumed(8);
   const late = world.join(["t"]);
@@ -100,20 +108,20 @@ Deno.test("revoking: a release whose answer is lost is repeated by the next hear
   world.loses = () => false;
   produceToAll(world, 2, 4, 4);
   await world.until("all messages", () => first.seen.length + late.seen.length >= 16);
-  assertEquals(repeatedBy(first, late), []);
+  assertEquals(duplicatesOf(first, late), []);
 });
 
 Deno.test("revoking: a program that does not return in time loses the partition after revokeMs", async () => {
   await using world = await worldWithMessages(2, 4);
   const first = world.join(["t"], { revokeMs: second });
-  // One message is in hand for good.
+  // One message stays in progress forever.
   await world.settle(first.consumer.next());
   const late = world.consume(["t"]);
   await world.until("the move", () => late.assigned.length === 1);
   assertEquals(first.assigned.length, 1);
 });
 
-Deno.test("fenced: a partition's fence is heard of before the managers say anything", async () => {
+Deno.test("fenced: a partition's fence is reported before the coordinator notifies the member", async () => {
   await using world = await worldWithMessages(1, 4);
   const member = await world.consumed(4, { autoCommit: false });
   const partition = world.partition("t", 0);
@@ -122,7 +130,7 @@ Deno.test("fenced: a partition's fence is heard of before the managers say anyth
   assertEquals([error.code, partition.committed(), member.assigned], ["fenced", null, []]);
 });
 
-Deno.test("fenced: a commit is refused after an expulsion, also where commits are made by themselves", async () => {
+Deno.test("fenced: a commit is refused after an expulsion, also with auto-commit", async () => {
   await using world = await worldWithMessages(1, 4);
   const member = world.join(["t"], { autoCommitMs: 60 * second, sessionTimeoutMs: 2 * second });
   await world.settle(member.consumer.next());
@@ -132,7 +140,7 @@ Deno.test("fenced: a commit is refused after an expulsion, also where commits ar
   assertEquals([error.code, world.partition("t", 0).committed()], ["fenced", null]);
 });
 
-Deno.test("a consumer that cannot go on leaves no timers behind, though it is not stopped", async () => {
+Deno.test("a consumer that has failed leaves no timers behind, even if it is not stopped", async () => {
   await using world = await worldWith(1);
   const member = world.join(["none"]);
   await assertRejects(() => world.settle(member.consumer.next()), TrilogError);
@@ -147,7 +155,7 @@ Deno.test("a consumer that cannot go on leaves no timers behind, though it is no
   assertEquals(timers, 0);
 });
 
-Deno.test("left: a leave whose answer is lost has left, and stop ends all the same", async () => {
+Deno.test("left: a leave whose response is lost takes effect, and stop still finishes", async () => {
   await using world = await worldWithMessages(1, 4);
   const member = await world.consumed(4);
   world.loses = (method) => method === "manager.leave_group";
@@ -155,7 +163,7 @@ Deno.test("left: a leave whose answer is lost has left, and stop ends all the sa
   assertEquals([membersOf(world), world.partition("t", 0).committed()], [[], 4]);
 });
 
-Deno.test("left: where the commit at the end fails, stop says so and has left", async () => {
+Deno.test("left: if the final commit fails, stop reports it and still leaves the group", async () => {
   await using world = await worldWithMessages(1, 4);
   const member = await world.consumed(4);
   world.partition("t", 0).run(FENCE);
@@ -163,7 +171,7 @@ Deno.test("left: where the commit at the end fails, stop says so and has left", 
   assertEquals([error.code, membersOf(world)], ["fenced", []]);
 });
 
-Deno.test("left: nothing of a consumer that was stopped waits for anything any more", async () => {
+Deno.test("left: a stopped consumer has no pending timers or requests", async () => {
   await using world = await worldWithMessages(2, 4);
   const member = await world.started();
   await world.settle(member.consumer.stop());
@@ -188,13 +196,13 @@ Deno.test("an instance that restarts takes its partitions back, and no others mo
   produceToAll(world, 4, 10, 5);
   await world.until("the new messages", () => again.seen.length + other.seen.length >= 30);
   assertEquals([again.assigned, other.assigned], [own, others]);
-  assertEquals(repeatedBy(first, again, other), []);
+  assertEquals(duplicatesOf(first, again, other), []);
   const claimed = claimsOf(world, 4).map((count, at) => count - before[at]);
   const expected = [0, 1, 2, 3].map((at) => own.includes(`t/${at}`) ? 1 : 0);
   assertEquals(claimed, expected, "only its own were claimed again");
 });
 
-Deno.test("an instance that stops keeps its partitions, but not those on their way to others", async () => {
+Deno.test("an instance that stops keeps its partitions, except those that were moving to others", async () => {
   await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 60 * second, sessionTimeoutMs: 60 * second };
   const first = await world.consumed(8, { ...options, instanceId: "one" });
@@ -216,7 +224,7 @@ Deno.test("an instance that does not return within its session loses its partiti
   await world.until("the session to end", () => other.assigned.length === 2);
 });
 
-Deno.test("an instance that leaves for good releases its partitions at once", async () => {
+Deno.test("an instance that leaves permanently releases its partitions at once", async () => {
   await using world = await worldWith(2);
   const first = world.consume(["t"], { instanceId: "one", sessionTimeoutMs: 60 * second });
   const other = world.consume(["t"]);
@@ -226,7 +234,7 @@ Deno.test("an instance that leaves for good releases its partitions at once", as
   assertEquals(other.assigned.length, 2);
 });
 
-Deno.test("fenced: of two processes with one instance the older one ends, however long it slept", async () => {
+Deno.test("fenced: of two processes with one instance id the older one stops, however long it was paused", async () => {
   for (const sleptMs of [0, 5 * second]) {
     await using world = await worldWithMessages(2, 5);
     const options = { instanceId: "one", sessionTimeoutMs: 3 * second };
@@ -237,7 +245,7 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
     }
     const newer = world.consume(["t"], options);
     await world.until("the new one", () => newer.assigned.length === 2);
-    older.process.goOn();
+    older.process.resume();
     await world.until("the end of the older one", () => older.end !== null);
     older.assertFailed("fenced", "instance one of group g");
     assertEquals(older.assigned, []);
@@ -255,12 +263,12 @@ Deno.test("an instance whose process was paused past its session returns under i
   member.process.pause();
   await world.pass(5 * second);
   assertEquals(membersOf(world), []);
-  member.process.goOn();
+  member.process.resume();
   produceToAll(world, 1, 0, 3);
   await world.until("the messages", () => member.seen.length === 3);
 });
 
-Deno.test("instances that stop and restart at random, in peace, deliver each message exactly once", async () => {
+Deno.test("instances that stop and restart at random, without failures, deliver each message exactly once", async () => {
   for (let seed = 1; seed <= 3; seed += 1) {
     await using world = await worldWith(8, seed);
     const { random } = world;
@@ -288,6 +296,6 @@ Deno.test("instances that stop and restart at random, in peace, deliver each mes
     }
     const seen = () => new Set(world.members.flatMap(({ values }) => values)).size;
     await world.until(`all messages of seed ${seed}`, () => seen() === 8 * produced);
-    assertEquals(repeatedBy(...world.members), [], `seed ${seed}`);
+    assertEquals(duplicatesOf(...world.members), [], `seed ${seed}`);
   }
 });

@@ -1,3 +1,8 @@
+/**
+ * These tests check the delivery and commit guarantees of the client's consumer in a group,
+ * including during crashes and pauses.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -17,7 +22,7 @@ import {
   worldWithMessages,
 } from "../client/consumer_world.ts";
 
-/** All values of some members, sorted by partition and number. */
+/** Returns the values that the members received, sorted by partition and sequence number. */
 function allValues(members: readonly Member[]): string[] {
   const key = (value: string) => {
     const [partition, number] = value.split(":").map(Number);
@@ -30,7 +35,7 @@ function expected(partitions: number, count: number): string[] {
   return Array.from({ length: partitions }, (_, at) => valuesOf(at, 0, count)).flat();
 }
 
-Deno.test("a consumer alone gets everything in order, and stop commits it", async () => {
+Deno.test("a single consumer gets all messages in order, and stop commits them", async () => {
   await using world = await worldWithMessages(3, 10);
   const member = world.consume(["t"]);
   await world.pass(2 * second);
@@ -46,7 +51,7 @@ Deno.test("a consumer alone gets everything in order, and stop commits it", asyn
   assertEquals([0, 1, 2].map((number) => world.partition("t", number).committed()), [15, 15, 15]);
 });
 
-Deno.test("the message in hand is not committed until the next one is asked for", async () => {
+Deno.test("a delivered message is not committed until the next one is requested", async () => {
   await using world = await worldWithMessages(1, 3);
   const member = world.join(["t"]);
   await world.settle(member.consumer.next());
@@ -59,7 +64,7 @@ Deno.test("the message in hand is not committed until the next one is asked for"
   assertEquals(next.values, ["0:1", "0:2"]);
 });
 
-Deno.test("members divide the partitions, and those that stay are not claimed again", async () => {
+Deno.test("members share the partitions, and partitions that do not move are not claimed again", async () => {
   await using world = await worldWithMessages(4, 5);
   const first = world.consume(["t"]);
   await world.pass(2 * second);
@@ -81,7 +86,7 @@ Deno.test("members divide the partitions, and those that stay are not claimed ag
   assertEquals(allValues([first, late]), expected(4, 15));
 });
 
-Deno.test("a killed member's partitions move within its session, from what it had committed", async () => {
+Deno.test("a killed member's partitions move within its session timeout, and resume at its committed offsets", async () => {
   await using world = await worldWithMessages(2, 10);
   const options = { sessionTimeoutMs: 4 * second, autoCommit: false };
   const victim = world.consume(["t"], options);
@@ -101,7 +106,7 @@ Deno.test("a killed member's partitions move within its session, from what it ha
   assertEquals(taken, valuesOf(lost, committed, 15 - committed));
 });
 
-Deno.test("who waits for a killed member gets its messages, though the coordinator fails to answer", async () => {
+Deno.test("a consumer that waits for a killed member gets its messages, even if the coordinator fails to respond", async () => {
   await using world = await worldWith(1);
   const victim = await world.started({ sessionTimeoutMs: 20 * second });
   victim.process.pause();
@@ -115,7 +120,7 @@ Deno.test("who waits for a killed member gets its messages, though the coordinat
   assertEquals([next.end, next.values.length], ["done", 10]);
 });
 
-Deno.test("a member paused past its session cannot commit, and returns as another", async () => {
+Deno.test("a member paused past its session cannot commit, and rejoins under a new id", async () => {
   await using world = await worldWithMessages(1, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommit: false };
   const paused = await world.started(options);
@@ -125,7 +130,7 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
   await world.pass(4 * second);
   assertEquals(other.values.length, 10, "nothing was committed, so all is delivered again");
   await world.settle(other.consumer.commit());
-  paused.process.goOn();
+  paused.process.resume();
   await rejectsWith("fenced", () => world.settle(paused.consumer.commit()));
   assertEquals(world.partition("t", 0).committed(), 10);
   await world.settle(other.consumer.stop());
@@ -135,7 +140,7 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
   assertEquals(paused.values.at(-1), "0:10", "it takes part again");
 });
 
-Deno.test("after a pause a member hands out nothing that it had fetched and lost meanwhile", async () => {
+Deno.test("after a pause a member delivers no prefetched messages of partitions that it has lost", async () => {
   await using world = await worldWithMessages(1, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommitMs: 100 };
   const paused = world.join(["t"], options);
@@ -147,7 +152,7 @@ Deno.test("after a pause a member hands out nothing that it had fetched and lost
   const other = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(other.values.at(-1), "0:9");
-  paused.process.goOn();
+  paused.process.resume();
   await world.pass(4 * second);
   assertEquals(paused.values.length, seen);
   assert(paused.end === null, "it takes part again");
@@ -157,7 +162,7 @@ Deno.test("after a pause a member hands out nothing that it had fetched and lost
   assertEquals(paused.values.slice(seen), ["0:10"]);
 });
 
-Deno.test("a short nap of a member delays what it hands out by one question", async () => {
+Deno.test("a short pause of a member delays its deliveries by one request", async () => {
   await using world = await worldWithMessages(1, 10);
   const napping = world.join(["t"], { sessionTimeoutMs: 10 * second });
   napping.iterate(() => sleep(napping.process.clock, 200));
@@ -167,7 +172,7 @@ Deno.test("a short nap of a member delays what it hands out by one question", as
   assertEquals(napping.values, expected(1, 10), "it was not expelled and lost nothing");
 });
 
-Deno.test("a partition that moves waits until what was handed out of it is committed", async () => {
+Deno.test("a partition moves only after its delivered messages are committed", async () => {
   await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 5 * second };
   const first = await world.started(options);
@@ -191,7 +196,7 @@ Deno.test("a member that does not commit in time loses the partition and gets an
   await world.settle(first.consumer.commit());
 });
 
-Deno.test("behind the trim a consumer ends with a clear error, or goes on where its options say", async () => {
+Deno.test("a consumer behind the start offset fails with a clear error, or continues as its options specify", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     await using world = await worldBehind(1);
     const behind = await world.started({ onBehind });
@@ -211,7 +216,7 @@ Deno.test("the earlier name of onBehind means the same, unless both are given", 
   assertThrows(() => behind({ onOutOfRange: "skip" as "error" }), TrilogError, "onOutOfRange");
 });
 
-Deno.test("a member that starts at the latest message commits that at once, so nothing is skipped", async () => {
+Deno.test("a member that starts at the latest message commits that offset at once, so nothing is skipped", async () => {
   await using world = await worldWithMessages(1, 5);
   const options = { from: "latest", autoCommit: false, sessionTimeoutMs: second } as const;
   const first = world.consume(["t"], options);
@@ -224,7 +229,7 @@ Deno.test("a member that starts at the latest message commits that at once, so n
   assertEquals(next.values, expected(1, 10).slice(5));
 });
 
-Deno.test("a consumer with an end stops there, across the partitions it owns", async () => {
+Deno.test("a consumer with an end offset stops there in all partitions that it owns", async () => {
   await using world = await worldWithMessages(3, 5);
   produceToAll(world, 3, 5, 5);
   const member = world.consume(["t"], { until: (_, partition) => partition === 2 ? 0 : 7 });
@@ -235,7 +240,7 @@ Deno.test("a consumer with an end stops there, across the partitions it owns", a
   assertEquals(world.partition("t", 0).committed(), 7);
 });
 
-Deno.test("partitions that are added are consumed, and those of a topic that is deleted are dropped", async () => {
+Deno.test("added partitions are consumed, and the partitions of a deleted topic are dropped", async () => {
   await using world = await worldWith(1);
   const member = await world.started();
   await world.addPartitions("t", 3);
@@ -251,7 +256,7 @@ Deno.test("partitions that are added are consumed, and those of a topic that is 
   assertEquals(member.values.at(-1), "0:100", "a namesake is consumed from its own beginning");
 });
 
-Deno.test("a consumer of two topics survives that one is deleted, also when it was expelled meanwhile", async () => {
+Deno.test("a consumer of two topics survives the deletion of one, even if it was expelled meanwhile", async () => {
   await using world = await worldWith(1);
   await world.createTopic("u", 1);
   const member = world.consume(["t", "u"], { sessionTimeoutMs: 2 * second });
@@ -260,7 +265,7 @@ Deno.test("a consumer of two topics survives that one is deleted, also when it w
   member.process.pause();
   await world.managers.ask(deleteTopicMethod, { requestId: "delete", name: "u" });
   await world.pass(4 * second);
-  member.process.goOn();
+  member.process.resume();
   await world.pass(3 * second);
   produceToAll(world, 1, 0, 3);
   await world.pass(second);
@@ -271,13 +276,13 @@ Deno.test("a consumer of two topics survives that one is deleted, also when it w
   assertEquals(member.assigned, ["t/0", "u/0"], "it consumes the topic when it is made again");
 });
 
-Deno.test("a topic that does not exist is an error of the next request for a message", async () => {
+Deno.test("a missing topic makes the next request for a message fail", async () => {
   await using world = await worldWith(1);
   const member = world.join(["t", "none"]);
   await rejectsWith("no_such_topic", () => world.settle(member.consumer.next()));
 });
 
-Deno.test("consuming goes on while no manager leads, and a new leader expels no member with heartbeats", async () => {
+Deno.test("consuming continues while no manager leads, and a new leader expels no member that sends heartbeats", async () => {
   await using world = await worldWith(2);
   const options = { sessionTimeoutMs: 3 * second };
   const members = [world.consume(["t"], options), world.consume(["t"], options)];
@@ -294,7 +299,7 @@ Deno.test("consuming goes on while no manager leads, and a new leader expels no 
   assertEquals(members.map(({ assigned }) => assigned.length), [1, 1]);
 });
 
-Deno.test("a leader that dies during a rebalance leaves it to the next one", async () => {
+Deno.test("a rebalance whose leader dies is finished by the next leader", async () => {
   await using world = await worldWithMessages(6, 20);
   const members = [world.consume(["t"])];
   await world.pass(second);
@@ -312,7 +317,7 @@ Deno.test("a leader that dies during a rebalance leaves it to the next one", asy
   assertEquals(members.flatMap(({ assigned }) => assigned).sort().length, 6);
 });
 
-Deno.test("members that come and go in an orderly way deliver each message exactly once", async () => {
+Deno.test("members that join and leave cleanly deliver each message exactly once", async () => {
   for (let seed = 1; seed <= 6; seed += 1) {
     await using world = await worldWith(12, seed);
     const { random } = world;
@@ -356,7 +361,7 @@ Deno.test("after pauses of any process and length, committed messages are not de
       produceToAll(world, 4, produced, 10);
       produced += 10;
       await world.pass(random.below(4 * second));
-      for (const { process } of members) process.goOn();
+      for (const { process } of members) process.resume();
       await world.pass(random.below(500));
     }
     await world.pass(10 * second);
@@ -365,7 +370,7 @@ Deno.test("after pauses of any process and length, committed messages are not de
   }
 });
 
-Deno.test("with pauses and lost answers nothing is skipped, and all is committed in the end", async () => {
+Deno.test("with pauses and lost responses nothing is skipped, and everything is eventually committed", async () => {
   for (let seed = 1; seed <= 8; seed += 1) {
     await using world = await worldWith(4, seed);
     const { random } = world;
@@ -381,7 +386,7 @@ Deno.test("with pauses and lost answers nothing is skipped, and all is committed
       produceToAll(world, 4, produced, 5);
       produced += 5;
       await world.pass(random.below(4 * second));
-      for (const { process } of members) process.goOn();
+      for (const { process } of members) process.resume();
     }
     world.loss = 0;
     await world.pass(30 * second);

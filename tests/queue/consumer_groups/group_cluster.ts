@@ -1,14 +1,17 @@
-/** A cluster on virtual time with a topic `t`, for tests of the group `g` across brokers and failovers. */
+/**
+ * This module provides a cluster on virtual time with a topic `t`, for tests of the group `g`
+ * across brokers and failovers.
+ */
 
-import { raftGroup } from "../../../lib/queue/broker/hosting_notes.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
-import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
+import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import type { ApiName, KafkaRequestInput } from "../../../lib/queue/kafka/messages/mod.ts";
 import { RemoteConnection } from "../../../lib/queue/kafka/remote/connection.ts";
 import {
   alterTopicMethod,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
   deleteTopicMethod,
-  HOMES_TOPIC,
-  openHomesMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
@@ -21,7 +24,9 @@ export class GroupCluster {
     const cluster = new GroupCluster(await VirtualCluster.start(1, { managers: 1 }));
     await cluster.createTopic(partitions);
     const { time, client } = cluster;
-    await time.settle(client.managers.request(openHomesMethod, { topics: ["t"] }, REQUEST_MS));
+    await time.settle(
+      client.managers.request(createCoordinatorTopicMethod, { topics: ["t"] }, REQUEST_MS),
+    );
     await time.run(2_000);
     return cluster;
   }
@@ -58,20 +63,26 @@ export class GroupCluster {
   /** Kills the group's coordinator, and waits until its broker is back. */
   async failOver(): Promise<void> {
     const { deployment } = this.time;
-    const partition = deployment.metadata!.topics.get(HOMES_TOPIC)!.partitions[homeOf("g")];
-    deployment.crash(deployment.leader(raftGroup(partition))!.machine, "kill", 1_000);
+    const partition =
+      deployment.metadata!.topics.get(COORDINATOR_TOPIC)!.partitions[coordinatorPartitionOf("g")];
+    deployment.crash(deployment.leader(raftGroupName(partition))!.machine, "kill", 1_000);
     await this.time.run(3_000);
   }
 
-  /** Sends one request of Kafka's protocol to a broker, on a connection of its own. */
-  async kafka<Name extends ApiName>(name: Name, version: number, request: Asked<Name>, broker = 0) {
+  /** Sends one Kafka request to a broker on a new connection. */
+  async kafka<Name extends ApiName>(
+    name: Name,
+    version: number,
+    request: KafkaRequestInput<Name>,
+    broker = 0,
+  ) {
     const { time } = this;
     const { sockets, clock } = time.program;
     const { address } = time.deployment.brokers[broker];
     const connection = await time.settle(
       RemoteConnection.open(address, sockets, clock, REQUEST_MS),
     );
-    const response = await time.settle(connection.ask(name, version, request));
+    const response = await time.settle(connection.call(name, version, request));
     connection.close();
     return response;
   }

@@ -1,3 +1,7 @@
+/**
+ * These tests check when a consumer with an end offset waits for the partitions of other members.
+ */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import {
   type Member,
@@ -9,7 +13,7 @@ import {
 
 const sessionTimeoutMs = 8 * second;
 
-/** A member that has the only partition, with a message in hand and others to come. */
+/** Returns a member that owns the only partition, with one message delivered and more waiting. */
 async function busyMember(world: World): Promise<Member> {
   produceToAll(world, 1, 0, 5);
   const member = world.join(["t"], { sessionTimeoutMs });
@@ -17,19 +21,19 @@ async function busyMember(world: World): Promise<Member> {
   return member;
 }
 
-Deno.test("a consumer with an end waits for the partitions of a member that was killed", async () => {
+Deno.test("a consumer with an end offset waits for the partitions of a member that was killed", async () => {
   await using world = await worldWith(1);
   const victim = await busyMember(world);
   victim.process.pause();
   const next = world.consume(["t"], { until: () => 5 });
   await world.pass(3 * second);
   assertEquals([next.end, next.seen.length], [null, 0]);
-  assertStringIncludes(next.consumer.waiting!, "its partitions are free 8s after");
+  assertStringIncludes(next.consumer.waiting!, "its partitions are reassigned 8s after");
   await world.pass(7 * second);
   assertEquals([next.end, next.seen.length, next.consumer.waiting], ["done", 5, null]);
 });
 
-Deno.test("a consumer with an end leaves the rest to members that live", async () => {
+Deno.test("a consumer with an end offset leaves the remaining partitions to live members", async () => {
   await using world = await worldWith(1);
   const busy = await busyMember(world);
   const next = world.consume(["t"], { until: () => 5 });

@@ -1,9 +1,11 @@
+/** This test checks that decoding a large Kafka assignment is deterministic. */
+
 import { assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { assignedPartitions } from "../../../lib/queue/protocol/kafka_assignment.ts";
 import { assignmentOf } from "../manager/kafka_group_fixture.ts";
 
-Deno.test("attack: managers read a large assignment differently, by the depth of their stacks", () => {
+Deno.test("attack: managers decode a large assignment differently, depending on their stack depth", () => {
   const count = 120_000;
   const numbers = new Uint8Array(4 * (1 + count));
   new DataView(numbers.buffer).setInt32(0, count);

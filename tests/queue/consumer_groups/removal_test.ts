@@ -1,3 +1,7 @@
+/**
+ * These tests check the deletion and the expiry of consumer groups and of their committed offsets.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import {
   deletedGroupsMethod,
@@ -11,8 +15,12 @@ import {
   deletedOffsets,
   deleteGroup,
   expireGroups,
-} from "../../../lib/queue/metadata/group_removal.ts";
-import { joinGroup, leaveGroup, reserveGeneration } from "../../../lib/queue/metadata/groups.ts";
+} from "../../../lib/queue/coordinator/consumer_groups/state/group_removal.ts";
+import {
+  joinGroup,
+  leaveGroup,
+} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+import { reserveGeneration } from "../../../lib/queue/coordinator/consumer_groups/state/groups.ts";
 import { clusterOf, joining, joinRequest } from "../metadata/fixture.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
@@ -22,12 +30,12 @@ const minute = 60_000;
 
 const member = joining("a");
 
-/** Managers with a topic `t`, which keep groups without members for so long. */
+/** Returns managers with a topic `t` that keep empty groups for `retentionMs`. */
 async function retaining(retentionMs: number): Promise<Managers> {
   return (await KafkaMembers.start(new Managers(undefined, undefined, retentionMs))).managers;
 }
 
-Deno.test("a group with members cannot be deleted, one without is gone at once", () => {
+Deno.test("a group with members cannot be deleted, and an empty one is deleted at once", () => {
   const cluster = clusterOf(3, 1).withTopic("t");
   const { state } = cluster.machine;
   const refusal = () => cluster.run(deleteGroup, { group: "g" });
@@ -56,7 +64,7 @@ Deno.test("offsets of a deleted group are deleted, those of a later group of its
   assertEquals(deletedOffsets(state, [{ group: "g", generation: later.generation }]), []);
 });
 
-Deno.test("a group expires by the stamps of the log, unless it has changed or has members", () => {
+Deno.test("a group expires by the log's timestamps, unless it has changed or has members", () => {
   const cluster = clusterOf(3, 1).withTopic("t");
   const { state } = cluster.machine;
   const { generation } = cluster.run(reserveGeneration, { group: "g", topic: "t" });
@@ -74,7 +82,7 @@ Deno.test("a group expires by the stamps of the log, unless it has changed or ha
   assert(!state.groups.has("g"));
 });
 
-Deno.test("a group stored before groups had a birth keeps its offsets", () => {
+Deno.test("a group that was stored without a creation generation keeps its offsets", () => {
   const cluster = clusterOf(3, 1).withTopic("t");
   cluster.run(reserveGeneration, { group: "g", topic: "t" });
   const group = cluster.machine.state.groups.get("g")!;
@@ -93,12 +101,12 @@ Deno.test("a leading manager whose clock is years ahead deletes no groups, nor d
   const wallMs = () => clock.monotonicMs();
   managers.elect("m2");
   clock.wallMs = () => wallMs() + 1_000 * dayMs;
-  await managers.pass(minute);
+  await managers.advance(minute);
   assertEquals(await groups(), 1);
-  managers.stampsAheadMs = 1_000 * dayMs;
+  managers.logTimeAheadMs = 1_000 * dayMs;
   clock.wallMs = wallMs;
   managers.elect("m3");
-  await managers.pass(120 * minute);
+  await managers.advance(120 * minute);
   assertEquals(await groups(), 1);
 });
 
@@ -107,14 +115,14 @@ Deno.test("the leading manager deletes a group when its last member left long en
   await managers.ask(joinGroupMethod, joinRequest("a"));
   await managers.ask(leaveGroupMethod, { group: "g", member: "a" });
   const left = { requestId: "r", group: "kept", topic: "t" };
-  await managers.pass(50_000);
+  await managers.advance(50_000);
   await managers.ask(reserveGenerationMethod, left);
   const names = async () => {
     const { groups } = await managers.ask(listGroupsMethod, { consistency: "linearizable" });
     return groups.map(({ name }) => name);
   };
   assertEquals(await names(), ["g", "kept"]);
-  await managers.pass(20_000);
+  await managers.advance(20_000);
   assertEquals(await names(), ["kept"]);
   await managers.ask(deleteGroupMethod, { requestId: "d", group: "kept" });
   const stored = [{ group: "kept", generation: 3 }, { group: "later", generation: 99 }];

@@ -1,9 +1,11 @@
+/** These tests check authentication, sessions and permissions in the HTTP API. */
+
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Grant } from "../../../lib/queue/protocol/users.ts";
-import { Api, type Asked } from "./api_fixture.ts";
+import { Api, type RequestDetails } from "./api_fixture.ts";
 
 const newSalt = () => new Uint8Array(16).fill(1);
 
@@ -17,17 +19,17 @@ function userOf(name: string, grants: readonly Grant[], password = `password of 
 
 function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   const access = new Access(true);
-  access.take(2, Object.entries(users).map(([name, grants]) => userOf(name, grants)));
+  access.setUsers(2, Object.entries(users).map(([name, grants]) => userOf(name, grants)));
   return access;
 }
 
-/** What the browser of a user sends after it has signed in. */
-async function signIn(api: Api, user: string): Promise<Asked> {
+/** Signs a user in and returns the headers that its browser sends afterwards. */
+async function signIn(api: Api, user: string): Promise<RequestDetails> {
   const { headers } = await api.ask("POST /session", {}, basic(user));
   return { headers: { cookie: headers["set-cookie"].split(";")[0] } };
 }
 
-Deno.test("a user asks over HTTP for what its rights allow, and for nothing without its password", async () => {
+Deno.test("over HTTP a user may do what its permissions allow, and nothing without its password", async () => {
   const access = accessOf({
     root: [{ right: "admin", topics: "*" }],
     shop: [{ right: "produce", topics: "orders" }],
@@ -35,25 +37,25 @@ Deno.test("a user asks over HTTP for what its rights allow, and for nothing with
   const api = new Api({ access, token: "for-clients" });
   const root = basic("root");
   const shop = basic("shop");
-  await api.refuses(401, "unauthorized", "POST /topics", { name: "orders" });
+  await api.assertFails(401, "unauthorized", "POST /topics", { name: "orders" });
   const impostor = basic("shop", "password of root");
-  await api.refuses(401, "unauthorized", "GET /topics", undefined, impostor);
-  await api.refuses(403, "not_authorized", "POST /topics", { name: "orders" }, shop);
+  await api.assertFails(401, "unauthorized", "GET /topics", undefined, impostor);
+  await api.assertFails(403, "not_authorized", "POST /topics", { name: "orders" }, shop);
   assertEquals((await api.ask("POST /topics", { name: "orders" }, root)).http, 200);
   const { producer_id } = await api.ask("POST /producer/register", { topic: "orders" }, shop);
   const message = { topic: "orders", producer_id, message: "one" };
   assertEquals((await api.ask("POST /producer/produce", message, shop)).offset, 0);
   const register = { topic: "orders" };
-  await api.refuses(403, "not_authorized", "POST /consumer/register", register, shop);
-  await api.refuses(403, "not_authorized", "POST /producer/register", { topic: "new" }, shop);
+  await api.assertFails(403, "not_authorized", "POST /consumer/register", register, shop);
+  await api.assertFails(403, "not_authorized", "POST /producer/register", { topic: "new" }, shop);
   const bearer = { authorization: "Bearer for-clients" };
   const { consumer_id } = await api.ask("POST /consumer/register", register, bearer);
-  await api.refuses(403, "not_authorized", "DELETE /consumer", { consumer_id }, shop);
-  await api.refuses(403, "not_authorized", "POST /brokers/drain", { broker: "b1" }, shop);
+  await api.assertFails(403, "not_authorized", "DELETE /consumer", { consumer_id }, shop);
+  await api.assertFails(403, "not_authorized", "POST /brokers/drain", { broker: "b1" }, shop);
   assertEquals(await api.admits(shop), 200);
 });
 
-Deno.test("a password is right in either encoding that clients send, and no other one is", async () => {
+Deno.test("a password is accepted in UTF-8 and Latin-1, and no other password is", async () => {
   const api = new Api({ access: accessOf({ "jürgen": [{ right: "admin", topics: "*" }] }) });
   const login = async (text: string, encode: (text: string) => Uint8Array) => {
     const headers = { authorization: `Basic ${encode(text).toBase64()}` };
@@ -74,15 +76,15 @@ Deno.test("an address that guesses a password is refused, others log in meanwhil
   };
   const guess = basic("root", "guess").authorization;
   const guesses = Array.from({ length: 22 }, () => ask("10.0.0.1:5", guess));
-  const answers = await Promise.all(guesses);
-  assertEquals(answers.slice(-3), [
+  const responses = await Promise.all(guesses);
+  assertEquals(responses.slice(-3), [
     "401 unauthorized",
     "429 too_many_attempts",
     "429 too_many_attempts",
   ]);
   assertEquals(await ask("10.0.0.1:6", right.authorization), "429 too_many_attempts");
   assertEquals(await ask("10.0.0.2:5", right.authorization), "200 undefined");
-  // The right password must not show, now that it is remembered, either.
+  // The correct password must be refused too, even though it is cached now.
   assertEquals(await ask("10.0.0.1:7", right.authorization), "429 too_many_attempts");
 });
 
@@ -92,9 +94,9 @@ Deno.test("a changed password ends a remembered login, and a removed user's too"
   const root = basic("root");
   assertEquals(await api.admits(root), 200);
   assertEquals(await api.admits(root), 200);
-  access.take(3, [userOf("root", [], "another")]);
-  await api.refuses(401, "unauthorized", "GET /topics", undefined, root);
-  access.take(4, []);
+  access.setUsers(3, [userOf("root", [], "another")]);
+  await api.assertFails(401, "unauthorized", "GET /topics", undefined, root);
+  access.setUsers(4, []);
   assertEquals((await api.ask("GET /topics")).http, 200, "without users all is open");
 });
 
@@ -105,11 +107,11 @@ Deno.test("attack: the session of a browser outlives the user and the password",
   const session = await signIn(api, "ann");
   assertEquals(await api.admits(session), 200);
   const root = userOf("root", grants, "r");
-  access.take(3, [root, userOf("ann", grants)]);
+  access.setUsers(3, [root, userOf("ann", grants)]);
   assertEquals(await api.admits(session), 200);
-  access.take(4, [root, userOf("ann", grants, "another")]);
+  access.setUsers(4, [root, userOf("ann", grants, "another")]);
   assertEquals(await api.admits(session), 401);
-  access.take(5, [root]);
+  access.setUsers(5, [root]);
   assertEquals(await api.admits(session), 401);
 });
 
@@ -121,20 +123,20 @@ Deno.test("attack: a user signs in until the sessions of all others have ended",
   assertEquals(await api.admits(first), 401);
 });
 
-Deno.test("before the users are known only the token proves anything", async () => {
+Deno.test("before the users are loaded, only the token authenticates", async () => {
   const access = new Access(false);
   const shop = basic("shop");
   const open = new Api({ access });
-  await open.refuses(503, "unavailable", "GET /topics");
-  await open.refuses(503, "unavailable", "GET /topics", undefined, shop);
+  await open.assertFails(503, "unavailable", "GET /topics");
+  await open.assertFails(503, "unavailable", "GET /topics", undefined, shop);
   const closed = new Api({ access, token: "for-clients" });
-  await closed.refuses(401, "unauthorized", "GET /topics");
-  await closed.refuses(503, "unavailable", "GET /topics", undefined, shop);
+  await closed.assertFails(401, "unauthorized", "GET /topics");
+  await closed.assertFails(503, "unavailable", "GET /topics", undefined, shop);
   const bearer = { authorization: "Bearer for-clients" };
   assertEquals(await closed.admits(bearer), 200);
 });
 
-Deno.test("a request id that two users send is no repeat", async () => {
+Deno.test("the same request id from two users is not treated as a retry", async () => {
   const admin: Grant = { right: "admin", topics: "*" };
   const api = new Api({ access: accessOf({ one: [admin], two: [admin] }) });
   await api.ask("POST /topics", { name: "orders" }, basic("one"));

@@ -1,4 +1,4 @@
-/** The API over a fake queue, asked as a client would ask it. */
+/** This module runs the HTTP API over a fake queue and sends it requests as a client would. */
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -12,14 +12,14 @@ import type { Observation } from "../../../lib/queue/http/observation.ts";
 import { FakeQueue } from "./fake_queue.ts";
 import { alterTopic } from "../../../lib/queue/metadata/topics.ts";
 
-export interface Answered {
+export interface ApiResponse {
   readonly http: number;
   readonly headers: Readonly<Record<string, string>>;
   // deno-lint-ignore no-explicit-any
   readonly [field: string]: any;
 }
 
-export interface Asked {
+export interface RequestDetails {
   readonly body?: string | Uint8Array;
   readonly authorization?: string;
   readonly headers?: HttpRequest["headers"];
@@ -36,7 +36,7 @@ const observation: Observation = {
 export class Api {
   readonly api: HttpApi;
 
-  /** Two with the same queue are two managers of one cluster. */
+  /** Two instances with the same queue act as two managers of one cluster. */
   constructor(
     options: {
       readonly token?: string;
@@ -61,10 +61,10 @@ export class Api {
     });
   }
 
-  /** `GET /path?query` and the like. */
+  /** Sends a request such as `GET /path?query` and returns the raw response. */
   async raw(
     line: string,
-    { body = "", authorization, headers, signal, from = "127.0.0.1:1" }: Asked = {},
+    { body = "", authorization, headers, signal, from = "127.0.0.1:1" }: RequestDetails = {},
   ) {
     const [method, url] = line.split(" ");
     const [path, query = ""] = url.split("?");
@@ -79,49 +79,53 @@ export class Api {
     });
   }
 
-  /** The same with parameters as JSON. */
-  async ask(line: string, parameters?: object, asked: Asked = {}): Promise<Answered> {
+  /** Sends a request with JSON parameters and returns the parsed response. */
+  async ask(line: string, parameters?: object, details: RequestDetails = {}): Promise<ApiResponse> {
     const body = parameters === undefined ? "" : JSON.stringify(parameters);
-    const { status, headers, body: text } = await this.raw(line, { body, ...asked });
+    const { status, headers, body: text } = await this.raw(line, { body, ...details });
     assertEquals(headers["content-type"], "application/json");
     return { http: status, headers, ...JSON.parse(text) };
   }
 
-  /** The HTTP status with which a client gets the list of topics. */
-  async admits(asked?: Asked): Promise<number> {
-    return (await this.ask("GET /topics", undefined, asked)).http;
+  /** Returns the HTTP status that a client gets for the list of topics. */
+  async admits(details?: RequestDetails): Promise<number> {
+    return (await this.ask("GET /topics", undefined, details)).http;
   }
 
-  /** The answer without its form, which must be a success. */
-  async done(line: string, parameters: object): Promise<Answered> {
-    const answer = await this.ask(line, parameters);
-    assertEquals([answer.http, answer.status], [200, "success"], JSON.stringify(answer));
-    return answer;
+  /** Sends a request that must succeed, and returns the fields of its response. */
+  async done(line: string, parameters: object): Promise<ApiResponse> {
+    const response = await this.ask(line, parameters);
+    assertEquals([response.http, response.status], [200, "success"], JSON.stringify(response));
+    return response;
   }
 
-  /** HTTP status and code of a request that must fail. */
-  async refused(line: string, parameters?: object, asked?: Asked): Promise<[number, string]> {
-    const { http, status, code, message } = await this.ask(line, parameters, asked);
+  /** Sends a request that must fail, and returns its HTTP status and error code. */
+  async refused(
+    line: string,
+    parameters?: object,
+    details?: RequestDetails,
+  ): Promise<[number, string]> {
+    const { http, status, code, message } = await this.ask(line, parameters, details);
     assertEquals([status, typeof message], ["failure", "string"]);
     return [http, code];
   }
 
-  /** Demands that a request fails with this HTTP status and code. */
-  async refuses(
+  /** Asserts that a request fails with this HTTP status and error code. */
+  async assertFails(
     http: number,
     code: string,
     line: string,
     parameters?: object,
-    asked?: Asked,
+    details?: RequestDetails,
   ): Promise<void> {
-    assertEquals(await this.refused(line, parameters, asked), [http, code], line);
+    assertEquals(await this.refused(line, parameters, details), [http, code], line);
   }
 
   async topic(name: string, partitions = 1): Promise<void> {
     await this.done("POST /topics", { name, number_of_partitions: partitions });
   }
 
-  widen(name: string, partitions: number): void {
+  addPartitions(name: string, partitions: number): void {
     const unchanged = { retentionBytes: null, retentionMs: null };
     this.queue.cluster.run(alterTopic, { name, partitions, ...unchanged });
   }
@@ -134,25 +138,25 @@ export class Api {
     return (await this.done("POST /consumer/register", { topic, partition })).consumer_id;
   }
 
-  /** Produces; gives `PARTITION@OFFSET`. */
+  /** Produces a message and returns `PARTITION@OFFSET`. */
   async produce(topic: string, id: number, message: string, more: object = {}): Promise<string> {
     const parameters = { topic, producer_id: id, message, ...more };
     const { partition, offset } = await this.done("POST /producer/produce", parameters);
     return `${partition}@${offset}`;
   }
 
-  /** The whole answer to a consumer. */
-  next(topic: string, id: number, more: object = {}): Promise<Answered> {
+  /** Consumes a message and returns the whole response. */
+  next(topic: string, id: number, more: object = {}): Promise<ApiResponse> {
     return this.done("GET /consumer/consume", { topic, consumer_id: id, ...more });
   }
 
-  /** Consumes; gives `MESSAGE PARTITION@OFFSET`, or null. */
+  /** Consumes a message and returns `MESSAGE PARTITION@OFFSET`, or null. */
   async consume(topic: string, id: number, more: object = {}): Promise<string | null> {
     const { message, partition, offset } = await this.next(topic, id, more);
     return message === null ? null : `${message} ${partition}@${offset}`;
   }
 
-  /** Consumes until nothing is left; the messages. */
+  /** Consumes and returns all remaining messages. */
   async drain(topic: string, id: number): Promise<string[]> {
     const messages: string[] = [];
     for (let next = await this.consume(topic, id); next !== null;) {

@@ -1,3 +1,8 @@
+/**
+ * These tests check the HTTP API's routing, error statuses and reference, and its routes for topics
+ * and servers.
+ */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -6,17 +11,17 @@ import { REFERENCE } from "../../../lib/queue/http/reference.ts";
 import { Api } from "./api_fixture.ts";
 import { FakeQueue } from "./fake_queue.ts";
 
-Deno.test("a path that is not there is 404, a method that is not is 405 and says which are", async () => {
+Deno.test("an unknown path gets 404, and an unsupported method gets 405 with the allowed methods", async () => {
   const api = new Api();
-  await api.refuses(404, "no_such_route", "GET /nothing");
-  await api.refuses(404, "no_such_route", "GET /topics/");
-  await api.refuses(404, "no_such_route", "GET /__proto__");
-  const answer = await api.ask("PUT /topics");
-  assertEquals([answer.http, answer.status, answer.code], [405, "failure", "no_such_route"]);
-  assertEquals(answer.headers.allow, "POST, GET, DELETE, HEAD");
+  await api.assertFails(404, "no_such_route", "GET /nothing");
+  await api.assertFails(404, "no_such_route", "GET /topics/");
+  await api.assertFails(404, "no_such_route", "GET /__proto__");
+  const response = await api.ask("PUT /topics");
+  assertEquals([response.http, response.status, response.code], [405, "failure", "no_such_route"]);
+  assertEquals(response.headers.allow, "POST, GET, DELETE, HEAD");
 });
 
-Deno.test("HEAD is answered like GET where that changes nothing", async () => {
+Deno.test("HEAD is answered like GET if the route changes nothing", async () => {
   const api = new Api();
   assertEquals((await api.ask("HEAD /topics")).http, 200);
   assertEquals((await api.ask("HEAD /health")).http, 200);
@@ -24,7 +29,7 @@ Deno.test("HEAD is answered like GET where that changes nothing", async () => {
   assertEquals([consume.http, consume.headers.allow], [405, "POST, GET"]);
 });
 
-Deno.test("a parameter under a wrong name is refused before anything happens", async () => {
+Deno.test("a misspelled parameter is refused before anything happens", async () => {
   const api = new Api();
   const { producer_id } = await api.ask("POST /producer/register", { topic: "web" });
   const message = { topic: "web", producer_id, message: "pay 5" };
@@ -34,12 +39,12 @@ Deno.test("a parameter under a wrong name is refused before anything happens", a
   const topic = await api.ask("POST /topics", { name: "t", partitions: 4 });
   assertStringIncludes(topic.message, "did you mean number_of_partitions?");
   assertEquals((await api.ask("GET /topics")).topics, ["web"]);
-  // Clients send what other routes need, and probes add parameters of their own.
+  // Clients send parameters of other routes, and probes add their own.
   assertEquals((await api.ask("DELETE /producer", { producer_id, topic: "web" })).http, 200);
   assertEquals((await api.ask("GET /health?probe=lb")).http, 200);
 });
 
-Deno.test("two messages whose ids are numbers of 19 digits are two", async () => {
+Deno.test("two messages with different numeric request ids of 19 digits are both stored", async () => {
   const api = new Api();
   const { producer_id } = await api.ask("POST /producer/register", { topic: "web" });
   const produce = async (id: string) => {
@@ -53,19 +58,19 @@ Deno.test("two messages whose ids are numbers of 19 digits are two", async () =>
 
 Deno.test("the reference lists every route, and each route takes what it says", async () => {
   const api = new Api();
-  const answer = await api.ask("GET /");
-  const routes = answer.routes as unknown as Record<string, { readonly takes: string[] }>;
+  const response = await api.ask("GET /");
+  const routes = response.routes as unknown as Record<string, { readonly takes: string[] }>;
   assertEquals(routes, JSON.parse(JSON.stringify(REFERENCE)));
   for (const [line, { takes }] of Object.entries(routes)) {
     if (line === "GET /metrics") continue;
-    const answer = await api.ask(line);
+    const response = await api.ask(line);
     const needsNone = takes.every((name) => name.startsWith("["));
     if (line.includes("{topic}") && !takes.includes("job")) {
-      assertEquals(answer.code, "no_such_topic", line);
-    } else if (needsNone) assertEquals(answer.http, 200, line);
+      assertEquals(response.code, "no_such_topic", line);
+    } else if (needsNone) assertEquals(response.http, 200, line);
     else {
-      const named = /^Cannot use parameter (\w+):/.exec(String(answer.message))?.[1];
-      assert(takes.some((name) => name.split(" ")[0] === named), `${line}: ${answer.message}`);
+      const named = /^Cannot use parameter (\w+):/.exec(String(response.message))?.[1];
+      assert(takes.some((name) => name.split(" ")[0] === named), `${line}: ${response.message}`);
     }
   }
 });
@@ -85,10 +90,10 @@ Deno.test("with a token every route but /health needs it, and none without", asy
   const wrong = ["", "Bearer", "Bearer wrong", "Bearer s3cre", "Basic s3cret", "s3cret"];
   for (const authorization of wrong) {
     for (const line of ["GET /topics", "GET /", "GET /metrics", "GET /nothing"]) {
-      const answer = await api.ask(line, undefined, { headers: { authorization } });
-      assertEquals([answer.http, answer.code], [401, "unauthorized"], authorization);
+      const response = await api.ask(line, undefined, { headers: { authorization } });
+      assertEquals([response.http, response.code], [401, "unauthorized"], authorization);
       assertEquals(
-        answer.headers["www-authenticate"],
+        response.headers["www-authenticate"],
         'Bearer, Basic realm="trilog", charset="UTF-8"',
       );
     }
@@ -102,7 +107,7 @@ Deno.test("with a token every route but /health needs it, and none without", asy
   assertEquals((await new Api().ask("GET /topics")).http, 200);
 });
 
-Deno.test("each failure has its HTTP status, and one that may pass says when to come again", async () => {
+Deno.test("each error has its HTTP status, and a temporary one has a Retry-After header", async () => {
   const expected: [ErrorCode, number][] = [
     ["no_such_topic", 404],
     ["topic_exists", 409],
@@ -119,20 +124,20 @@ Deno.test("each failure has its HTTP status, and one that may pass says when to 
   const api = new Api();
   for (const [code, http] of expected) {
     api.queue.failure = new TrilogError(code, "Cannot test: it fails");
-    const answer = await api.ask("GET /topics");
-    assertEquals([answer.http, answer.code, answer.status], [http, code, "failure"]);
-    assertEquals(answer.message, "Cannot test: it fails");
-    assertEquals(answer.headers["retry-after"], http === 503 ? "1" : undefined);
+    const response = await api.ask("GET /topics");
+    assertEquals([response.http, response.code, response.status], [http, code, "failure"]);
+    assertEquals(response.message, "Cannot test: it fails");
+    assertEquals(response.headers["retry-after"], http === 503 ? "1" : undefined);
   }
 });
 
-Deno.test("a fault of our own is answered, too", async () => {
+Deno.test("an internal error is answered too", async () => {
   const api = new Api();
   api.queue.failure = new TypeError("oh") as TrilogError;
-  await api.refuses(500, "internal", "GET /topics");
+  await api.assertFails(500, "internal", "GET /topics");
 });
 
-Deno.test("a request that lasts is answered all the same, and its work is called off", async () => {
+Deno.test("a request that takes too long is answered, and its work is cancelled", async () => {
   const clock = new VirtualClock();
   const queue = new FakeQueue(clock);
   const api = new Api({}, queue);
@@ -143,34 +148,34 @@ Deno.test("a request that lasts is answered all the same, and its work is called
   const parameters = { topic: "t", consumer_id: consumer, request_id: "r" };
   const refused = clock.settle(api.refused("GET /consumer/consume", parameters));
   assertEquals(await refused, [503, "outcome_unknown"]);
-  assertEquals(clock.monotonicMs(), 1_000 + limits.answerMs + 1_000);
+  assertEquals(clock.monotonicMs(), 1_000 + limits.responseMs + 1_000);
   release();
   assertEquals(await clock.settle(api.consume("t", consumer, { request_id: "s" })), null);
   assertEquals(clock.pendingTimers, 0);
 });
 
-Deno.test("topics are made once, listed and deleted", async () => {
+Deno.test("topics are created once, listed and deleted", async () => {
   const api = new Api();
   assertEquals((await api.done("POST /topics", { name: "b" })).message.includes("b"), true);
   await api.done("POST /topics", { topic_name: "a", number_of_partitions: 3 });
-  await api.refuses(409, "topic_exists", "POST /topics", { name: "a" });
+  await api.assertFails(409, "topic_exists", "POST /topics", { name: "a" });
   assertEquals((await api.ask("GET /topics")).topics, ["a", "b"]);
   assertEquals((await api.ask("GET /topics?stale=true")).topics, ["a", "b"]);
   assertEquals(api.queue.cluster.machine.state.topics.get("a")!.partitions.length, 3);
   await api.done("DELETE /topics", { name: "a" });
-  await api.refuses(404, "no_such_topic", "DELETE /topics?name=a");
+  await api.assertFails(404, "no_such_topic", "DELETE /topics?name=a");
   assertEquals((await api.ask("GET /topics")).topics, ["b"]);
 });
 
-Deno.test("names and counts that cannot be are refused by the managers themselves", async () => {
+Deno.test("invalid names and counts are refused by the managers themselves", async () => {
   const api = new Api();
   for (const name of ["", "..", "a/b", "x".repeat(250), "a\nb"]) {
-    await api.refuses(400, "invalid_topic", "POST /topics", { name });
-    await api.refuses(400, "invalid_topic", "POST /producer/register", { topic: name });
+    await api.assertFails(400, "invalid_topic", "POST /topics", { name });
+    await api.assertFails(400, "invalid_topic", "POST /producer/register", { topic: name });
   }
   for (const number_of_partitions of [0, 1025]) {
     const parameters = { name: "t", number_of_partitions };
-    await api.refuses(400, "invalid_argument", "POST /topics", parameters);
+    await api.assertFails(400, "invalid_argument", "POST /topics", parameters);
   }
   assertEquals((await api.ask("GET /topics")).topics, []);
 });
@@ -204,12 +209,12 @@ Deno.test("brokers are shown with what they lead and host, managers with the lea
   });
 });
 
-Deno.test("a broker is drained, taken back and removed by name", async () => {
+Deno.test("a broker is drained, returned to service and removed by name", async () => {
   const api = new Api();
   const { machine } = api.queue.cluster;
   await api.topic("t");
-  await api.refuses(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
-  await api.refuses(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
+  await api.assertFails(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
+  await api.assertFails(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
   api.queue.cluster.register("b4");
   assert((await api.done("POST /brokers/drain", { broker: "b1" })).message.includes("b1"));
   assert(machine.state.draining.has("b1"));
@@ -221,7 +226,7 @@ Deno.test("a broker is drained, taken back and removed by name", async () => {
   assertEquals(machine.state.brokers.has("b4"), false);
 });
 
-Deno.test("a manager without a quorum lives and is not ready", async () => {
+Deno.test("a manager without a quorum is live but not ready", async () => {
   const gone = new TrilogError("unavailable", "Cannot reach a quorum: m1 at 10.0.0.1 is silent");
   const api = new Api({ observation: { name: "m2", ready: () => Promise.reject(gone) } });
   for (const path of ["/health", "/health/ready"]) {

@@ -1,4 +1,4 @@
-/** What a page in a browser may do, with the headers that browsers send. */
+/** These tests check what a web page may do, using the headers that browsers send. */
 
 import { assertEquals } from "@std/assert";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
@@ -12,7 +12,7 @@ const page: Headers = { host: HOST, "user-agent": AGENT };
 const json = "application/json";
 const form = "application/x-www-form-urlencoded";
 
-/** HTTP status of a request with these headers, and no token needed. */
+/** Returns the HTTP status of a request with these headers, on an API that needs no token. */
 async function statusOf(line: string, headers: Headers, parameters?: object): Promise<number> {
   return (await new Api().ask(line, parameters, { headers })).http;
 }
@@ -21,7 +21,7 @@ Deno.test("a page of another site cannot change anything by a form, a script or 
   const foreign: [string, Headers][] = [
     // fetch(url, { method: "POST", mode: "no-cors", body })
     ["POST /topics", { ...page, origin: "https://evil.example", "content-type": "text/plain" }],
-    // A form; in a sandboxed frame its origin is hidden.
+    // A form. In a sandboxed frame its origin is hidden.
     ["POST /topics", { ...page, origin: "null", "content-type": "text/plain" }],
     ["POST /topics", { ...page, origin: "https://evil.example", "content-type": form }],
     ["POST /topics", { ...page, origin: "https://evil.example", "content-type": json }],
@@ -29,7 +29,7 @@ Deno.test("a page of another site cannot change anything by a form, a script or 
     ["POST /topics", { ...page, origin: "http://127.0.0.1:9202", "content-type": json }],
     ["POST /topics", { ...page, origin: `http://${HOST}`, "content-type": "text/plain" }],
     ["DELETE /topics", { ...page, origin: "https://evil.example", "content-type": json }],
-    // <img src>, to a local address and to one of the network
+    // An `<img src>`, first to a local address and then to one on the network.
     ["GET /consumer/consume", { ...page, "sec-fetch-site": "cross-site" }],
     ["GET /consumer/consume", page],
   ];
@@ -38,12 +38,12 @@ Deno.test("a page of another site cannot change anything by a form, a script or 
   }
 });
 
-Deno.test("a name that leads here for a moment (DNS rebinding) is refused for every path", async () => {
+Deno.test("a public name that points at this server (DNS rebinding) is refused for every path", async () => {
   for (const line of ["GET /topics", "GET /", "GET /metrics", "POST /topics"]) {
     assertEquals(await statusOf(line, { ...page, host: "evil.example:9201" }, {}), 403, line);
     assertEquals(await statusOf(line, { ...page, host: "127.0.0.1.evil.example" }, {}), 403, line);
   }
-  // Where a page may name itself as it likes, the browser still says which languages it reads.
+  // Even if a page fakes its user agent, the browser still sends `Accept-Language`.
   const disguised = { host: "evil.example", "user-agent": "curl/8.5.0", "accept-language": "" };
   assertEquals(await statusOf("GET /topics", disguised), 403);
   const own = ["m1:9201", "m1.internal", "trilog-0.queue.default.svc.cluster.local:9201"];
@@ -53,7 +53,7 @@ Deno.test("a name that leads here for a moment (DNS rebinding) is refused for ev
   }
 });
 
-Deno.test("programs may use any name that leads here", async () => {
+Deno.test("programs other than browsers may use any host name", async () => {
   for (const agent of ["curl/8.5.0", "Prometheus/2.53.0", undefined]) {
     const headers = { host: "queue.elsewhere.example:9201", "user-agent": agent! };
     assertEquals(await statusOf("GET /topics", headers), 200, agent);

@@ -1,10 +1,12 @@
+/** These tests check the HTTP routes of consumers, including retries and concurrent requests. */
+
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { batchWith } from "../batch/support.ts";
 import { Api } from "./api_fixture.ts";
 
-/** A topic with a producer, a consumer and messages named by partition and number. */
+/** Creates a topic with a producer, a consumer, and messages named by partition and number. */
 async function filled(partitions: number, each: number) {
   const api = new Api();
   await api.topic("t", partitions);
@@ -19,15 +21,15 @@ async function filled(partitions: number, each: number) {
 
 Deno.test("a consumer of an unknown topic or partition cannot be registered", async () => {
   const api = new Api();
-  await api.refuses(404, "no_such_topic", "POST /consumer/register", { topic: "t" });
+  await api.assertFails(404, "no_such_topic", "POST /consumer/register", { topic: "t" });
   await api.topic("t", 2);
-  const answer = await api.done("POST /consumer/register", { topic: "t", partition: 1 });
-  assertEquals([answer.consumer_id, answer.partition_count], [1, 2]);
+  const response = await api.done("POST /consumer/register", { topic: "t", partition: 1 });
+  assertEquals([response.consumer_id, response.partition_count], [1, 2]);
   const parameters = { topic: "t", partition: 2 };
-  await api.refuses(404, "no_such_partition", "POST /consumer/register", parameters);
+  await api.assertFails(404, "no_such_partition", "POST /consumer/register", parameters);
 });
 
-Deno.test("a repeated registration with a request id gets the first number", async () => {
+Deno.test("a retried registration with a request id gets the original id", async () => {
   const api = new Api();
   await api.topic("t", 2);
   const register = (more: object) => api.done("POST /consumer/register", { topic: "t", ...more });
@@ -37,7 +39,7 @@ Deno.test("a repeated registration with a request id gets the first number", asy
   assertNotEquals((await register({})).consumer_id, first);
 });
 
-Deno.test("partitions are taken in turn, empty ones are skipped, and the end is null", async () => {
+Deno.test("partitions are read round robin, empty ones are skipped, and the end is null", async () => {
   const { api, producer, consumer } = await filled(3, 2);
   await api.produce("t", producer, "1.2", { partition: 1 });
   const consumed = [];
@@ -50,7 +52,7 @@ Deno.test("partitions are taken in turn, empty ones are skipped, and the end is 
   assertEquals(await api.consume("t", consumer), "late 2@2");
 });
 
-Deno.test("looking for messages where there are none writes nothing, unless it may be repeated", async () => {
+Deno.test("polling an empty topic writes nothing, unless the request has an id", async () => {
   const { api, consumer } = await filled(3, 0);
   const dequeues = () => api.queue.asked.filter((one) => one.startsWith("broker.dequeue")).length;
   for (let at = 0; at < 5; at += 1) assertEquals(await api.consume("t", consumer), null);
@@ -59,31 +61,31 @@ Deno.test("looking for messages where there are none writes nothing, unless it m
   assertEquals(dequeues(), 3);
 });
 
-Deno.test("each consumer has a position of its own, from the first message on", async () => {
+Deno.test("each consumer has its own offset, starting at the first message", async () => {
   const { api, consumer } = await filled(2, 3);
   assertEquals((await api.drain("t", consumer)).length, 6);
   const late = await api.consumer("t");
   assertEquals((await api.drain("t", late)).sort(), ["0.0", "0.1", "0.2", "1.0", "1.1", "1.2"]);
 });
 
-Deno.test("a consumer of one partition sees that one, and so does one that names it", async () => {
+Deno.test("a consumer reads only the partition that its registration or its request names", async () => {
   const { api, consumer } = await filled(2, 1);
   assertEquals(await api.consume("t", consumer, { partition: 1 }), "1.0 1@0");
   assertEquals(await api.consume("t", consumer, { partition: 1 }), null);
   const bound = await api.consumer("t", 1);
   assertEquals(await api.drain("t", bound), ["1.0"]);
   const parameters = { topic: "t", consumer_id: bound, partition: 0 };
-  await api.refuses(400, "invalid_argument", "GET /consumer/consume", parameters);
-  await api.refuses(400, "invalid_argument", "GET /size", parameters);
+  await api.assertFails(400, "invalid_argument", "GET /consumer/consume", parameters);
+  await api.assertFails(400, "invalid_argument", "GET /size", parameters);
   const unknown = { topic: "t", consumer_id: consumer, partition: 2 };
-  await api.refuses(404, "no_such_partition", "GET /consumer/consume", unknown);
+  await api.assertFails(404, "no_such_partition", "GET /consumer/consume", unknown);
 });
 
-Deno.test("the size is what is left, per partition and in sum", async () => {
+Deno.test("the size is the number of messages left, per partition and in total", async () => {
   const { api, consumer } = await filled(2, 2);
   const size = async (more: object = {}) => {
-    const answer = await api.done("GET /size", { topic: "t", consumer_id: consumer, ...more });
-    return [answer.size, answer.partitions];
+    const response = await api.done("GET /size", { topic: "t", consumer_id: consumer, ...more });
+    return [response.size, response.partitions];
   };
   assertEquals(await size(), [4, { "0": 2, "1": 2 }]);
   await api.consume("t", consumer);
@@ -93,7 +95,7 @@ Deno.test("the size is what is left, per partition and in sum", async () => {
   assertEquals(await size(), [0, { "0": 0, "1": 0 }]);
 });
 
-Deno.test("a number belongs to its topic and exists", async () => {
+Deno.test("a consumer id must exist and belong to the topic", async () => {
   const { api, consumer } = await filled(1, 1);
   await api.topic("u");
   for (const line of ["GET /consumer/consume", "GET /size"]) {
@@ -105,7 +107,7 @@ Deno.test("a number belongs to its topic and exists", async () => {
   }
 });
 
-Deno.test("a lost answer on our side loses no message", async () => {
+Deno.test("a response that is lost inside the cluster loses no message", async () => {
   const { api, consumer } = await filled(2, 5);
   const seen: string[] = [];
   for (let at = 0; at < 10; at += 1) {
@@ -116,7 +118,7 @@ Deno.test("a lost answer on our side loses no message", async () => {
   assertEquals(seen.filter((one) => one.startsWith("1")), ["1.0", "1.1", "1.2", "1.3", "1.4"]);
 });
 
-Deno.test("a repeat with its request id gets the same message, or the same emptiness", async () => {
+Deno.test("a retry with the same request id gets the same message, or the same empty result", async () => {
   const { api, producer, consumer } = await filled(3, 1);
   for (let request = 0; request < 3; request += 1) {
     const more = { request_id: `r${request}` };
@@ -132,10 +134,10 @@ Deno.test("a repeat with its request id gets the same message, or the same empti
   assertEquals((await api.consume("t", consumer, { request_id: "next" }))!.split(" ")[0], "more");
 });
 
-Deno.test("a repeat finds its message although the topic has got more partitions", async () => {
+Deno.test("a retry gets its message even if partitions were added", async () => {
   const { api, producer, consumer } = await filled(2, 2);
   const first = await api.consume("t", consumer, { request_id: "r" });
-  api.widen("t", 5);
+  api.addPartitions("t", 5);
   for (const partition of [2, 3, 4]) await api.produce("t", producer, "new", { partition });
   assertEquals(await api.consume("t", consumer, { request_id: "r" }), first);
   const rest: (string | null)[] = [];
@@ -146,7 +148,7 @@ Deno.test("a repeat finds its message although the topic has got more partitions
   assertEquals(rest[6], null);
 });
 
-Deno.test("the order of a request with an id depends on nothing else", async () => {
+Deno.test("the partition order of a request with an id depends only on that id", async () => {
   const asked = async (warmUp: number) => {
     const { api, consumer } = await filled(5, 0);
     for (let at = 0; at < warmUp; at += 1) await api.consume("t", consumer);
@@ -159,24 +161,24 @@ Deno.test("the order of a request with an id depends on nothing else", async () 
   assertEquals(await asked(3), first);
 });
 
-Deno.test("whatever answers get lost, a client that repeats sees each message once, in order", async () => {
+Deno.test("whichever responses are lost, a client that retries sees each message once, in order", async () => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const random = new Prng(seed);
     const { api, consumer } = await filled(3, 4);
     const seen: string[] = [];
     for (let request = 0;; request += 1) {
       const parameters = { topic: "t", consumer_id: consumer, request_id: `r${request}` };
-      let answer = null;
-      while (answer === null) {
-        api.queue.lostAnswers = random.chance(0.4) ? 1 : 0;
+      let response = null;
+      while (response === null) {
+        api.queue.lostResponses = random.chance(0.4) ? 1 : 0;
         api.queue.repeated = random.below(2);
         const got = await api.ask("GET /consumer/consume", parameters);
-        if (got.status === "success") answer = got;
+        if (got.status === "success") response = got;
         else assertEquals(got.code, "outcome_unknown");
       }
-      api.queue.lostAnswers = 0;
-      if (answer.message === null) break;
-      seen.push(answer.message);
+      api.queue.lostResponses = 0;
+      if (response.message === null) break;
+      seen.push(response.message);
     }
     assertEquals(seen.length, 12, `seed ${seed}`);
     for (const partition of ["0", "1", "2"]) {
@@ -186,7 +188,7 @@ Deno.test("whatever answers get lost, a client that repeats sees each message on
   }
 });
 
-Deno.test("requests of one consumer run one after the other, those of others beside them", async () => {
+Deno.test("requests of one consumer run sequentially, and those of different consumers concurrently", async () => {
   const { api, consumer } = await filled(2, 20);
   const other = await api.consumer("t");
   const both = await Promise.all(
@@ -195,13 +197,13 @@ Deno.test("requests of one consumer run one after the other, those of others bes
     ),
   );
   for (const id of [consumer, other]) {
-    const places = both.filter(([one]) => one === id).map(([, message]) => message);
-    assertEquals(new Set(places).size, 20);
-    assertEquals(places[0]!.startsWith("0.0"), true, "in the order in which they came");
+    const partitionRefs = both.filter(([one]) => one === id).map(([, message]) => message);
+    assertEquals(new Set(partitionRefs).size, 20);
+    assertEquals(partitionRefs[0]!.startsWith("0.0"), true, "in the order in which they came");
   }
 });
 
-Deno.test("an attempt that is held up while the client goes on at another manager takes nothing", async () => {
+Deno.test("an attempt that is delayed while the client continues at another manager consumes nothing", async () => {
   const { api, consumer } = await filled(1, 3);
   const other = new Api({}, api.queue);
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
@@ -216,7 +218,7 @@ Deno.test("an attempt that is held up while the client goes on at another manage
   assertEquals(await other.consume("t", consumer, { request_id: "c" }), "0.2 0@2");
 });
 
-Deno.test("a repeat at another manager while the first attempt is under way is the same message", async () => {
+Deno.test("a retry at another manager while the first attempt is in flight gets the same message", async () => {
   const { api, consumer } = await filled(1, 3);
   const other = new Api({}, api.queue);
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
@@ -232,15 +234,15 @@ Deno.test("a repeat at another manager while the first attempt is under way is t
 Deno.test("too many requests of one consumer at once are refused, not queued without end", async () => {
   const { api, consumer } = await filled(1, 1);
   const parameters = { topic: "t", consumer_id: consumer };
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 100 }, () => api.ask("GET /consumer/consume", parameters)),
   );
-  const refused = answers.filter(({ status }) => status === "failure");
+  const refused = responses.filter(({ status }) => status === "failure");
   assertEquals(new Set(refused.map(({ code }) => code)), new Set(["overloaded"]));
   assertEquals(refused.length, 35);
 });
 
-Deno.test("a request whose client has gone takes no message", async () => {
+Deno.test("a request whose client has disconnected consumes no message", async () => {
   const { api, consumer } = await filled(1, 1);
   const gone = AbortSignal.abort();
   const parameters = { topic: "t", consumer_id: consumer };
@@ -250,37 +252,37 @@ Deno.test("a request whose client has gone takes no message", async () => {
   assertEquals(await api.consume("t", consumer), "0.0 0@0");
 });
 
-Deno.test("behind the retention limit a consumer goes on at the first message and learns of it", async () => {
+Deno.test("a consumer that retention has overtaken continues at the first message and gets the skipped count", async () => {
   const { api, consumer } = await filled(1, 6);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   api.queue.partition("t", 0).trimBefore(4);
   for (let repeat = 0; repeat < 2; repeat += 1) {
-    const answer = await api.next("t", consumer, { request_id: "b" });
-    assertEquals([answer.message, answer.offset, answer.skipped], ["0.4", 4, 3]);
+    const response = await api.next("t", consumer, { request_id: "b" });
+    assertEquals([response.message, response.offset, response.skipped], ["0.4", 4, 3]);
   }
   const next = await api.next("t", consumer);
   assertEquals([next.message, next.skipped], ["0.5", undefined]);
 });
 
-Deno.test("a repeat whose message retention has taken gets the next one, and the same again", async () => {
+Deno.test("a retry whose message was deleted gets the next one, and so does a further retry", async () => {
   const { api, consumer } = await filled(1, 4);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   api.queue.partition("t", 0).trimBefore(2);
   for (let repeat = 0; repeat < 2; repeat += 1) {
     api.queue.repeated = 1;
-    const answer = await api.next("t", consumer, { request_id: "a" });
-    assertEquals([answer.message, answer.offset, answer.skipped], ["0.2", 2, 2]);
+    const response = await api.next("t", consumer, { request_id: "a" });
+    assertEquals([response.message, response.offset, response.skipped], ["0.2", 2, 2]);
   }
   assertEquals(await api.consume("t", consumer, { request_id: "b" }), "0.3 0@3");
 });
 
-Deno.test("a message that retention takes before it is read is passed over", async () => {
+Deno.test("a message that retention deletes before it is read is skipped", async () => {
   for (const more of [{ request_id: "a" }, {}]) {
     const { api, consumer } = await filled(1, 3);
     const partition = api.queue.partition("t", 0);
-    partition.meanwhile = () => partition.trimBefore(1);
-    const answer = await api.next("t", consumer, more);
-    assertEquals([answer.message, answer.skipped], ["0.1", 1]);
+    partition.beforeResponse = () => partition.trimBefore(1);
+    const response = await api.next("t", consumer, more);
+    assertEquals([response.message, response.skipped], ["0.1", 1]);
   }
 });
 
@@ -291,7 +293,7 @@ Deno.test("messages that other producers put into one batch come one at a time",
   assertEquals(await api.drain("t", consumer), messages);
 });
 
-Deno.test("what is no text is given in base64 as well", async () => {
+Deno.test("a value that is not text is also returned in base64", async () => {
   const { api, consumer } = await filled(1, 0);
   const values = [new Uint8Array([0xff, 0x41]), utf8("\ufeffé"), null];
   for (const value of values) api.queue.partition("t", 0).propose(batchWith([{ value }]));
@@ -312,22 +314,22 @@ Deno.test("a deleted consumer leaves nothing behind", async () => {
   for (const partition of [0, 1]) {
     assertEquals(api.queue.partition("t", partition).machine.describe().consumers, []);
   }
-  await api.refuses(404, "no_such_consumer", "DELETE /consumer", { id: consumer });
+  await api.assertFails(404, "no_such_consumer", "DELETE /consumer", { id: consumer });
 });
 
-Deno.test("a deletion that broke off has the consumer refused and can be finished", async () => {
+Deno.test("after an interrupted deletion the consumer is refused, and the deletion can be finished", async () => {
   const { api, consumer } = await filled(1, 1);
   await api.consume("t", consumer);
-  api.queue.lostAnswers = 1;
+  api.queue.lostResponses = 1;
   const id = { consumer_id: consumer };
-  await api.refuses(503, "outcome_unknown", "DELETE /consumer", id);
+  await api.assertFails(503, "outcome_unknown", "DELETE /consumer", id);
   const parameters = { topic: "t", consumer_id: consumer };
-  await api.refuses(404, "no_such_consumer", "GET /consumer/consume", parameters);
+  await api.assertFails(404, "no_such_consumer", "GET /consumer/consume", parameters);
   await api.done("DELETE /consumer", id);
   assert(!api.queue.cluster.machine.state.consumers.has(consumer));
 });
 
-Deno.test("behind a message the partition is asked once, also where another manager came between", async () => {
+Deno.test("the next message costs one partition request, and is correct if another manager came between", async () => {
   const { api, consumer } = await filled(1, 4);
   const other = new Api({}, api.queue);
   const consume = async (manager: Api) => {

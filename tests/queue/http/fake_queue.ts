@@ -1,4 +1,7 @@
-/** A queue of real machines without processes: what one applies is durable at once. */
+/**
+ * This module provides a fake queue that runs the real state machines without processes. Every
+ * command is durable immediately.
+ */
 
 import type { Clock } from "../../../lib/base/clock.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
@@ -6,20 +9,21 @@ import { TurnBudget } from "../../../lib/base/turn_budget.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import { consumerPosition, deleteConsumer, dequeue } from "../../../lib/queue/broker/consuming.ts";
+import {
+  consumerPosition,
+  deleteConsumer,
+  dequeue,
+} from "../../../lib/queue/registrations/broker_service.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { encodeCommand, produceAnswer } from "../../../lib/queue/partition/commands.ts";
-import { Positions } from "../../../lib/queue/broker/positions.ts";
+import { encodeCommand, produceResponse } from "../../../lib/queue/partition/commands.ts";
+import { CommittedOffsets } from "../../../lib/queue/broker/committed_offsets.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import type { PartitionRequest } from "../../../lib/queue/client/access.ts";
 import {
   type ClusterMetadata,
   clusterStatusMethod,
-  consumerPositionMethod,
   createTopicMethod,
-  deleteConsumerMethod,
   deleteTopicMethod,
-  dequeueMethod,
   drainBrokerMethod,
   metadataMethod,
   type Method,
@@ -27,10 +31,15 @@ import {
   removeBrokerMethod,
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
+import {
+  consumerPositionMethod,
+  deleteConsumerMethod,
+  dequeueMethod,
+} from "../../../lib/queue/registrations/broker_methods.ts";
 import type { Queue } from "../../../lib/queue/http/exchange.ts";
 import { drain, removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { type Leadership, serveCommand } from "../../../lib/queue/manager/leadership.ts";
-import { serveRegistrations } from "../../../lib/queue/manager/registration_service.ts";
+import { serveRegistrations } from "../../../lib/queue/registrations/manager_service.ts";
 import { createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
   brokerStatuses,
@@ -38,14 +47,14 @@ import {
   topicsView,
 } from "../../../lib/queue/metadata/views.ts";
 import { type Call, RpcServer } from "../../../lib/consensus/net/rpc.ts";
-import { Access, CLUSTER, type Right } from "../../../lib/queue/access/access.ts";
+import { Access, CLUSTER, type Permission } from "../../../lib/queue/access/access.ts";
 import { serveDelegated } from "../../../lib/queue/access/delegation.ts";
 import { serve } from "../../../lib/queue/protocol/calls.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { type Cluster, clusterOf, nothingHeard } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, emptyLeaderMemory } from "../metadata/fixture.ts";
 
-/** There are no homes of groups. */
-const positions = new Positions(null, () => 1);
+/** The fake queue has no coordinator partitions. */
+const positions = new CommittedOffsets(null, () => 1);
 
 const handlers = {
   [dequeueMethod.name]: dequeue,
@@ -57,25 +66,27 @@ const handlers = {
 class FakePartition {
   readonly machine = new PartitionMachine();
   private readonly log: Entry[] = [];
-  /** Happens between the next position command and its answer. */
-  meanwhile: (() => void) | null = null;
+  /** Runs between the next offset command and its response. */
+  beforeResponse: (() => void) | null = null;
 
-  propose(data: Uint8Array): { answer: Packable } {
+  propose(data: Uint8Array): { response: Packable } {
     const index = this.log.length + 1;
     const timeMs = 1_000 * index;
     this.log.push({ index, term: 1, timeMs, kind: EntryKind.command, data });
-    return { answer: this.machine.apply(data, { index, term: 1, timeMs }) };
+    return { response: this.machine.apply(data, { index, term: 1, timeMs }) };
   }
 
-  /** As retention does it. */
+  /** Deletes messages as retention would. */
   trimBefore(offset: number): void {
     const { index } = this.machine.locate(offset)!;
     this.propose(encodeCommand({ kind: "trim", index }));
   }
 
-  async answer(method: string, request: never): Promise<unknown> {
+  async response(method: string, request: never): Promise<unknown> {
     if (method === produceMethod.name) {
-      return produceAnswer.decode(this.propose((request as { batch: Uint8Array }).batch).answer);
+      return produceResponse.decode(
+        this.propose((request as { batch: Uint8Array }).batch).response,
+      );
     }
     return await handlers[method](this.served(), request, positions);
   }
@@ -84,13 +95,13 @@ class FakePartition {
     const replica = {
       propose: (data: Uint8Array) => {
         const applied = this.propose(data);
-        const { meanwhile } = this;
-        this.meanwhile = null;
-        meanwhile?.();
+        const { beforeResponse } = this;
+        this.beforeResponse = null;
+        beforeResponse?.();
         return Promise.resolve(applied);
       },
       readBarrier: () => Promise.resolve(this.log.length),
-      stampMs: () => 1_000 * (this.log.length + 1),
+      logTimeMs: () => 1_000 * (this.log.length + 1),
       readCommitted: (from: number) => structuredClone(this.log.slice(from - 1, from)),
     };
     const { machine } = this;
@@ -112,20 +123,23 @@ class FakePartition {
 export class FakeQueue implements Queue {
   readonly cluster: Cluster = clusterOf(3);
   readonly managers: Queue["managers"];
-  /** Whose rights count where a client is named. */
+  /** The users whose permissions apply to delegated requests. */
   access = new Access(true);
-  /** Thrown by everything while it is set. */
+  /** While it is set, every request throws this error. */
   failure: TrilogError | null = null;
-  /** Partition requests that are applied twice, as when an answer is lost and the client repeats. */
+  /**
+   * The number of partition requests to apply twice, as when a response is lost and the client
+   * retries.
+   */
   repeated = 0;
-  /** Partition requests that are applied and then fail, from the first on. */
-  lostAnswers = 0;
-  /** What this client takes for the topics until it refreshes; null: what they are. */
-  pictured: ReadonlyMap<string, TopicMetadata> | null = null;
+  /** The number of next partition requests that take effect and then fail. */
+  lostResponses = 0;
+  /** The topics that this client has cached until it refreshes, or null if its cache is current. */
+  cachedTopics: ReadonlyMap<string, TopicMetadata> | null = null;
   refreshes = 0;
-  /** What the next dequeue waits for on its way to the partition. */
+  /** A promise that the next dequeue awaits before it reaches the partition. */
   held: Promise<void> | null = null;
-  /** Partition requests made, as `METHOD TOPIC/PARTITION`. */
+  /** The partition requests so far, as `METHOD TOPIC/PARTITION`. */
   readonly asked: string[] = [];
   private readonly rpc: RpcServer;
   private readonly partitions = new Map<string, FakePartition>();
@@ -138,32 +152,32 @@ export class FakeQueue implements Queue {
       request: async (method, request) => {
         await Promise.resolve();
         this.refuse();
-        // Through the bytes that would travel.
+        // Encode and decode the request, as the network would.
         const sent = unpack(pack(method.request.encode(request)));
-        const answer = await this.rpc.handler(method.name, call.principal)(sent, call);
-        return method.answer.decode(unpack(pack(answer)), "test");
+        const response = await this.rpc.handler(method.name, call.principal)(sent, call);
+        return method.answer.decode(unpack(pack(response)), "test");
       },
     };
     this.serveManagers();
   }
 
   partition(topic: string, partition: number): FakePartition {
-    const { groupId } = this.cluster.partition(topic, partition);
-    const found = this.partitions.get(groupId) ?? new FakePartition();
-    this.partitions.set(groupId, found);
+    const { raftGroupId } = this.cluster.partition(topic, partition);
+    const found = this.partitions.get(raftGroupId) ?? new FakePartition();
+    this.partitions.set(raftGroupId, found);
     return found;
   }
 
   topic(name: string): Promise<TopicMetadata> {
     const [present] = topicsView(this.cluster.machine.state, [name]);
-    const topic = this.pictured?.get(name) ?? present;
+    const topic = this.cachedTopics?.get(name) ?? present;
     if (topic !== undefined) return Promise.resolve(topic);
     return Promise.reject(new TrilogError("no_such_topic", "Cannot use topic: there is none"));
   }
 
   refresh(): Promise<ClusterMetadata> {
     this.refreshes += 1;
-    this.pictured = null;
+    this.cachedTopics = null;
     return Promise.resolve(this.metadata());
   }
 
@@ -172,12 +186,12 @@ export class FakeQueue implements Queue {
     return `id-${this.lastId}`;
   }
 
-  async partitionRequest<Request extends PartitionRequest, Answer>(
+  async partitionRequest<Request extends PartitionRequest, Reply>(
     topic: string,
     partition: number,
-    method: Method<Request, Answer>,
+    method: Method<Request, Reply>,
     request: Omit<Request, keyof PartitionRequest>,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     await Promise.resolve();
     this.refuse();
     const count = (await this.topic(topic)).partitions.length;
@@ -188,17 +202,17 @@ export class FakeQueue implements Queue {
       this.held = null;
       await held;
     }
-    const ask = () => this.partition(topic, partition).answer(method.name, request as never);
-    let answer = await ask();
+    const ask = () => this.partition(topic, partition).response(method.name, request as never);
+    let response = await ask();
     if (this.repeated > 0) {
       this.repeated -= 1;
-      answer = await ask();
+      response = await ask();
     }
-    if (this.lostAnswers > 0) {
-      this.lostAnswers -= 1;
+    if (this.lostResponses > 0) {
+      this.lostResponses -= 1;
       throw new TrilogError("outcome_unknown", "Cannot determine the outcome of request: test");
     }
-    return answer as Answer;
+    return response as Reply;
   }
 
   private refuse(): void {
@@ -213,18 +227,18 @@ export class FakeQueue implements Queue {
 
   private serveManagers(): void {
     const { cluster, rpc } = this;
-    const leadership: Pick<Leadership, "run" | "barrier" | "rightsKnown"> = {
+    const leadership: Pick<Leadership, "run" | "barrier" | "awaitCurrentUsers"> = {
       run: (command, fields, requestId) => Promise.resolve(cluster.run(command, fields, requestId)),
       barrier: () => Promise.resolve(),
-      rightsKnown: () => Promise.resolve(),
+      awaitCurrentUsers: () => Promise.resolve(),
     };
-    const require = ({ principal }: Call, right: Right, topic: string) =>
+    const require = ({ principal }: Call, right: Permission, topic: string) =>
       this.access.authorize(principal, right, topic);
     const ownTopic = ({ name }: { name: string }, call: Call) => require(call, "admin", name);
     const whole = (_: unknown, call: Call) => require(call, "admin", CLUSTER);
-    const gate = { require, requireRoom: () => {} };
+    const gate = { require, requirePartitionCapacity: () => {} };
     serveDelegated(rpc);
-    serveRegistrations(rpc, cluster.machine, leadership, gate, { note: () => {} });
+    serveRegistrations(rpc, cluster.machine, leadership, gate, { record: () => {} });
     serveCommand(rpc, leadership, createTopicMethod, createTopic, ownTopic);
     serveCommand(rpc, leadership, deleteTopicMethod, deleteTopic, ownTopic);
     serveCommand(rpc, leadership, drainBrokerMethod, drain, whole);
@@ -232,7 +246,7 @@ export class FakeQueue implements Queue {
     serve(rpc, metadataMethod, () => this.metadata());
     serve(rpc, clusterStatusMethod, () => {
       const { state } = cluster.machine;
-      const memory = { ...nothingHeard, silentMs: () => 250 };
+      const memory = { ...emptyLeaderMemory, unresponsiveMs: () => 250 };
       const manager = { replicaId: "r", address: "h:1", behind: 3, lastHeardMs: 20 };
       return {
         clusterId: "c1",

@@ -1,4 +1,4 @@
-/** Attacks on the HTTP server by raw sockets, each named after what it does. */
+/** These tests check the HTTP server's limits against floods from raw sockets. */
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -10,7 +10,7 @@ import { listening } from "./listening.ts";
 const GET = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
 const FEW = { maxConnections: 8 };
 
-/** All bytes until the other side closes, or until `enough` of them are there. */
+/** Reads until the other side closes or `enough` bytes have arrived. */
 async function readUntil(connection: Deno.Conn, enough = Infinity): Promise<number> {
   const buffer = new Uint8Array(64 * 1024);
   for (let size = 0;;) {
@@ -21,13 +21,13 @@ async function readUntil(connection: Deno.Conn, enough = Infinity): Promise<numb
   }
 }
 
-Deno.test("pipelined requests without reading: one answer at a time is made, too many end it", async () => {
+Deno.test("unread pipelined requests are answered one at a time, and too many close the connection", async () => {
   let running = 0;
-  let most = 0;
+  let maximum = 0;
   let handled = 0;
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
   const handle = async ({ path }: HttpRequest) => {
-    most = Math.max(most, running += 1);
+    maximum = Math.max(maximum, running += 1);
     if (path === "/slow") await released;
     running -= 1;
     handled += 1;
@@ -38,17 +38,17 @@ Deno.test("pipelined requests without reading: one answer at a time is made, too
   const polite = await Deno.connect({ port });
   await polite.write(utf8(GET.repeat(3)));
   await readUntil(polite, 3 * 4_000_000);
-  assertEquals([handled, most], [3, 1]);
+  assertEquals([handled, maximum], [3, 1]);
   polite.close();
   const rude = await Deno.connect({ port });
   await rude.write(utf8(GET.replace("/ ", "/slow ").repeat(limits.httpPipelined + 1)));
   assertEquals(await readUntil(rude), 0);
-  assertEquals([handled, most], [3, 1]);
+  assertEquals([handled, maximum], [3, 1]);
   release();
   rude.close();
 });
 
-Deno.test("silent connections do not keep newcomers out, requests under way go on", async () => {
+Deno.test("idle connections do not keep new clients out, and requests in flight continue", async () => {
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
   const handle = async ({ path }: HttpRequest) => {
     if (path === "/slow") await released;
@@ -82,7 +82,7 @@ Deno.test("one address has at most half of the connections, whatever it does", (
   const flood = Array.from({ length: 20 }, () => new FakeSocket("10.0.0.1"));
   for (const socket of flood) {
     connections.add(socket);
-    connections.inTurn(socket, never);
+    connections.respondInOrder(socket, never);
   }
   assertEquals(flood.filter(({ open }) => open).length, 4);
   const others = ["10.0.0.2", "10.0.0.3"].map((address) => new FakeSocket(address));
@@ -91,7 +91,7 @@ Deno.test("one address has at most half of the connections, whatever it does", (
   assertEquals(connections.size, 6);
 });
 
-Deno.test("answers that are not read are bounded all together, and in time", () => {
+Deno.test("unread responses are limited in total size and in time", () => {
   const connections = new Connections<FakeSocket>(1_000);
   const half = limits.httpUnreadBytes / 2;
   const sockets = ["a", "b", "c"].map((address) => new FakeSocket(address));

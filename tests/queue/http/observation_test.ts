@@ -1,11 +1,13 @@
+/** These tests check the `/metrics` route. */
+
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { single } from "../../../lib/base/metrics.ts";
+import { singleSampleFamily } from "../../../lib/base/metrics.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
 import { Api } from "./api_fixture.ts";
 
-/** Samples of Prometheus text by name and labels; throws on a line that is none. */
+/** Parses Prometheus text into samples by name and labels. Throws on an invalid line. */
 function samplesOf(text: string): Map<string, number> {
   const samples = new Map<string, number>();
   const families = new Set<string>();
@@ -24,7 +26,7 @@ function samplesOf(text: string): Map<string, number> {
   return samples;
 }
 
-/** Has the managers answer that there is one of them, with these brokers. */
+/** Makes the metadata list one manager and these brokers. */
 function showServers(api: Api, names: readonly string[], port = 2): void {
   const { request } = api.queue.managers;
   const server = (id: string, port = 1) => ({ id, replicaId: `r-${id}`, address: `${id}:${port}` });
@@ -42,7 +44,9 @@ Deno.test("metrics of all servers come as one text, and a server without an answ
   const metrics = (address: string) =>
     address === "b2:2"
       ? Promise.reject(new TrilogError("unavailable", "Cannot reach b2: test"))
-      : Promise.resolve([single("counter", "trilog_things_total", "Things.", address.length)]);
+      : Promise.resolve([
+        singleSampleFamily("counter", "trilog_things_total", "Things.", address.length),
+      ]);
   const api = new Api({ observation: { metrics } });
   // One broker has the name of the manager.
   showServers(api, ["b1", "b2", "m1"]);
@@ -77,7 +81,10 @@ Deno.test("metrics of all servers come as one text, and a server without an answ
 });
 
 Deno.test("other work goes on while the metrics of thousands of partitions are written", async () => {
-  const families = Array.from({ length: 50 }, (_, at) => single("gauge", `trilog_${at}`, "", at));
+  const families = Array.from(
+    { length: 50 },
+    (_, at) => singleSampleFamily("gauge", `trilog_${at}`, "", at),
+  );
   const api = new Api({ observation: { metrics: () => Promise.resolve(families) } });
   showServers(api, ["b1", "b2"]);
   let turns = 0;
@@ -91,7 +98,7 @@ Deno.test("other work goes on while the metrics of thousands of partitions are w
   assertEquals(turns, 50);
 });
 
-Deno.test("paths that clients invent do not make the counts grow", async () => {
+Deno.test("unknown paths do not create new time series", async () => {
   const api = new Api();
   for (let at = 0; at < 50; at += 1) await api.ask(`GET /nothing/${at}`);
   const [requests] = api.api.counts.families();

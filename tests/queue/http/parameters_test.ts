@@ -1,3 +1,5 @@
+/** These tests check how the parameters of HTTP requests are parsed and validated. */
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
@@ -28,7 +30,7 @@ Deno.test("a parameter may have a second name, be left out, or be null", () => {
   assertEquals(codeOf(() => of("").whole("consumer_id")), "invalid_argument");
 });
 
-Deno.test("numbers are whole, from 0 on and exact", () => {
+Deno.test("numbers must be non-negative integers and are read exactly", () => {
   assertEquals(of("n=9007199254740991").whole("n"), 2 ** 53 - 1);
   for (const text of ["-1", "1.5", "1e3", "", " 1", "0x10", "9007199254740992", "NaN"]) {
     const query = `n=${encodeURIComponent(text)}`;
@@ -39,7 +41,7 @@ Deno.test("numbers are whole, from 0 on and exact", () => {
   }
 });
 
-Deno.test("a text is a text, and Unicode", () => {
+Deno.test("a string parameter must be a string of valid Unicode", () => {
   for (const json of ["1", "true", "[]", "{}", "null", `"\\ud800"`]) {
     assertEquals(codeOf(() => of("", `{"m":${json}}`).text("m")), "invalid_argument", json);
   }
@@ -62,7 +64,7 @@ Deno.test("a request id is 1 to 249 characters, or a number", () => {
   }
 });
 
-Deno.test("request ids that are numbers of 19 digits stay two", () => {
+Deno.test("numeric request ids of 19 digits stay distinct", () => {
   const idOf = (id: string) => of("", `{"request_id":${id}}`).requestId();
   assertEquals(idOf("1448231907301539841"), "1448231907301539841");
   assertEquals(idOf("1448231907301539842"), "1448231907301539842");
@@ -70,11 +72,11 @@ Deno.test("request ids that are numbers of 19 digits stay two", () => {
   assertEquals(codeOf(() => of("", '{"n":1e999}')), "malformed");
 });
 
-Deno.test("a body of a Windows program begins with a mark that is no part of it", () => {
+Deno.test("a byte order mark at the start of a body is ignored", () => {
   assertEquals(of("", '\ufeff{"topic":"web"}\r\n').text("topic"), "web");
 });
 
-Deno.test("a parameter that no route has is refused with the one that was meant", () => {
+Deno.test("an unknown parameter is refused with a suggestion", () => {
   const all = new Set(["topic", "request_id", "partition"]);
   const refusal = (query: string, own: readonly string[]) => {
     const error = throwsWith("invalid_argument", () => of(query).refuseUnknown(own, all));
@@ -95,7 +97,7 @@ Deno.test("a time is milliseconds since 1970, or a date", () => {
   assertEquals(codeOf(() => of("at=1795248000").optionalTime("at")), "invalid_argument");
 });
 
-Deno.test("what is no JSON object, not UTF-8 or given twice is malformed", () => {
+Deno.test("a body that is not a JSON object or not UTF-8, or a duplicate parameter, is malformed", () => {
   for (const body of ["[1]", "1", "null", `"x"`, "{", "topic=t", "{}x", "[".repeat(100_000)]) {
     assertEquals(codeOf(() => of("", body)), "malformed", body.slice(0, 9));
   }
@@ -106,7 +108,7 @@ Deno.test("what is no JSON object, not UTF-8 or given twice is malformed", () =>
   assertEquals(codeOf(() => of("a=1", `{"a":1}`)), "malformed");
 });
 
-Deno.test("names that objects have of themselves are names like any other", () => {
+Deno.test("names of built-in object properties are ordinary parameter names", () => {
   const parameters = of("", `{"__proto__":{"topic":"x"},"constructor":1}`);
   assertEquals(codeOf(() => parameters.text("topic")), "invalid_argument");
   assertEquals(codeOf(() => of("").whole("toString")), "invalid_argument");

@@ -1,21 +1,23 @@
+/** These tests check the HTTP routes of producers, including retries and recreated topics. */
+
 import { assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
-  ONE_BATCH_PRODUCERS_FROM,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
-import { Registrations } from "../../../lib/queue/http/registrations.ts";
+import { Registrations } from "../../../lib/queue/registrations/cache.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
+import { MAX_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
 import { sentBy } from "../partition/support.ts";
 import { Api } from "./api_fixture.ts";
 
-Deno.test("registering gives another number each time and makes a missing topic", async () => {
+Deno.test("each registration gets a new id and creates a missing topic", async () => {
   const api = new Api();
   const first = await api.done("POST /producer/register", { topic: "t" });
   assertEquals([first.producer_id, first.partition_count], [1, 1]);
@@ -25,7 +27,7 @@ Deno.test("registering gives another number each time and makes a missing topic"
   assertEquals([third.producer_id, third.partition_count], [3, 3]);
 });
 
-Deno.test("a repeated registration with a request id gets the first number", async () => {
+Deno.test("a retried registration with a request id gets the original id", async () => {
   const api = new Api();
   const register = (more: object) => api.done("POST /producer/register", { topic: "t", ...more });
   const first = await register({ request_id: "r" });
@@ -40,25 +42,29 @@ Deno.test("a repeated registration with a request id gets the first number", asy
 function fillRequests(machine: PartitionMachine): void {
   const table = new RequestTable();
   const header = readBatchHeader(sentBy(0, 0));
-  for (let id = 0; id < MOST_REQUESTS; id += 1) {
-    table.accept({ ...header, producerId: ONE_BATCH_PRODUCERS_FROM + id }, 0, 1_000);
+  for (let id = 0; id < MAX_REQUESTS; id += 1) {
+    table.accept({ ...header, producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + id }, 0, 1_000);
   }
   const [version, index, times, producers, , ...rest] = unpack(machine.snapshot()) as Packable[];
   machine.restore(pack([version, index, times, producers, table.store(), ...rest]));
 }
 
-Deno.test("where a partition can remember no more requests, new ones get 503 and are not stored", async () => {
+Deno.test("if a partition can remember no more requests, new ones get 503 and are not stored", async () => {
   const api = new Api();
   const producer_id = await api.producer("t");
   const { machine } = api.queue.partition("t", 0);
   fillRequests(machine);
   const parameters = { topic: "t", producer_id, message: "m", request_id: "r" };
-  const answer = await api.ask("POST /producer/produce", parameters);
-  assertEquals([answer.http, answer.code, answer.headers["retry-after"]], [503, "overloaded", "1"]);
+  const response = await api.ask("POST /producer/produce", parameters);
+  assertEquals([response.http, response.code, response.headers["retry-after"]], [
+    503,
+    "overloaded",
+    "1",
+  ]);
   assertEquals(machine.endOffset, 0);
 });
 
-Deno.test("messages go to partitions in turn, or to the one that is named", async () => {
+Deno.test("messages go to partitions round robin, or to the one that is named", async () => {
   const api = new Api();
   await api.topic("t", 3);
   const id = await api.producer("t");
@@ -70,10 +76,10 @@ Deno.test("messages go to partitions in turn, or to the one that is named", asyn
   assertEquals(await api.produce("t", id, "d"), "0@2");
   assertEquals(await api.produce("t", id, "e", { partition: 2 }), "2@1");
   const parameters = { topic: "t", producer_id: id, message: "f", partition: 3 };
-  await api.refuses(404, "no_such_partition", "POST /producer/produce", parameters);
+  await api.assertFails(404, "no_such_partition", "POST /producer/produce", parameters);
 });
 
-Deno.test("a number belongs to its topic, exists and is a producer's", async () => {
+Deno.test("a producer id must exist, belong to the topic and be a producer's", async () => {
   const api = new Api();
   const id = await api.producer("t");
   await api.topic("u");
@@ -86,7 +92,7 @@ Deno.test("a number belongs to its topic, exists and is a producer's", async () 
   assertEquals(await refused("t", "x"), [400, "invalid_argument"]);
 });
 
-Deno.test("an empty message is one, and one that is too large, missing or no text is refused", async () => {
+Deno.test("an empty message is accepted, and one that is too large, missing or not a string is refused", async () => {
   const api = new Api();
   const id = await api.producer("t");
   assertEquals(await api.produce("t", id, ""), "0@0");
@@ -98,7 +104,7 @@ Deno.test("an empty message is one, and one that is too large, missing or no tex
   assertEquals(await api.produce("t", id, "x".repeat(limits.messageBytes)), "0@1");
 });
 
-Deno.test("a topic that is another by now, or has grown, is looked at again first", async () => {
+Deno.test("the metadata of a topic that was recreated or has grown is refreshed first", async () => {
   const api = new Api();
   const { queue } = api;
   await api.topic("t");
@@ -107,12 +113,12 @@ Deno.test("a topic that is another by now, or has grown, is looked at again firs
   await api.done("DELETE /topics", { name: "t" });
   await api.topic("t");
   const id = await api.producer("t");
-  queue.pictured = old;
+  queue.cachedTopics = old;
   assertEquals(await api.produce("t", id, "m"), "0@0");
   assertEquals(queue.refreshes, 1);
-  queue.pictured = await picture();
-  api.widen("t", 2);
-  // What the managers have said of the producer is believed for half a second.
+  queue.cachedTopics = await picture();
+  api.addPartitions("t", 2);
+  // The producer's registration is cached for half a second.
   await new Promise((resolve) => setTimeout(resolve, 510));
   assertEquals(await api.produce("t", id, "n"), "1@0");
   assertEquals(queue.refreshes, 2);
@@ -120,7 +126,7 @@ Deno.test("a topic that is another by now, or has grown, is looked at again firs
   assertEquals(queue.refreshes, 2, "what is right is not asked for again");
 });
 
-Deno.test("an answer that got lost on our side is no second message", async () => {
+Deno.test("a response that is lost inside the cluster does not duplicate the message", async () => {
   const api = new Api();
   const id = await api.producer("t");
   api.queue.repeated = 1;
@@ -128,53 +134,56 @@ Deno.test("an answer that got lost on our side is no second message", async () =
   assertEquals(await api.produce("t", id, "a"), "0@1");
 });
 
-Deno.test("a repeat with its request id is the same message, in the same place", async () => {
+Deno.test("a retry with the same request id returns the same partition and offset", async () => {
   const api = new Api();
   await api.topic("t", 4);
   const id = await api.producer("t");
-  const places = new Map<string, string>();
+  const partitionRefs = new Map<string, string>();
   for (let at = 0; at < 40; at += 1) {
     const request_id = `r${at}`;
-    places.set(request_id, await api.produce("t", id, `m${at}`, { request_id }));
+    partitionRefs.set(request_id, await api.produce("t", id, `m${at}`, { request_id }));
   }
-  api.widen("t", 7);
-  for (const [request_id, place] of places) {
-    assertEquals(await api.produce("t", id, "again", { request_id }), place);
+  api.addPartitions("t", 7);
+  for (const [request_id, partitionRef] of partitionRefs) {
+    assertEquals(await api.produce("t", id, "again", { request_id }), partitionRef);
   }
-  const used = new Set([...places.values()].map((place) => place[0]));
+  const used = new Set([...partitionRefs.values()].map((partitionRef) => partitionRef[0]));
   assertEquals(used.size, 4, "request ids spread over all partitions");
   const other = await api.producer("t");
-  assertNotEquals(await api.produce("t", other, "x", { request_id: "r0" }), places.get("r0"));
+  assertNotEquals(
+    await api.produce("t", other, "x", { request_id: "r0" }),
+    partitionRefs.get("r0"),
+  );
 });
 
-Deno.test("after a lost answer the client's own repeat is the same message", async () => {
+Deno.test("after a lost response the client's retry does not duplicate the message", async () => {
   const api = new Api();
   const id = await api.producer("t");
   const parameters = { topic: "t", producer_id: id, message: "m", request_id: "1" };
-  api.queue.lostAnswers = 1;
-  await api.refuses(503, "outcome_unknown", "POST /producer/produce", parameters);
+  api.queue.lostResponses = 1;
+  await api.assertFails(503, "outcome_unknown", "POST /producer/produce", parameters);
   assertEquals((await api.done("POST /producer/produce", parameters)).offset, 0);
   assertEquals(await api.produce("t", id, "n", { request_id: "2" }), "0@1");
 });
 
-Deno.test("a deleted producer is gone, and its number is not given again", async () => {
+Deno.test("a deleted producer is gone, and its id is not reused", async () => {
   const api = new Api();
   const id = await api.producer("t");
   await api.done(`DELETE /producer?producer_id=${id}`, {});
-  await api.refuses(404, "no_such_producer", "DELETE /producer", { id });
+  await api.assertFails(404, "no_such_producer", "DELETE /producer", { id });
   const parameters = { topic: "t", producer_id: id, message: "m" };
-  await api.refuses(404, "no_such_producer", "POST /producer/produce", parameters);
+  await api.assertFails(404, "no_such_producer", "POST /producer/produce", parameters);
   assertEquals(await api.producer("t"), id + 1);
 });
 
-Deno.test("a topic's producers go with it, and do not return with a namesake", async () => {
+Deno.test("a topic's producers are deleted with it, and do not return when it is recreated", async () => {
   const api = new Api();
   const id = await api.producer("t");
   await api.done("DELETE /topics", { name: "t" });
   assertEquals(api.queue.cluster.machine.state.producers.size, 0);
   await api.topic("t");
   const parameters = { topic: "t", producer_id: id, message: "m" };
-  await api.refuses(404, "no_such_producer", "POST /producer/produce", parameters);
+  await api.assertFails(404, "no_such_producer", "POST /producer/produce", parameters);
 });
 
 Deno.test("attack: a name of a mebibyte is not remembered", async () => {

@@ -1,4 +1,4 @@
-/** The server at real sockets, with an API of its own behind it. */
+/** These tests check the HTTP server over real sockets, with a stub in place of the API. */
 
 import { once } from "node:events";
 import type { Server } from "node:http";
@@ -12,7 +12,7 @@ import { eventually } from "../../real_time.ts";
 import { listening } from "./listening.ts";
 import { RawSocket } from "../../consensus/net/helpers.ts";
 
-/** Echoes what arrived. */
+/** Echoes the request. */
 const echo = ({ method, path, query, headers, body }: HttpRequest) =>
   success({
     method,
@@ -25,15 +25,15 @@ const echo = ({ method, path, query, headers, body }: HttpRequest) =>
 
 const echoes = (request: HttpRequest) => Promise.resolve(echo(request));
 
-/** Sends bytes and gives all that returns until the other side closes. */
+/** Sends bytes and returns everything that arrives until the other side closes. */
 async function exchange(port: number, ...parts: (string | Uint8Array)[]): Promise<string> {
   const socket = await RawSocket.connect(`127.0.0.1:${port}`);
   const sending = (async () => {
     for (const part of parts) await socket.write(typeof part === "string" ? utf8(part) : part);
   })();
-  const answer = await socket.bytesUntilClosed();
+  const response = await socket.bytesUntilClosed();
   await sending;
-  return displayText(answer);
+  return displayText(response);
 }
 
 function head(line: string, ...headers: string[]): string {
@@ -41,21 +41,23 @@ function head(line: string, ...headers: string[]): string {
 }
 
 // deno-lint-ignore no-explicit-any
-function bodyOf(answer: string): any {
-  return JSON.parse(answer.slice(answer.indexOf("\r\n\r\n") + 4));
+function bodyOf(response: string): any {
+  return JSON.parse(response.slice(response.indexOf("\r\n\r\n") + 4));
 }
 
-/** The JSON of the answer to a request without a body. */
+/** Sends a request without a body and returns the JSON of the response. */
 async function ask(port: number, line: string, ...headers: string[]) {
   return bodyOf(await exchange(port, head(line, ...headers)));
 }
 
-/** A request that leaves its connection open. */
+/** Returns a request that leaves its connection open. */
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
-const pathsIn = (answers: string) =>
-  [...answers.matchAll(/"path":"([^"]*)"/g)].map(([, path]) => path);
+const pathsIn = (responses: string) =>
+  [...responses.matchAll(/"path":"([^"]*)"/g)].map(([, path]) => path);
 
-/** Echoes once `finish` is called; `started` resolves with the first request. */
+/**
+ * Returns a handler that echoes once `finish` is called. `started` resolves with the first request.
+ */
 function slowEchoes() {
   const [started, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const seen: string[] = [];
@@ -85,13 +87,13 @@ Deno.test("the body of a GET is read, with a length and in chunks", async () => 
   assertEquals(bodyOf(sized), expected);
   const chunked = head(line, authorization, "Transfer-Encoding: chunked");
   const parts = ["2\r\nhe\r\n", "3\r\nllo\r\n", "0\r\n\r\n"];
-  const answer = await exchange(http.port, chunked, ...parts);
-  assertEquals(answer.includes('"body":"hello"'), true, answer);
-  assert(/content-type: application\/json/i.test(answer));
-  assert(/cache-control: no-store/i.test(answer));
+  const response = await exchange(http.port, chunked, ...parts);
+  assertEquals(response.includes('"body":"hello"'), true, response);
+  assert(/content-type: application\/json/i.test(response));
+  assert(/cache-control: no-store/i.test(response));
 });
 
-Deno.test("a whole address counts before Host, and two of these are refused", async () => {
+Deno.test("an absolute URL takes precedence over Host, and two Host headers are refused", async () => {
   await using http = await listening(echoes);
   const { host, path, query } = await ask(
     http.port,
@@ -106,22 +108,22 @@ Deno.test("a whole address counts before Host, and two of these are refused", as
 Deno.test("headers that are too long are answered with 431", async () => {
   await using http = await listening(echoes);
   const long = `Cookie: ${"a".repeat(limits.httpHeaderBytes)}`;
-  const answer = await exchange(http.port, head("GET / HTTP/1.1", long));
-  assert(answer.startsWith("HTTP/1.1 431 "), answer);
+  const response = await exchange(http.port, head("GET / HTTP/1.1", long));
+  assert(response.startsWith("HTTP/1.1 431 "), response);
 });
 
 Deno.test("an answer to HEAD has no body, and the next one follows it", async () => {
   await using http = await listening(echoes);
   const first = get("/1").replace("GET", "HEAD");
-  const answers = await exchange(http.port, first, head("GET /2 HTTP/1.1"));
-  assertEquals(pathsIn(answers), ["/2"]);
-  assertEquals(answers.match(/^HTTP.1.1 200/gm)?.length, 2);
+  const responses = await exchange(http.port, first, head("GET /2 HTTP/1.1"));
+  assertEquals(pathsIn(responses), ["/2"]);
+  assertEquals(responses.match(/^HTTP.1.1 200/gm)?.length, 2);
 });
 
-Deno.test("several requests ride one connection, each with its own answer", async () => {
+Deno.test("several requests share one connection, each with its own response", async () => {
   await using http = await listening(echoes);
-  const answers = await exchange(http.port, get("/1"), get("/2"), head("GET /3 HTTP/1.1"));
-  assertEquals(pathsIn(answers), ["/1", "/2", "/3"]);
+  const responses = await exchange(http.port, get("/1"), get("/2"), head("GET /3 HTTP/1.1"));
+  assertEquals(pathsIn(responses), ["/1", "/2", "/3"]);
 });
 
 Deno.test("a body beyond the limit is refused, announced or not, and the server goes on", async () => {
@@ -139,7 +141,7 @@ Deno.test("a body beyond the limit is refused, announced or not, and the server 
   assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
-Deno.test("bytes that are no HTTP, and headers without end, are refused", async () => {
+Deno.test("bytes that are not HTTP, and endless headers, are refused", async () => {
   await using http = await listening(echoes);
   const hostile = [
     "\x00\x01\x02\r\n\r\n",
@@ -151,26 +153,26 @@ Deno.test("bytes that are no HTTP, and headers without end, are refused", async 
     head(`GET /${"x".repeat(4 * limits.httpHeaderBytes)} HTTP/1.1`),
   ];
   for (const bytes of hostile) {
-    const answer = await exchange(http.port, bytes);
-    assert(/^HTTP\/1\.1 4\d\d/.test(answer), `${bytes.slice(0, 40)}: ${answer}`);
+    const response = await exchange(http.port, bytes);
+    assert(/^HTTP\/1\.1 4\d\d/.test(response), `${bytes.slice(0, 40)}: ${response}`);
   }
   assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
-Deno.test("a connection that dribbles, stops in the middle or stays silent is closed", async () => {
+Deno.test("a connection that sends too slowly, stops in the middle or sends nothing is closed", async () => {
   await using http = await listening(echoes, { arrivalMs: 300 });
-  const answers = await Promise.all([
+  const responses = await Promise.all([
     exchange(http.port, "GET / HTTP/1.1\r\nHos"),
     exchange(http.port, head("POST / HTTP/1.1", "Content-Length: 10"), "abc"),
     exchange(http.port, ""),
   ]);
-  for (const answer of answers) {
-    assert(answer === "" || answer.startsWith("HTTP/1.1 408"), answer);
+  for (const response of responses) {
+    assert(response === "" || response.startsWith("HTTP/1.1 408"), response);
   }
-  assert(answers[0].includes('"status":"failure"'), answers[0]);
+  assert(responses[0].includes('"status":"failure"'), responses[0]);
 });
 
-Deno.test("a handler learns that its client has gone", async () => {
+Deno.test("a handler is notified when its client disconnects", async () => {
   const { promise: seen, resolve } = Promise.withResolvers<AbortSignal>();
   const { promise: aborted, resolve: sawAbort } = Promise.withResolvers<void>();
   const handle = async (request: HttpRequest) => {
@@ -187,7 +189,7 @@ Deno.test("a handler learns that its client has gone", async () => {
   await aborted;
 });
 
-Deno.test("attack: clients that go while their requests wait in line", async () => {
+Deno.test("attack: clients that disconnect while their requests are queued", async () => {
   const seen: string[] = [];
   const handle = async (request: HttpRequest) => {
     seen.push(request.path);
@@ -209,12 +211,12 @@ Deno.test("attack: clients that go while their requests wait in line", async () 
     connection.close();
   }
   const later = head("POST /later HTTP/1.1", "Content-Length: 5");
-  const answer = await exchange(http.port, later, "12345");
-  assertEquals(bodyOf(answer).size, 5);
+  const response = await exchange(http.port, later, "12345");
+  assertEquals(bodyOf(response).size, 5);
   assertEquals(seen.filter((path) => path === "/next"), [], "no client waits for these");
 });
 
-Deno.test("bodies that are held at the same time are bounded all together", async () => {
+Deno.test("the total size of the bodies in memory is limited", async () => {
   const waiting: (() => void)[] = [];
   const handle = async (request: HttpRequest) => {
     await new Promise<void>((resolve) => waiting.push(resolve));
@@ -222,56 +224,56 @@ Deno.test("bodies that are held at the same time are bounded all together", asyn
   };
   await using http = await listening(handle);
   const size = limits.httpBodyBytes;
-  // Each takes a little more memory than its bytes.
-  const most = limits.httpBodiesBytes / size - 1;
+  // Each body takes a little more memory than its size.
+  const maximum = limits.httpBodiesBytes / size - 1;
   const body = new Uint8Array(size).fill(0x20);
   const request = () =>
     exchange(http.port, head("POST / HTTP/1.1", `Content-Length: ${size}`), body);
-  const held = Array.from({ length: most }, request);
-  await eventually("the bodies are there", () => waiting.length >= most);
+  const held = Array.from({ length: maximum }, request);
+  await eventually("the bodies are there", () => waiting.length >= maximum);
   const refused = await request();
   assert(refused === "" || refused.startsWith("HTTP/1.1 503"), refused);
   for (const release of waiting.splice(0)) release();
-  for (const answer of await Promise.all(held)) assertEquals(bodyOf(answer).size, size);
+  for (const response of await Promise.all(held)) assertEquals(bodyOf(response).size, size);
   const later = request();
   await eventually("the bodies are there", () => waiting.length >= 1);
   waiting[0]();
   assertEquals(bodyOf(await later).size, size);
 });
 
-Deno.test("attack: a body in pieces of one byte, each of which takes hundreds of memory", async () => {
+Deno.test("attack: a body in one-byte chunks, each of which takes hundreds of bytes of memory", async () => {
   await using http = await listening(echoes);
   const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
-  const answer = await exchange(http.port, chunked, "1\r\na\r\n".repeat(40_000), "0\r\n\r\n");
-  assert(answer === "" || answer.startsWith("HTTP/1.1 400"), answer.slice(0, 99));
+  const response = await exchange(http.port, chunked, "1\r\na\r\n".repeat(40_000), "0\r\n\r\n");
+  assert(response === "" || response.startsWith("HTTP/1.1 400"), response.slice(0, 99));
   assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
-Deno.test("closing answers what is under way and takes no more", async () => {
+Deno.test("closing answers the requests in flight and accepts no more", async () => {
   const { handle, started, finish } = slowEchoes();
   await using http = await listening(handle);
-  const answer = exchange(http.port, get("/slow"));
+  const response = exchange(http.port, get("/slow"));
   await started;
   const closed = http.server.close();
   finish();
-  assertEquals(bodyOf(await answer).path, "/slow");
+  assertEquals(bodyOf(await response).path, "/slow");
   await closed;
   await assertRejects(() => Deno.connect({ port: http.port }));
 });
 
-Deno.test("a server that closes carries out no request that it does not answer", async () => {
+Deno.test("a closing server executes no request that it does not answer", async () => {
   const { handle, seen, started, finish } = slowEchoes();
   await using http = await listening(handle);
-  const answer = exchange(http.port, ["/1", "/2", "/3"].map(get).join(""));
+  const response = exchange(http.port, ["/1", "/2", "/3"].map(get).join(""));
   await started;
   const closed = http.server.close();
   finish();
-  const answered = pathsIn(await answer);
+  const answered = pathsIn(await response);
   await closed;
   assertEquals([answered, seen], [["/1"], ["/1"]]);
 });
 
-Deno.test("an answer in parts whose source fails breaks off, and the server goes on", async () => {
+Deno.test("a streamed response whose source fails is aborted, and the server continues", async () => {
   async function* parts() {
     yield "first part";
     await Promise.resolve();
@@ -294,7 +296,7 @@ Deno.test("an address that is taken is a clear error", async () => {
   assert(error.message.includes(`127.0.0.1:${http.port}`));
 });
 
-Deno.test("a server whose port cannot be bound again for a while goes on when it can", async () => {
+Deno.test("a server whose port cannot be bound again for a while recovers when it can", async () => {
   const clock: Clock = { ...systemClock, after: (ms, run) => systemClock.after(ms / 40, run) };
   await using http = await listening(echoes, { clock });
   const { server, port } = http;

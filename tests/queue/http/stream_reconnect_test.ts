@@ -1,4 +1,7 @@
-/** A client of `/stream` that reconnects with its last event id misses no message. */
+/**
+ * These tests check that a client of `/stream` that reconnects with its last event id misses no
+ * message.
+ */
 
 import { assertEquals } from "@std/assert";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
@@ -28,7 +31,7 @@ class Browser {
     this.connection.abort();
   }
 
-  /** What has arrived since the last call, after some more seconds; sorted. */
+  /** Waits a few seconds, and returns the sorted events that have arrived since the last call. */
   async take(): Promise<string[]> {
     await this.cluster.sleep(5_000);
     return this.received.splice(0).sort();

@@ -1,25 +1,27 @@
+/** This test checks the stream of server-sent events for a topic. */
+
 import { assertEquals } from "@std/assert";
 import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { stream } from "../../../lib/queue/http/streaming.ts";
 import { FakeProcess, World } from "../client/consumer_world.ts";
 
-Deno.test("a stream gives a topic's messages, and goes on behind the last event that a browser names", async () => {
+Deno.test("a stream returns a topic's messages, and resumes after the last event id that a browser sends", async () => {
   await using world = await World.create();
   await world.createTopic("t", 1);
   const partition = world.partition("t", 0);
   partition.produce("a", "b");
-  const groupId = "p/1/0";
+  const raftGroupId = "p/1/0";
   const queue = {
     ...world.access(new FakeProcess(world.clock)),
-    topic: () => Promise.resolve({ name: "t", partitions: [{ partition: 0, groupId }] }),
+    topic: () => Promise.resolve({ name: "t", partitions: [{ partition: 0, raftGroupId }] }),
   } as unknown as Queue;
   const open = async (query: string, lastId?: string) => {
     const exchange = {
       headers: { "last-event-id": lastId },
       parameters: Parameters.of({ query, body: new Uint8Array() }),
       signal: new AbortController().signal,
-      leftMs: () => 1_000,
+      remainingMs: () => 1_000,
     } as unknown as Exchange;
     const { parts } = await world.settle(stream(queue, exchange));
     const events = parts![Symbol.asyncIterator]();
@@ -32,7 +34,7 @@ Deno.test("a stream gives a topic's messages, and goes on behind the last event 
     .map(({ partition, offset, message }) => [partition, offset, message]);
   assertEquals([messages, /^id: (.*)$/m.exec(first)![1]], [
     [[0, 0, "a"], [0, 1, "b"]],
-    `0:2;${groupId}`,
+    `0:2;${raftGroupId}`,
   ]);
   partition.produce("c");
   assertEquals((await next()).includes('"message":"c"'), true);

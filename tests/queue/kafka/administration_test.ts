@@ -1,8 +1,8 @@
-/** Administration by Kafka's protocol, on the managers' real state machine. */
+/** These tests check Kafka's administration requests against the managers' real state machine. */
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { notYet } from "../../../lib/base/levels.ts";
+import { levelTooLowError } from "../../../lib/base/levels.ts";
 import { administrationHandlers } from "../../../lib/queue/kafka/administration.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
 import { configHandlers } from "../../../lib/queue/kafka/config_handlers.ts";
@@ -44,15 +44,15 @@ const commands: Readonly<Record<string, AnyCommand>> = {
   [nodeNumbersMethod.name]: numberNodes,
 };
 
-/** Asks handlers whose requests to the managers are commands of `cluster`. */
+/** Calls the handlers, and applies their requests to the managers as commands of `cluster`. */
 class Administrator {
   readonly cluster: Cluster = clusterOf(3);
   private readonly handlers: Handlers;
   private readonly managers = {
-    request: <Request, Answer>({ name }: Method<Request, Answer>, request: Request) =>
-      new Promise<Answer>((resolve) => resolve(this.answer(name, request as never) as Answer)),
+    request: <Request, Reply>({ name }: Method<Request, Reply>, request: Request) =>
+      new Promise<Reply>((resolve) => resolve(this.response(name, request as never) as Reply)),
   };
-  /** Whether the managers are of an earlier release. */
+  /** Whether the managers run an earlier release. */
   isOld = false;
 
   constructor() {
@@ -72,17 +72,17 @@ class Administrator {
     return await handler(request, { peer, version: 0 }) as KafkaResponse<Name>;
   }
 
-  /** Settings of a topic; `wordy`: with synonyms and documentation. */
-  async describe(resourceName: string, configurationKeys: string[] | null, wordy = false) {
+  /** Returns the settings of a topic. `verbose` includes synonyms and documentation. */
+  async describe(resourceName: string, configurationKeys: string[] | null, verbose = false) {
     const resources = [{ resourceType: 2, resourceName, configurationKeys }];
-    const request = { resources, includeSynonyms: wordy, includeDocumentation: wordy };
+    const request = { resources, includeSynonyms: verbose, includeDocumentation: verbose };
     return (await this.ask("DescribeConfigs", request)).results[0].configs;
   }
 
-  /** Creates topic `name`; returns the code. */
-  async create(name: string, more: object = {}, validateOnly = false): Promise<number> {
-    const usual = { numPartitions: 2, replicationFactor: 3, assignments: [], configs: [] };
-    const topics = [{ name, ...usual, ...more }];
+  /** Creates the topic `name` and returns the error code. */
+  async create(name: string, overrides: object = {}, validateOnly = false): Promise<number> {
+    const defaults = { numPartitions: 2, replicationFactor: 3, assignments: [], configs: [] };
+    const topics = [{ name, ...defaults, ...overrides }];
     const response = await this.ask("CreateTopics", { topics, timeoutMs: 1, validateOnly });
     return response.topics[0].errorCode;
   }
@@ -91,13 +91,13 @@ class Administrator {
     return this.cluster.machine.state.topics.get(name);
   }
 
-  private answer(method: string, request: never): unknown {
+  private response(method: string, request: never): unknown {
     const { state } = this.cluster.machine;
     const command = commands[method];
     const { name } = request as { name?: string };
     if (name === "secret") throw new TrilogError("not_authorized", "Cannot administer topic");
     const isNew = method !== createTopicMethod.name && method.includes("configure");
-    if (this.isOld && isNew) throw notYet(`call ${method}`, "the server", 1);
+    if (this.isOld && isNew) throw levelTooLowError(`call ${method}`, "the server", 1);
     if (command !== undefined) return this.cluster.run(command, request);
     if (method === topicOptionsMethod.name) {
       const topics = [...state.topicOptions].map(([topic, options]) => ({ topic, options }));
@@ -109,14 +109,14 @@ class Administrator {
   }
 }
 
-/** The part of a new topic that sets these. */
-function sets(values: Readonly<Record<string, string>>) {
+/** Returns the `configs` field of a new topic with these settings. */
+function withConfigs(values: Readonly<Record<string, string>>) {
   return { configs: Object.entries(values).map(([name, value]) => ({ name, value })) };
 }
 
-Deno.test("topics are created as described, or refused with the reason's code", async () => {
+Deno.test("topics are created as specified, or refused with the matching error code", async () => {
   const admin = new Administrator();
-  const limited = sets({ "retention.ms": "1000", "cleanup.policy": "delete" });
+  const limited = withConfigs({ "retention.ms": "1000", "cleanup.policy": "delete" });
   assertEquals(await admin.create("a", limited), kafkaError.none);
   assertEquals(admin.topic("a")?.settings, { retentionBytes: 0, retentionMs: 1_000 });
   assertEquals(admin.topic("a")?.partitions.length, 2);
@@ -128,11 +128,11 @@ Deno.test("topics are created as described, or refused with the reason's code", 
     [{ replicationFactor: 4 }, kafkaError.invalidReplicationFactor],
     [{ replicationFactor: 0 }, kafkaError.invalidReplicationFactor],
     [{ assignments: [{}] }, kafkaError.invalidReplicaAssignment],
-    [sets({ "cleanup.policy": "shred" }), kafkaError.invalidConfig],
-    [sets({ "min.insync.replicas": "3" }), kafkaError.invalidConfig],
-    [sets({ "remote.storage.enable": "true" }), kafkaError.invalidConfig],
-    [sets({ "constructor": "x" }), kafkaError.invalidConfig],
-    [sets({ "retention.ms": "soon" }), kafkaError.invalidConfig],
+    [withConfigs({ "cleanup.policy": "shred" }), kafkaError.invalidConfig],
+    [withConfigs({ "min.insync.replicas": "3" }), kafkaError.invalidConfig],
+    [withConfigs({ "remote.storage.enable": "true" }), kafkaError.invalidConfig],
+    [withConfigs({ "constructor": "x" }), kafkaError.invalidConfig],
+    [withConfigs({ "retention.ms": "soon" }), kafkaError.invalidConfig],
   ];
   for (const [topic, code] of refusals) assertEquals(await admin.create("c", topic), code);
   assertEquals(await admin.create("no/name"), kafkaError.invalidTopic);
@@ -141,16 +141,19 @@ Deno.test("topics are created as described, or refused with the reason's code", 
     assertEquals(await admin.create(`few${replicationFactor}`, { replicationFactor }), 0);
     assertEquals(admin.topic(`few${replicationFactor}`)?.partitions[0].replicas.length, 3);
   }
-  const impossible = sets({ "retention.ms": "soon" });
+  const impossible = withConfigs({ "retention.ms": "soon" });
   assertEquals(await admin.create("a", impossible), kafkaError.topicAlreadyExists);
-  const usual = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-  const twice = [{ name: "d", ...usual }, { name: "e", ...usual }, { name: "d", ...usual }];
+  const defaults = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
+  const twice = [{ name: "d", ...defaults }, { name: "e", ...defaults }, {
+    name: "d",
+    ...defaults,
+  }];
   const request = { topics: twice, timeoutMs: 1, validateOnly: false };
   const { topics } = await admin.ask("CreateTopics", request);
   assertEquals(topics.map(({ name, errorCode }) => [name, errorCode]), [["d", 42], ["e", 0]]);
 });
 
-Deno.test("the settings that programs give are kept and shown", async () => {
+Deno.test("the settings that programs send are stored and reported", async () => {
   const admin = new Administrator();
   const given = {
     "cleanup.policy": "compact",
@@ -159,7 +162,7 @@ Deno.test("the settings that programs give are kept and shown", async () => {
     "min.insync.replicas": "1",
     "message.format.version": "2.8",
   };
-  assertEquals(await admin.create("a", sets(given)), kafkaError.none);
+  assertEquals(await admin.create("a", withConfigs(given)), kafkaError.none);
   const { settings } = admin.topic("a")!;
   assertEquals(settings, { retentionBytes: 0, retentionMs: 0 }, "nothing of it is deleted");
   const describe = () => admin.describe("a", null, true);
@@ -180,27 +183,27 @@ Deno.test("the settings that programs give are kept and shown", async () => {
   assertEquals(retentionMs, 604_800_000, "old messages go from now on");
 });
 
-Deno.test("limits are shown as they were set, whatever they mean here", async () => {
+Deno.test("retention limits are reported as they were set, whatever their effect in trilog", async () => {
   const admin = new Administrator();
-  const most = "9223372036854775807";
-  for (const [value, limit] of [["0", 1], [most, 0], ["-1", 0], ["77", 77]] as const) {
+  const maximum = "9223372036854775807";
+  for (const [value, limit] of [["0", 1], [maximum, 0], ["-1", 0], ["77", 77]] as const) {
     const name = `t${value}`;
-    assertEquals(await admin.create(name, sets({ "retention.ms": value })), kafkaError.none);
+    assertEquals(await admin.create(name, withConfigs({ "retention.ms": value })), kafkaError.none);
     assertEquals(admin.topic(name)?.settings.retentionMs, limit);
     assertEquals((await admin.describe(name, ["retention.ms"])).map(({ value }) => value), [value]);
   }
 });
 
-Deno.test("managers of an earlier release keep limits, and other settings are refused", async () => {
+Deno.test("managers of an earlier release store retention limits and refuse other settings", async () => {
   const admin = new Administrator();
   admin.isOld = true;
-  const segments = sets({ "segment.bytes": "52428800" });
+  const segments = withConfigs({ "segment.bytes": "52428800" });
   assertEquals(await admin.create("a", segments), kafkaError.invalidConfig);
-  assertEquals(await admin.create("a", sets({ "retention.ms": "0" })), kafkaError.none);
+  assertEquals(await admin.create("a", withConfigs({ "retention.ms": "0" })), kafkaError.none);
   assertEquals(admin.topic("a")?.settings.retentionMs, 1);
 });
 
-Deno.test("what is only validated is judged and not done", async () => {
+Deno.test("a request with validateOnly is checked but changes nothing", async () => {
   const admin = new Administrator();
   assertEquals(await admin.create("a", {}, true), kafkaError.none);
   assertEquals(admin.cluster.machine.state.topics.size, 0);
@@ -208,7 +211,7 @@ Deno.test("what is only validated is judged and not done", async () => {
   assertEquals(await admin.create("a", {}, true), kafkaError.topicAlreadyExists);
 });
 
-Deno.test("partitions are added, never taken away", async () => {
+Deno.test("partitions can be added but not removed", async () => {
   const admin = new Administrator();
   await admin.create("a");
   const grow = async (name: string, count: number) => {

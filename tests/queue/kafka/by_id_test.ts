@@ -1,4 +1,4 @@
-/** Clients that name topics by their ids, as those of Kafka 4 do everywhere. */
+/** These tests check requests that identify topics by id, as Kafka 4 clients do. */
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
@@ -8,7 +8,9 @@ import { KafkaWorld, withClient } from "./world.ts";
 
 const UNKNOWN = "f".repeat(32);
 
-/** Declares a test with a topic `t` of one partition, led by the only broker, and its id. */
+/**
+ * Declares a test that gets the id of a topic `t`, whose only partition is led by the only broker.
+ */
 function test(
   name: string,
   run: (client: RawKafkaClient, topicId: string, world: KafkaWorld) => Promise<void>,
@@ -48,7 +50,7 @@ test("messages are written and read by the id of their topic", async (client, to
 });
 
 test(
-  "a request with large batches is taken in one by one in the new layout, too",
+  "a large Produce request is also streamed partition by partition in the new format",
   async (client, topicId) => {
     const batches = Array.from({ length: 5 }, () => batchOfBytes(1_000_000));
     assertEquals(await produce(client, [topicId], batches), [[topicId, 0, 1, 2, 3, 4]]);
@@ -57,11 +59,11 @@ test(
 );
 
 test(
-  "a topic that is made again has another id, and the old one finds nothing",
+  "a recreated topic has a new id, and the old id is unknown",
   async (client, topicId, world) => {
     const { managers } = world.brokers;
-    managers.wanted.delete("p/7/0");
-    managers.bury("p/7/0", world.brokers.id("b1"));
+    managers.assigned.delete("p/7/0");
+    managers.addTombstone("p/7/0", world.brokers.id("b1"));
     await world.found("p/8/0", "t");
     const named = (name: string | null, topicId: string) => ({ topics: [{ name, topicId }] });
     const [again] = (await client.ask("Metadata", 12, named("t", topicId))).topics;
@@ -82,7 +84,7 @@ test(
 );
 
 test(
-  "all messages are on the brokers' disks: none are on cheaper storage",
+  "all messages are reported as local, and none as in tiered storage",
   async (client, topicId) => {
     assertEquals(await produce(client, [topicId], [batchOf(10)]), [[topicId, 0]]);
     const look = async (timestamp: number) => {

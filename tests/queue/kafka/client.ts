@@ -1,27 +1,41 @@
-/** A client that speaks the protocol and nothing more: one request, one response. */
+/**
+ * This module provides a minimal Kafka client for tests, which sends raw requests and reads their
+ * responses.
+ */
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FrameReader } from "../../../lib/queue/kafka/frame_reader.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka/messages/mod.ts";
+import type {
+  ApiName,
+  DecodedKafkaResponse,
+  KafkaRequestInput,
+} from "../../../lib/queue/kafka/messages/mod.ts";
 import type { Socket, Sockets } from "../../../lib/consensus/net/socket.ts";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
 
-/** One batch for partition 0 of a topic. */
-export function produceRequest(batch: Uint8Array, acks = -1, name = "g"): Asked<"Produce"> {
+/** Returns a Produce request with one batch for partition 0 of a topic. */
+export function produceRequest(
+  batch: Uint8Array,
+  acks = -1,
+  name = "g",
+): KafkaRequestInput<"Produce"> {
   const partitionData = [{ index: 0, records: [batch] }];
   return { acks, timeoutMs: 1_000, topicData: [{ name, partitionData }] };
 }
 
-export interface FetchOptions extends Partial<Omit<Asked<"Fetch">, "topics">> {
+export interface FetchOptions extends Partial<Omit<KafkaRequestInput<"Fetch">, "topics">> {
   readonly topic?: string;
   readonly partitions?: readonly number[];
-  /** Default: `maxBytes`. */
+  /** The limit per partition, which defaults to `maxBytes`. */
   readonly partitionMaxBytes?: number;
 }
 
-/** By default a fetch from partition 0 of `g` that does not wait. */
-export function fetchRequest(fetchOffset: number, options: FetchOptions = {}): Asked<"Fetch"> {
+/** Returns a Fetch request. By default it reads partition 0 of `g` and does not wait. */
+export function fetchRequest(
+  fetchOffset: number,
+  options: FetchOptions = {},
+): KafkaRequestInput<"Fetch"> {
   const { topic = "g", partitions: numbers = [0], maxBytes = 1_000_000 } = options;
   const { partitionMaxBytes = maxBytes } = options;
   const partitions = numbers.map((partition) => ({
@@ -50,12 +64,12 @@ export class RawKafkaClient {
     this.socket.close();
   }
 
-  /** Sends a request; returns what reads its response. */
+  /** Sends a request, and returns a function that reads its response. */
   async send<Name extends ApiName>(
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<() => Promise<KafkaResponseRead<Name>>> {
+    request: KafkaRequestInput<Name>,
+  ): Promise<() => Promise<DecodedKafkaResponse<Name>>> {
     const correlationId = ++this.correlationId;
     await this.write(writeRequest(name, { version, correlationId, clientId: "test" }, request));
     return async () => readResponse(name, { version, correlationId }, (await this.read())!);
@@ -64,26 +78,26 @@ export class RawKafkaClient {
   async ask<Name extends ApiName>(
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
     const read = await this.send(name, version, request);
     return await read();
   }
 
-  /** The error code and the base offset. */
+  /** Produces a batch, and returns the error code and the base offset. */
   async produce(batch: Uint8Array, acks = -1, version = 7): Promise<[number, number]> {
     const { responses } = await this.ask("Produce", version, produceRequest(batch, acks));
     const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
     return [errorCode, baseOffset];
   }
 
-  /** The answers for the partitions. */
+  /** Fetches, and returns the responses for the partitions. */
   async fetch(fetchOffset: number, options?: FetchOptions) {
     const { responses } = await this.ask("Fetch", 11, fetchRequest(fetchOffset, options));
     return responses[0].partitions;
   }
 
-  /** By PLAIN; gives the error code. */
+  /** Logs in with PLAIN and returns the error code. */
   async logIn(user: string, password = user): Promise<number> {
     await this.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
     const authBytes = utf8(`\0${user}\0${password}`);
@@ -96,7 +110,7 @@ export class RawKafkaClient {
     }
   }
 
-  /** The next frame; null where the server has closed the connection. */
+  /** Returns the next frame, or null if the server has closed the connection. */
   read(): Promise<Uint8Array | null> {
     return this.reader.next(100 * 1024 * 1024);
   }

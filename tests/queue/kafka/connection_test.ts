@@ -1,10 +1,15 @@
+/**
+ * These tests check the idle timeout, the backpressure and the memory accounting of a Kafka
+ * connection.
+ */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { KafkaConnection } from "../../../lib/queue/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { UnreadAnswers } from "../../../lib/queue/kafka/fetching.ts";
+import { UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { ProduceOrder } from "../../../lib/queue/kafka/parts.ts";
+import { ProduceOrder } from "../../../lib/queue/kafka/time_slicing.ts";
 import { sleep } from "../../e2e/waiting.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { heldMemory } from "../../memory.ts";
@@ -16,20 +21,24 @@ const NEVER = new Promise<never>(() => {});
 const HEADER = { version: 7, correlationId: 1, clientId: null };
 const PRODUCE = writeRequest("Produce", HEADER, { acks: 1, timeoutMs: 1, topicData: [] });
 
-/** No work takes time by it, so all that can be done is done before the next timer. */
-const STILL = { monotonicMs: () => 0, nextTurn: () => {} };
+/** A clock that never advances, so that all possible work is done before the next timer fires. */
+const FROZEN_CLOCK = { monotonicMs: () => 0, nextTurn: () => {} };
 
 interface Setup {
   readonly order?: ProduceOrder;
   readonly request?: Uint8Array;
-  /** Requests that the server answers; none by default. */
-  readonly answers?: number;
+  /** The number of requests that the server answers. The default is 0. */
+  readonly responses?: number;
 }
 
-/** A client that sends `requests` at once and nothing later, and reads no answer. */
+/**
+ * Connects a client that sends `requests` requests at once, sends nothing afterwards, and reads no
+ * responses.
+ */
 function connect(
   requests: number,
-  { order = new ProduceOrder(STILL, PEER.signal), request = PRODUCE, answers = 0 }: Setup = {},
+  { order = new ProduceOrder(FROZEN_CLOCK, PEER.signal), request = PRODUCE, responses = 0 }: Setup =
+    {},
 ) {
   const clock = new VirtualClock();
   let begun = 0;
@@ -37,7 +46,7 @@ function connect(
   const dispatcher = new Dispatcher({
     Produce: async (_, { peer }) => {
       await peer.order.run([() => begun += 1]);
-      return begun <= answers ? { responses: [] } : await NEVER;
+      return begun <= responses ? { responses: [] } : await NEVER;
     },
   });
   let left = requests;
@@ -62,29 +71,29 @@ function connect(
     clock,
     dispatcher,
     peer: { ...PEER, order },
-    unread: new UnreadAnswers(),
+    unreadResponses: new UnreadResponses(),
     hold: (bytes) => heldBytes = bytes,
   });
   return { clock, served: connection.serve(), begun: () => begun, heldBytes: () => heldBytes };
 }
 
-Deno.test("a client that asks for nothing for ten minutes is disconnected", async () => {
+Deno.test("a client that sends no request for ten minutes is disconnected", async () => {
   const { clock, served } = connect(0);
   const startMs = clock.monotonicMs();
   await assertRejects(() => clock.settle(served), TrilogError, "idle");
   assertEquals(clock.monotonicMs() - startMs, 600_000);
 });
 
-Deno.test("no more requests are read while 64 of a connection wait for their answers", async () => {
+Deno.test("no more requests are read while 64 requests of a connection are pending", async () => {
   const { begun } = connect(100);
   await sleep(20);
   assertEquals(begun(), 64);
 });
 
-Deno.test("no more is read while the batches of a request wait for their turn", async () => {
+Deno.test("no more is read while the batches of a request are waiting to start", async () => {
   let nowMs = 0;
   const turns: (() => void)[] = [];
-  // Each look at this clock comes after the time of a turn.
+  // Each reading of this clock advances it by more than one time slice.
   const clock = {
     monotonicMs: () => nowMs += 20,
     nextTurn: (run: () => void, withInput = false) => void (withInput && turns.push(run)),
@@ -99,7 +108,7 @@ Deno.test("no more is read while the batches of a request wait for their turn", 
   assertEquals([begun(), turns.length, heldBytes()], [1, 2, length], "then comes the next one");
 });
 
-Deno.test("batches do not wait because of those that came in earlier turns", async () => {
+Deno.test("batches are not delayed by the work of earlier event-loop turns", async () => {
   let nowMs = 0;
   let pauses = 0;
   const clock = {
@@ -120,16 +129,16 @@ Deno.test("batches do not wait because of those that came in earlier turns", asy
   assertEquals(pauses, 4);
 });
 
-Deno.test("batches that are stored for a client do not count as what it holds", async () => {
-  const { begun, heldBytes } = connect(10, { answers: 1 });
+Deno.test("batches that are being stored do not count towards a client's memory use", async () => {
+  const { begun, heldBytes } = connect(10, { responses: 1 });
   await sleep(5);
-  // Its one answer lies in a writer's first buffer.
+  // The only response occupies a writer's initial buffer.
   assertEquals([begun(), heldBytes()], [10, 512], "many clients are answered in the same turn");
 });
 
-Deno.test("attack: Kafka clients that do not read one answer have the broker keep all their batches", async () => {
+Deno.test("attack: Kafka clients that leave one response unread make the broker retain all their batches", async () => {
   const request = writeRequest("Produce", HEADER, produceRequest(new Uint8Array(2 ** 20), 1));
-  const clients = Array.from({ length: 50 }, () => connect(6, { request, answers: 6 }));
+  const clients = Array.from({ length: 50 }, () => connect(6, { request, responses: 6 }));
   await eventually("all are read", () => clients.every(({ begun }) => begun() === 6));
   await eventually("they hold little", () => heldMemory().buffersBytes < 200 * 2 ** 20);
 });

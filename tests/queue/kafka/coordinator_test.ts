@@ -1,11 +1,13 @@
-/** Transactions of Kafka clients, through brokers and homes as they are served. */
+/**
+ * These tests check the transactions of Kafka clients with real brokers and coordinator partitions.
+ */
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import {
+  createCoordinatorTopicMethod,
   createTopicMethod,
   deleteTopicMethod,
-  openHomesMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
@@ -26,8 +28,8 @@ class Producer {
   static async begin(client: RawKafkaClient): Promise<Producer> {
     const request = { transactionalId: id, transactionTimeoutMs: 60_000 };
     const { producerId, producerEpoch } = await eventually("a producer id", async () => {
-      const answer = await client.ask("InitProducerId", 5, request);
-      return answer.errorCode === none ? answer : null;
+      const response = await client.ask("InitProducerId", 5, request);
+      return response.errorCode === none ? response : null;
     });
     return new Producer(client, { producerId, producerEpoch });
   }
@@ -58,15 +60,15 @@ class Producer {
 
 async function offset(client: RawKafkaClient, requireStable: boolean): Promise<[number, number]> {
   const topics = [{ name, partitionIndexes: [0] }];
-  const answer = await client.ask("OffsetFetch", 7, { groupId, topics, requireStable });
-  const { errorCode, committedOffset } = answer.topics[0].partitions[0];
+  const response = await client.ask("OffsetFetch", 7, { groupId, topics, requireStable });
+  const { errorCode, committedOffset } = response.topics[0].partitions[0];
   return [errorCode, committedOffset];
 }
 
 async function epochOf(client: RawKafkaClient): Promise<number> {
   const topics = [{ name, partitionIndexes: [0] }];
-  const answer = await client.ask("OffsetFetch", 7, { groupId, topics });
-  return answer.topics[0].partitions[0].committedLeaderEpoch;
+  const response = await client.ask("OffsetFetch", 7, { groupId, topics });
+  return response.topics[0].partitions[0].committedLeaderEpoch;
 }
 
 async function commitAlone(client: RawKafkaClient, leaderEpoch: number): Promise<number> {
@@ -76,13 +78,13 @@ async function commitAlone(client: RawKafkaClient, leaderEpoch: number): Promise
 }
 
 async function stateOf(client: RawKafkaClient): Promise<string> {
-  const answer = await client.ask("DescribeTransactions", 0, { transactionalIds: [id] });
-  return answer.transactionStates[0].transactionState;
+  const response = await client.ask("DescribeTransactions", 0, { transactionalIds: [id] });
+  return response.transactionStates[0].transactionState;
 }
 
 Deno.test("a Kafka client's transaction with partitions and offsets of a group", async () => {
   await using cluster = await WholeCluster.start();
-  await cluster.ask("root", openHomesMethod, { topics: [name] });
+  await cluster.ask("root", createCoordinatorTopicMethod, { topics: [name] });
   using client = await cluster.kafkaClient("root");
   const first = await Producer.begin(client);
   assertEquals(await stateOf(client), "Empty");
@@ -111,7 +113,7 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assertEquals(await second.addPartition(), none);
   const join = { ...joinOf(groupId, subscription(name)), sessionTimeoutMs: 60_000 };
   assertEquals((await client.ask("JoinGroup", 3, join)).errorCode, none);
-  // Earlier clients do not say which member they are.
+  // Older clients do not identify their group member.
   assertEquals(await second.commitOffset(7, 2), [none, none]);
   assertEquals(await second.end(true), none);
 
@@ -127,9 +129,9 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assertEquals((await listed("no.*")).flat(), []);
 });
 
-Deno.test("a recreated topic has neither the offset nor the epoch that its predecessor had", async () => {
+Deno.test("a recreated topic inherits neither the committed offset nor the epoch of the deleted one", async () => {
   await using cluster = await WholeCluster.start();
-  await cluster.ask("root", openHomesMethod, { topics: [name] });
+  await cluster.ask("root", createCoordinatorTopicMethod, { topics: [name] });
   using client = await cluster.kafkaClient("root");
   await eventually("a commit", async () => await commitAlone(client, 4) === none);
   assertEquals([await offset(client, false), await epochOf(client)], [[none, 5], 4]);

@@ -1,4 +1,6 @@
-/** DeleteRecords on a whole cluster, whose partitions follow its feature level. */
+/**
+ * These tests check DeleteRecords on a whole cluster, whose partitions follow its feature level.
+ */
 
 import { assertEquals } from "@std/assert";
 import { KafkaCluster, TOPIC } from "../transactions/kafka_cluster.ts";

@@ -1,3 +1,5 @@
+/** These tests check how the dispatcher routes requests and negotiates API versions. */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
@@ -14,10 +16,13 @@ const dispatcher = new Dispatcher({
 
 const header = { version: 0, correlationId: 7, clientId: null };
 
-/** The response to a frame, both with their lengths; null: none. */
+/**
+ * Returns the response to a frame, or null if there is none. Both frames include their length
+ * prefix.
+ */
 const respond = (frame: Uint8Array) => dispatcher.respond(frame.subarray(FRAME_LENGTH_BYTES), PEER);
 
-Deno.test("a request reaches its handler, and the answer has its version", async () => {
+Deno.test("a request reaches its handler, and the response has the same version", async () => {
   const request = { topicNames: ["logs"], timeoutMs: 1 };
   const { responses } = await dispatch(dispatcher, "DeleteTopics", 3, request);
   assertEquals(responses.map(({ name, errorCode }) => [name, errorCode]), [["logs test", 3]]);
@@ -28,7 +33,7 @@ Deno.test("a handler may leave a request without a response", async () => {
   assertEquals(await respond(request), null);
 });
 
-Deno.test("ApiVersions names the versions of the apis that have a handler", async () => {
+Deno.test("ApiVersions lists the versions of the APIs that have a handler", async () => {
   assertEquals(await dispatch(dispatcher, "ApiVersions", 3, {}), {
     errorCode: 0,
     apiKeys: [
@@ -40,7 +45,7 @@ Deno.test("ApiVersions names the versions of the apis that have a handler", asyn
   });
 });
 
-Deno.test("clients are offered what the cluster's level has, not what this broker knows", async () => {
+Deno.test("clients are offered the versions of the cluster's feature level, not all that this broker supports", async () => {
   for (const [level, maxVersion] of [[1, 2], [2, 4]]) {
     const handlers = { DescribeConfigs: () => null };
     const { apiKeys } = await dispatch(new Dispatcher(handlers, () => level), "ApiVersions", 0, {});
@@ -55,18 +60,18 @@ Deno.test("an unknown version of ApiVersions is answered in version 0, with the 
   assertEquals([errorCode, apiKeys.length], [35, 3]);
 });
 
-Deno.test("any other api or version that is not spoken closes the connection", async () => {
+Deno.test("any other unsupported API or version closes the connection", async () => {
   const produce = { acks: 0, timeoutMs: 0, topicData: [] };
   const request = { ...produce, groupId: "", generationId: 0, memberId: "" };
   for (const [name, version] of [["Produce", 14], ["Heartbeat", 0]] as const) {
     const ask = () => dispatch(dispatcher, name, version, request);
     const { message } = await assertRejects(ask, TrilogError);
-    const state = `version ${version} of ${name} is not spoken here`;
+    const state = `version ${version} of ${name} is not supported`;
     assertEquals(message, `Cannot answer Kafka client: ${state}`);
   }
 });
 
-Deno.test("a client that takes this broker for another one is told to look again", async () => {
+Deno.test("a client that expects a different broker is asked to bootstrap again", async () => {
   const isAnother = ({ clusterId }: { clusterId: string | null }) => clusterId === "other";
   const strict = new Dispatcher({}, undefined, isAnother);
   const errorCode = async (clusterId: string | null) =>

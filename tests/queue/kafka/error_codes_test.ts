@@ -1,9 +1,11 @@
+/** These tests check the mapping from trilog's errors to Kafka's error codes. */
+
 import { assert, assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { DamagedBatch, TimestampOutOfRange } from "../../../lib/queue/batch/varint.ts";
-import { kafkaErrorOf, readingErrorOf } from "../../../lib/queue/kafka/error_codes.ts";
+import { CorruptBatchError, TimestampOutOfRange } from "../../../lib/queue/batch/varint.ts";
+import { kafkaErrorOf, readErrorCodeOf } from "../../../lib/queue/kafka/error_codes.ts";
 
-Deno.test("Kafka clients get the numbers that they know for our failures", () => {
+Deno.test("trilog's errors map to the codes that Kafka clients expect", () => {
   const expected: Partial<Record<ErrorCode, number>> = {
     offset_out_of_range: 1,
     invalid_batch: 87,
@@ -25,12 +27,12 @@ Deno.test("Kafka clients get the numbers that they know for our failures", () =>
   const codes = Object.keys(expected) as ErrorCode[];
   const found = codes.map((code) => [code, kafkaErrorOf(new TrilogError(code, "Cannot do it"))]);
   assertEquals(Object.fromEntries(found), expected);
-  assertEquals(kafkaErrorOf(new DamagedBatch()), 2, "it may be sent again");
+  assertEquals(kafkaErrorOf(new CorruptBatchError()), 2, "it may be sent again");
   assertEquals(kafkaErrorOf(new TimestampOutOfRange()), 32);
 });
 
-Deno.test("readers get no code that ends a consumer of Java for what is over soon", () => {
-  const codeOf = (code: ErrorCode) => readingErrorOf(new TrilogError(code, "Cannot read"));
+Deno.test("a temporary read error never gets a code that is fatal to the Java consumer", () => {
+  const codeOf = (code: ErrorCode) => readErrorCodeOf(new TrilogError(code, "Cannot read"));
   const known = [1, 3, 5, 6, 9, 29, 56, 74, 75, 76, 78, 100, 103];
   for (const code of ["unavailable", "overloaded", "deadline_exceeded", "cancelled"] as const) {
     assert(known.includes(codeOf(code)), code);

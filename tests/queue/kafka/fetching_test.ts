@@ -1,31 +1,33 @@
+/** These tests check the Fetch handler's treatment of offset gaps, memory and pooled buffers. */
+
 import { assert, assertEquals } from "@std/assert";
 import { viewOf } from "../../../lib/base/bytes.ts";
 import {
   BATCH_HEADER_BYTES,
-  CHECKED_FROM,
+  CRC_START,
   field,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
-import { fetchHandler, UnreadAnswers } from "../../../lib/queue/kafka/fetching.ts";
+import { crc32c } from "../../../lib/base/crc32c.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
 import { batchWith } from "../batch/support.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
 import { fetchRequest } from "./client.ts";
 import { HOST, PEER } from "./peer.ts";
 import { withClient } from "./world.ts";
 
-/** Fetches the batches from an offset on, at most so many bytes. */
-function fetcherOf(world: PartitionWorld, most: number) {
-  const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadAnswers());
+/** Returns a function that fetches up to `maxBytes` bytes of batches from an offset. */
+function fetcherOf(world: PartitionWorld, maxBytes: number) {
+  const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadResponses());
   return async (fetchOffset: number): Promise<readonly Uint8Array[]> => {
-    const request = { ...fetchRequest(fetchOffset, { maxBytes: most }), sessionId: 0 };
-    const answer = await handler(request as never, { version: 11, clientId: null, peer: PEER });
-    return answer!.responses[0].partitions[0].records as readonly Uint8Array[];
+    const request = { ...fetchRequest(fetchOffset, { maxBytes }), sessionId: 0 };
+    const response = await handler(request as never, { version: 11, clientId: null, peer: PEER });
+    return response!.responses[0].partitions[0].records as readonly Uint8Array[];
   };
 }
 
-Deno.test("a client comes to the end where a recovery has left out the last offsets", async () => {
+Deno.test("a client reaches the end offset when an unclean recovery has skipped the last offsets", async () => {
   const world = new PartitionWorld();
   for (let at = 0; at < 3; at += 1) world.append(1_000);
   world.applier.command({ kind: "advance", offset: 10 });
@@ -36,37 +38,37 @@ Deno.test("a client comes to the end where a recovery has left out the last offs
   const { baseOffset, lastOffsetDelta, count, crc } = field;
   assertEquals(empty.length, BATCH_HEADER_BYTES);
   assertEquals(Number(view.getBigInt64(baseOffset)) + view.getInt32(lastOffsetDelta), 9);
-  assertEquals([view.getInt32(count), view.getUint32(crc)], [0, crc32c(empty, CHECKED_FROM)]);
+  assertEquals([view.getInt32(count), view.getUint32(crc)], [0, crc32c(empty, CRC_START)]);
   assertEquals(await fetch(10), []);
 });
 
-Deno.test("clients that are answered together do not fill the memory with messages", async () => {
+Deno.test("concurrent fetches do not fill the memory with messages", async () => {
   const world = new PartitionWorld();
   for (let at = 0; at < 20; at += 1) world.append(1_000);
-  const most = 4 * 1024 * 1024;
-  const fetch = fetcherOf(world, most);
+  const maxBytes = 4 * 1024 * 1024;
+  const fetch = fetcherOf(world, maxBytes);
   let answered = 0;
-  const answers = Array.from({ length: 100 }, async () => {
+  const responses = Array.from({ length: 100 }, async () => {
     assertEquals((await fetch(0)).length, 15);
     answered += 1;
   });
   for (let round = 0; round < 50; round += 1) await Promise.resolve();
   assert(answered < 12, `${answered} answers of 4 MiB in one turn`);
-  await Promise.all(answers);
+  await Promise.all(responses);
 });
 
-withClient.test("answers that wait for their readers keep their bytes", async (client, world) => {
+withClient.test("unread responses are not overwritten by later fetches", async (client, world) => {
   const values = [1, 2, 3, 4].map((byte) => new Uint8Array(900_000).fill(byte));
   for (const value of values) await client.produce(batchWith([{ value }]));
   await using readers = new AsyncDisposableStack();
-  const answers = [];
-  // Each buffer that is released serves the next fetch.
+  const responses = [];
+  // Each released buffer is reused by the next fetch.
   for (const fetchOffset of [0, 1, 2, 3, 0, 1, 2, 3]) {
     const request = fetchRequest(fetchOffset, { maxBytes: 1 });
-    answers.push(await readers.use(await world.client("b1")).send("Fetch", 11, request));
+    responses.push(await readers.use(await world.client("b1")).send("Fetch", 11, request));
   }
-  for (const [at, answer] of answers.entries()) {
-    const [{ records }] = (await answer()).responses[0].partitions;
+  for (const [at, response] of responses.entries()) {
+    const [{ records }] = (await response()).responses[0].partitions;
     const [{ value }] = recordsOf(records!);
     assertEquals(crc32c(value!), crc32c(values[at % values.length]));
   }

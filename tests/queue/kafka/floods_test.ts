@@ -1,4 +1,6 @@
-/** Attacks of Kafka clients on a broker's memory and time. */
+/**
+ * These tests check that hostile Kafka clients cannot exhaust a broker's memory or processor time.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -30,7 +32,7 @@ async function send(socket: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   for (let rest = bytes; rest.length > 0;) rest = rest.subarray(await socket.write(rest));
 }
 
-/** A request of this length that ends before its last byte. */
+/** Returns a request of the given length without its last byte. */
 function unfinished(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   viewOf(bytes).setUint32(0, length);
@@ -38,7 +40,10 @@ function unfinished(length: number): Uint8Array {
   return bytes.subarray(0, length - 1);
 }
 
-/** Has many clients send `bytes`, which are one large request; those that hold too much are dropped. */
+/**
+ * Sends `bytes`, one large request, from many clients. The broker must disconnect the clients that
+ * use too much memory.
+ */
 async function flood(world: KafkaWorld, bytes: Uint8Array): Promise<void> {
   const { address } = world.brokers.get("b1").broker;
   const length = limits.kafkaRequestBytes;
@@ -69,7 +74,7 @@ Deno.test("attack: Kafka clients with unfinished requests fill the memory of a b
   await flood(world, unfinished(limits.kafkaRequestBytes));
 });
 
-Deno.test("attack: Kafka clients with requests behind one that waits fill the memory of a broker", async () => {
+Deno.test("attack: Kafka clients that queue requests behind a waiting one fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   const waits = writeRequest(
     "Fetch",
@@ -77,7 +82,7 @@ Deno.test("attack: Kafka clients with requests behind one that waits fill the me
     fetchRequest(0, { maxWaitMs: 60_000, maxBytes: 1_000 }),
   );
   const large = unfinished(limits.kafkaRequestBytes);
-  // Five bytes complete it.
+  // Five more bytes complete the large request.
   await flood(world, concatBytes([waits, large, new Uint8Array(5)]));
 });
 
@@ -93,18 +98,18 @@ Deno.test("attack: Kafka clients that have not logged in send large requests", a
   socket.close();
 });
 
-/** Produces so many messages of the largest size. */
+/** Produces `count` messages of the maximum size. */
 async function fill(world: KafkaWorld, count: number): Promise<void> {
   using client = await world.client("b1");
   const batch = batchOfBytes(limits.messageBytes - 1);
   for (let at = 0; at < count; at += 1) await client.produce(batch);
 }
 
-Deno.test("attack: Kafka clients that wait for more than there is fill the memory of a broker", async () => {
+Deno.test("attack: Kafka clients that wait for more data than exists fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   await fill(world, 3);
-  const most = { minBytes: 2 ** 30, maxBytes: 2 ** 30 };
-  const waits = writeRequest("Fetch", HEADER, fetchRequest(0, { ...most, maxWaitMs: 60_000 }));
+  const maximum = { minBytes: 2 ** 30, maxBytes: 2 ** 30 };
+  const waits = writeRequest("Fetch", HEADER, fetchRequest(0, { ...maximum, maxWaitMs: 60_000 }));
   const { address } = world.brokers.get("b1").broker;
   const sockets: Deno.TcpConn[] = [];
   for (let at = 0; at < 250; at += 1) {
@@ -113,14 +118,14 @@ Deno.test("attack: Kafka clients that wait for more than there is fill the memor
   }
   {
     using client = await world.client("b1");
-    const [{ records }] = await client.fetch(0, { ...most, maxWaitMs: 200 });
+    const [{ records }] = await client.fetch(0, { ...maximum, maxWaitMs: 200 });
     assert(records!.length > 2 * limits.messageBytes, "all that there is, when the time is over");
   }
   await eventually("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
   for (const socket of sockets) socket.close();
 });
 
-Deno.test("attack: Kafka clients that read no answers fill the memory of a broker", async () => {
+Deno.test("attack: Kafka clients that read no responses fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   const { address } = world.brokers.get("b1").broker;
   await fill(world, 10);
@@ -136,13 +141,13 @@ Deno.test("attack: Kafka clients that read no answers fill the memory of a broke
     return viewOf(length).getUint32(0);
   };
   assert(await answerBytes() > 2 * limits.messageBytes);
-  // The system takes some megabytes of each connection; the rest waits in the broker.
+  // The kernel buffers a few megabytes per connection, and the rest stays in the broker.
   for (let at = 0; at < 20; at += 1) {
     const socket = await connect(address);
     sockets.push(socket);
     for (let count = 0; count < 8; count += 1) await send(socket, request);
   }
-  // From now on a client gets one batch at a time, which it can still read.
+  // From now on a fetch returns one batch at a time, so clients can still make progress.
   await eventually("small answers", async () => {
     const bytes = await answerBytes();
     return (bytes > limits.messageBytes && bytes < 1.5 * limits.messageBytes);
@@ -150,9 +155,10 @@ Deno.test("attack: Kafka clients that read no answers fill the memory of a broke
   for (const socket of sockets) socket.close();
 });
 
-/** Runs a request; fails where other work had to wait for most of its time. */
-async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
-  // To collect what the tests before have left takes as long as the request.
+/** Runs a request, and fails if it blocked the event loop for most of its duration. */
+async function assertYields<T>(request: () => Promise<T>): Promise<T> {
+  // Collect garbage first, because collecting that of earlier tests would take as long as the
+  // request.
   collectGarbage();
   const startMs = processorMs();
   let longestMs = 0;
@@ -161,24 +167,24 @@ async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
     longestMs = Math.max(longestMs, processorMs() - turnMs);
     turnMs = processorMs();
   }, 1);
-  const answer = await request();
+  const response = await request();
   clearInterval(turns);
   const tookMs = processorMs() - startMs;
   assert(longestMs < tookMs / 2, `${longestMs} of ${tookMs} ms without other work`);
-  return answer;
+  return response;
 }
 
-Deno.test("attack: one request has a broker look up dozens of times at once", async () => {
+Deno.test("attack: one request makes a broker look up dozens of timestamps at once", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   await client.produce(batchOf(9_000, {}, 5_000));
   const partitions = Array.from({ length: 60 }, () => ({ partitionIndex: 0, timestamp: 13_000 }));
   const request = { topics: [{ name: "g", partitions }] };
-  const { topics } = await leavesTurns(() => client.ask("ListOffsets", 4, request));
+  const { topics } = await assertYields(() => client.ask("ListOffsets", 4, request));
   assert(topics[0].partitions.every(({ offset }) => offset === 8_000));
 });
 
-Deno.test("attack: one request has hundreds of batches that are small and take long", async () => {
+Deno.test("attack: one request has hundreds of small batches that are slow to process", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const value = new Uint8Array(limits.messageBytes - 1);
@@ -186,7 +192,7 @@ Deno.test("attack: one request has hundreds of batches that are small and take l
   const partitionData = Array.from({ length: 200 }, () => ({ index: 0, records }));
   const topicData = [{ name: "g", partitionData }];
   const request = { acks: -1, timeoutMs: 5_000, topicData };
-  const { responses } = await leavesTurns(() => client.ask("Produce", 7, request));
+  const { responses } = await assertYields(() => client.ask("Produce", 7, request));
   const offsets = responses[0].partitionResponses.map(({ baseOffset }) => baseOffset);
   assertEquals(offsets, Array.from({ length: 200 }, (_, at) => at));
 });
@@ -195,16 +201,16 @@ Deno.test("attack: one request asks for thousands of partitions that do not exis
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const partitions = Array.from({ length: 10_000 }, (_, at) => at + 1);
-  const answers = await leavesTurns(() => client.fetch(0, { maxBytes: 1_000, partitions }));
-  assert(answers.every(({ errorCode }) => errorCode === 6));
+  const responses = await assertYields(() => client.fetch(0, { maxBytes: 1_000, partitions }));
+  assert(responses.every(({ errorCode }) => errorCode === 6));
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const partitions = Array(5_000).fill(0);
-  const answers = await client.fetch(0, { maxWaitMs: 60_000, maxBytes: 1_000, partitions });
-  assertEquals([...new Set(answers.map(({ errorCode }) => errorCode))], [0, 42]);
+  const responses = await client.fetch(0, { maxWaitMs: 60_000, maxBytes: 1_000, partitions });
+  assertEquals([...new Set(responses.map(({ errorCode }) => errorCode))], [0, 42]);
 });
 
 Deno.test("attack: Kafka clients that ask for transactions fill the log of a broker", async () => {
@@ -216,8 +222,8 @@ Deno.test("attack: Kafka clients that ask for transactions fill the log of a bro
   const noProducer = { producerId: -1, producerEpoch: -1 };
   const request = { transactionalId: "t", transactionTimeoutMs: 1, ...noProducer };
   for (let at = 0; at < 100; at += 1) {
-    const answer = await handler(request, { clientId: "c", peer: PEER, version: 5 });
-    assertEquals(answer?.errorCode, kafkaError.transactionalIdAuthorizationFailed);
+    const response = await handler(request, { clientId: "c", peer: PEER, version: 5 });
+    assertEquals(response?.errorCode, kafkaError.transactionalIdAuthorizationFailed);
   }
   assertEquals(lines, 1);
 });

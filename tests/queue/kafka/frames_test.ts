@@ -1,3 +1,5 @@
+/** These tests check the encoding and decoding of Kafka frames, including malformed ones. */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -15,7 +17,7 @@ import { sampleOf } from "./samples.ts";
 
 const names = Object.keys(apis) as ApiName[];
 
-/** A request or response of any api and version, as it would be written. */
+/** Returns an encoded request or response of a random API and version. */
 function randomFrame(random: Prng, part: "request" | "response") {
   const name = random.pick(names);
   const [from, to] = apis[name].versions;
@@ -34,7 +36,7 @@ function read(frame: Uint8Array): unknown {
   return name === undefined ? null : readRequestBody(reader, name, version).request;
 }
 
-Deno.test("every request and response reads as it was written, in each version", () => {
+Deno.test("every request and response round-trips in each version", () => {
   const random = new Prng(1);
   for (let round = 0; round < 2_000; round += 1) {
     const request = randomFrame(random, "request");
@@ -44,7 +46,7 @@ Deno.test("every request and response reads as it was written, in each version",
   }
 });
 
-Deno.test("a frame that was damaged, cut or made up reads as some message or is malformed", () => {
+Deno.test("a corrupt, truncated or random frame either decodes or is reported as malformed", () => {
   const random = new Prng(2);
   let refused = 0;
   for (let round = 0; round < 8_000; round += 1) {
@@ -62,7 +64,7 @@ Deno.test("a frame that was damaged, cut or made up reads as some message or is 
   assert(refused > 1_000 && refused < 8_000, `${refused} of 8,000 were refused`);
 });
 
-Deno.test("an array that claims more than its frame holds is refused before it is allocated", () => {
+Deno.test("an array whose length exceeds its frame is refused before it is allocated", () => {
   const request = writeRequest(
     "DeleteTopics",
     { version: 1, correlationId: 1, clientId: null },
@@ -74,8 +76,9 @@ Deno.test("an array that claims more than its frame holds is refused before it i
   assertEquals(error.message, "Cannot read Kafka message: an array is longer than the limit");
 });
 
-Deno.test("tagged fields that are not known, and bytes behind a request, are passed over", () => {
-  // Both the header and the body end with a section of tagged fields: field 5, of two bytes.
+Deno.test("unknown tagged fields and trailing bytes are skipped", () => {
+  // The header and the body each end with a section of tagged fields, which contains field 5 with
+  // two bytes.
   const tagged = [1, 5, 2, 9, 9];
   const header = [0, 18, 0, 3, 0, 0, 0, 7, 0, 1, 0x78, ...tagged];
   const request = Uint8Array.from([...header, 2, 0x61, 2, 0x62, ...tagged, 1, 2, 3]);

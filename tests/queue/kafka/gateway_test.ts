@@ -1,4 +1,4 @@
-/** Kafka's protocol byte by byte, against real brokers. */
+/** These tests check the Kafka protocol at the wire level against real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/bytes.ts";
@@ -6,7 +6,7 @@ import { BATCH_MAGIC, readBatchHeader } from "../../../lib/queue/batch/batch_hea
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { apis, type Asked } from "../../../lib/queue/kafka/messages/mod.ts";
+import { apis, type KafkaRequestInput } from "../../../lib/queue/kafka/messages/mod.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";
 import { batchWith } from "../batch/support.ts";
 import { REAL } from "../broker/cluster.ts";
@@ -16,10 +16,10 @@ import { type FetchOptions, produceRequest, type RawKafkaClient } from "./client
 import { KafkaWorld, withClient } from "./world.ts";
 import recorded from "../batch/recorded.json" with { type: "json" };
 
-/** A producer id as a Kafka client gets it. */
+/** A producer id from the range that Kafka clients get. */
 const PRODUCER = 2 ** 51 + 7;
 
-/** `from`: the base offset of each batch. */
+/** Fetches from an offset. In the result, `from` lists the base offset of each batch. */
 async function fetch(client: RawKafkaClient, fetchOffset: number, options?: FetchOptions) {
   const [{ errorCode, highWatermark, records }] = await client.fetch(fetchOffset, options);
   const batches = [...batchesIn(records!)];
@@ -27,7 +27,7 @@ async function fetch(client: RawKafkaClient, fetchOffset: number, options?: Fetc
   return { errorCode, highWatermark, batches, from };
 }
 
-/** First and last version of each api, by its number, that Kafka clients were seen to need. */
+/** The first and last version of each API, by key, that Kafka clients are known to need. */
 const VERSIONS: Readonly<Record<number, readonly [from: number, to: number]>> = {
   ...{ 0: [0, 13], 1: [4, 18], 2: [0, 11], 3: [0, 13], 8: [2, 10], 9: [1, 10] },
   ...{ 10: [0, 6], 11: [0, 9] },
@@ -50,7 +50,7 @@ withClient.test("a broker offers the versions that clients need, and no others",
 });
 
 withClient.test(
-  "batches pass through: only the offset and the leader's epoch are set",
+  "batches are returned unchanged except for the offset and the leader epoch",
   async (client, world) => {
     const batches = [batchOf(3), batchOf(2)];
     assertEquals(await client.produce(batches[0]), [kafkaError.none, 0]);
@@ -65,7 +65,7 @@ withClient.test(
   },
 );
 
-withClient.test("a fetch returns the batch that holds its offset, and the first one whole", async (client) => {
+withClient.test("a fetch returns the batch that contains its offset, and never truncates the first batch", async (client) => {
   for (const count of [3, 2, 4]) await client.produce(batchOf(count));
   assertEquals((await fetch(client, 4)).from, [3, 5]);
   assertEquals((await fetch(client, 0, { partitionMaxBytes: 1 })).from, [0]);
@@ -83,7 +83,7 @@ Deno.test("a fetch at the end waits for the next message", async () => {
   assertEquals((await waiting).from, [0]);
 });
 
-Deno.test("a fetch waits until there is as much as it wants, or its time is over", async () => {
+Deno.test("a fetch waits until it has the minimum bytes or its wait time expires", async () => {
   await using world = await KafkaWorld.start(1);
   using consumer = await world.client("b1");
   using producer = await world.client("b1");
@@ -95,7 +95,7 @@ Deno.test("a fetch waits until there is as much as it wants, or its time is over
   assertEquals((await waiting).from, [0, 1, 2]);
 });
 
-withClient.test("a fetch session is refused: each fetch names its partitions", async (client) => {
+withClient.test("a fetch session is refused, so each fetch must list its partitions", async (client) => {
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, topics: [] };
   const codeOf = async (sessionId: number, sessionEpoch: number) =>
     (await client.ask("Fetch", 7, { ...request, sessionId, sessionEpoch })).errorCode;
@@ -111,7 +111,7 @@ withClient.test("retries of an idempotent producer are recognised, gaps are refu
     client.ask("InitProducerId", version, { transactionalId, transactionTimeoutMs: 0 });
   const made = await init(1, null);
   assertEquals([made.errorCode, made.producerEpoch], [kafkaError.none, 0]);
-  // A producer that the partition has forgotten goes on with any number.
+  // A producer that the partition has forgotten may continue with any sequence number.
   assertEquals(await client.produce(sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
   assertEquals(await client.produce(sentBy(made.producerId, 42)), [kafkaError.none, 2]);
   assertEquals(await client.produce(sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
@@ -120,11 +120,11 @@ withClient.test("retries of an idempotent producer are recognised, gaps are refu
   assertEquals((await init(0, "t")).errorCode, kafkaError.invalidTransactionTimeout);
 });
 
-withClient.test("many requests of a connection are under way at once, and answered in order", async (client) => {
+withClient.test("many requests of a connection are in flight at once, and are answered in order", async (client) => {
   const reads = [];
   for (let sequence = 0; sequence < 20; sequence += 1) {
     reads.push(await client.send("Produce", 7, produceRequest(sentBy(PRODUCER, sequence))));
-    // Without a response, these two leave no gap.
+    // These two requests get no response, which must not disturb the order of the others.
     await client.send("Produce", 7, produceRequest(batchOf(1), 0));
   }
   const metadata = await client.send("ApiVersions", 0, {});
@@ -138,7 +138,7 @@ withClient.test("many requests of a connection are under way at once, and answer
   assertEquals((await metadata()).errorCode, kafkaError.none);
 });
 
-Deno.test("what cannot be taken is refused with the code that clients expect", async () => {
+Deno.test("invalid requests are refused with the codes that clients expect", async () => {
   await using world = await KafkaWorld.start(2);
   {
     using client = await world.client("b1");
@@ -154,9 +154,9 @@ Deno.test("what cannot be taken is refused with the code that clients expect", a
   assertEquals((await fetch(client, 0)).errorCode, kafkaError.notLeaderOrFollower);
 });
 
-withClient.test("a request with large batches for many partitions is taken in one by one", async (client) => {
+withClient.test("a request with large batches for many partitions is streamed partition by partition", async (client) => {
   const large = batchOfBytes(1_000_000);
-  const request = (acks: number): Asked<"Produce"> => ({
+  const request = (acks: number): KafkaRequestInput<"Produce"> => ({
     acks,
     timeoutMs: 1_000,
     topicData: [
@@ -180,7 +180,7 @@ withClient.test("a request with large batches for many partitions is taken in on
   assertEquals(await outcomes(12), [["g", 15, 16, 17, 18, 19], ...refused]);
 });
 
-Deno.test("a batch that is large when unpacked is stored as several, in the order of requests", async () => {
+Deno.test("a batch that is too large when decompressed is split, and the order of requests is kept", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const count = 4_000;
@@ -189,13 +189,13 @@ Deno.test("a batch that is large when unpacked is stored as several, in the orde
   for (const batch of [batchOf(1), large, batchOf(2), large, batchOf(3)]) {
     reads.push(await client.send("Produce", 7, produceRequest(batch)));
   }
-  const answers = [];
+  const responses = [];
   for (const read of reads) {
     const [{ errorCode, baseOffset }] = (await read()).responses[0].partitionResponses;
-    answers.push([errorCode, baseOffset]);
+    responses.push([errorCode, baseOffset]);
   }
   const offsets = [0, 1, count + 1, count + 3, 2 * count + 3];
-  assertEquals(answers, offsets.map((offset) => [kafkaError.none, offset]));
+  assertEquals(responses, offsets.map((offset) => [kafkaError.none, offset]));
   const { batches: [last] } = await fetch(client, 2 * count + 2);
   assertEquals(displayText([...recordsOf(last)].at(-1)!.value!), lineOf(count - 1));
   const numbered = largeBatch(count, "gzip", PRODUCER);
@@ -204,7 +204,7 @@ Deno.test("a batch that is large when unpacked is stored as several, in the orde
   assertEquals(await client.produce(batchOf(1)), [kafkaError.none, 3 * count + 6]);
 });
 
-Deno.test("a large batch is given up when its client leaves, unless that wants no answer", async () => {
+Deno.test("a large batch is abandoned when its client disconnects, unless it expects no response", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   const count = 4_000;
   const large = largeBatch(count, "gzip");
@@ -218,7 +218,7 @@ Deno.test("a large batch is given up when its client leaves, unless that wants n
   assertEquals(await client.produce(batchOf(1)), [kafkaError.none, count]);
 });
 
-Deno.test("the token for clients is the password of the user token", async () => {
+Deno.test("the client token is the password of the user named token", async () => {
   await using world = await KafkaWorld.start(1);
   world.brokers.managers.users = [root];
   world.brokers.managers.usersVersion = 2;
@@ -231,7 +231,7 @@ Deno.test("the token for clients is the password of the user token", async () =>
 });
 
 withClient.test(
-  "offsets are found by place, by time and by the epoch of a leader",
+  "offsets are found by special timestamp, by time and by leader epoch",
   async (client, world) => {
     await client.produce(batchOf(3, {}, 5_000));
     await client.produce(batchOf(3, {}, 7_000));
@@ -281,13 +281,13 @@ withClient.test("records are deleted up to an offset, batch by batch", async (cl
   assertEquals(await deleteBefore(10), -kafkaError.offsetOutOfRange);
   assertEquals(await deleteBefore(-1), 9);
   assertEquals((await fetch(client, 9)).from, []);
-  assertEquals(world.noted, [
+  assertEquals(world.audited, [
     "anonymous: delete messages of g/0 before offset 3: done",
     "anonymous: delete messages of g/0 before offset 9: done",
   ]);
 });
 
-Deno.test("metadata names brokers by number, and a leader for every partition", async () => {
+Deno.test("metadata lists brokers by node id, and a leader for every partition", async () => {
   await using world = await KafkaWorld.start(2);
   using client = await world.client("b2");
   const all = await client.ask("Metadata", 0, { topics: [] });
@@ -301,7 +301,7 @@ Deno.test("metadata names brokers by number, and a leader for every partition", 
   assertEquals((await client.ask("Metadata", 8, { topics: null })).controllerId, 2);
 });
 
-Deno.test("metadata does not name a leader to which the connections have just broken", async () => {
+Deno.test("metadata does not report a leader whose connections have just closed", async () => {
   await using world = await KafkaWorld.start(2);
   using client = await world.client("b2");
   const leader = async () => {
@@ -311,13 +311,13 @@ Deno.test("metadata does not name a leader to which the connections have just br
   const { raft } = world.brokers.partition("b1")!.replica;
   world.reported = { leader: world.brokers.id("b1"), leaderTerm: raft.term };
   assertEquals(await leader(), 1);
-  world.lost = world.brokers.ids("b1");
+  world.disconnected = world.brokers.ids("b1");
   assertEquals(await leader(), 2, "the broker that answers");
-  world.lost = [];
+  world.disconnected = [];
   assertEquals(await leader(), 1);
 });
 
-Deno.test("while no manager answers, clients learn of the cluster without waiting for one", async () => {
+Deno.test("while no manager responds, clients get cached metadata without waiting", async () => {
   {
     await using world = await KafkaWorld.start(1);
     using client = await world.client("b1");
@@ -342,16 +342,16 @@ Deno.test("while no manager answers, clients learn of the cluster without waitin
   assertEquals(await codes("later"), [kafkaError.none], "what is new is asked for");
 });
 
-Deno.test("a client that breaks the protocol loses its connection, and no one else does", async () => {
+Deno.test("a client that violates the protocol loses its connection, and other clients do not", async () => {
   await using world = await KafkaWorld.start(1);
   using sound = await world.client("b1");
   const broken = [
-    [0, 0, 0, 8, 0, 99, 0, 0, 0, 0, 0, 1], // an api that does not exist
-    [0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff], // a request that ends too early
-    [0, 0xff, 0xff, 0xff, 0, 3, 0, 8], // a length beyond the limit
-    [0, 0xff, 0xff, 0xff, 0, 0, 0, 14], // the same of a version that is not spoken
+    [0, 0, 0, 8, 0, 99, 0, 0, 0, 0, 0, 1], // This API does not exist.
+    [0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff], // This request is truncated.
+    [0, 0xff, 0xff, 0xff, 0, 3, 0, 8], // This length exceeds the limit.
+    [0, 0xff, 0xff, 0xff, 0, 0, 0, 14], // So does this one, for an unsupported version.
     [0, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0, 0, 0]
-      .concat([0x7f, 0xff, 0xff, 0xff]), // more topics than there can be
+      .concat([0x7f, 0xff, 0xff, 0xff]), // This request has too many topics.
   ];
   for (const bytes of broken) {
     using client = await world.client("b1");
@@ -369,13 +369,13 @@ withClient.test("a batch of many messages is one entry, whatever its size", asyn
   assertEquals(fetched.batches[0].subarray(16), batch.subarray(16));
 });
 
-Deno.test("a broker that has just started offers what the cluster's level has", async () => {
+Deno.test("a broker that has just started offers the versions of the cluster's feature level", async () => {
   await using world = await KafkaWorld.start(1);
   world.level = 1;
   world.onLevelAsked = () =>
     queueMicrotask(() => {
       world.level = 2;
-      world.levelHeard.resolve();
+      world.levelReceived.resolve();
     });
   using client = await world.client("b1");
   const { apiKeys } = await client.ask("ApiVersions", 0, {});

@@ -1,4 +1,7 @@
-/** Transactions as Kafka clients see them in a partition, with a coordinator that only says who takes part. */
+/**
+ * These tests check how Kafka clients see transactions in a partition. The coordinator is a stub
+ * that only confirms the participants.
+ */
 
 import { assertEquals } from "@std/assert";
 import { batchesIn, endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
@@ -10,7 +13,7 @@ import { withClient } from "./world.ts";
 const P = 2 ** 51;
 const LATEST = -1;
 
-/** A batch of one message, of the transaction of `producerId` where there is one. */
+/** Produces one message, in the transaction of `producerId` if that is given. */
 async function produce(client: RawKafkaClient, producerId?: number) {
   const transaction = { producerEpoch: 0, baseSequence: 0, isTransactional: true };
   const batch = batchOf(1, producerId === undefined ? {} : { ...transaction, producerId });
@@ -20,7 +23,10 @@ async function produce(client: RawKafkaClient, producerId?: number) {
   return [errorCode, baseOffset];
 }
 
-/** What a consumer comes to from the first message on: the end, and the offset after its last batch. */
+/**
+ * Reads from the first message on. Returns the reported end of the partition and the offset after
+ * the last batch.
+ */
 async function read(client: RawKafkaClient, isolationLevel: number) {
   const [{ records, lastStableOffset, highWatermark }] = await client.fetch(0, { isolationLevel });
   const listed = await client.ask("ListOffsets", 5, {
@@ -34,13 +40,14 @@ async function read(client: RawKafkaClient, isolationLevel: number) {
 }
 
 withClient.test(
-  "a Kafka consumer sees open transactions or not, as its isolation level says",
+  "the isolation level determines whether a Kafka consumer sees open transactions",
   async (client, world) => {
     const open = new Set([P]);
-    const { participation } = world.brokers.partition("b1")!;
-    participation.coordinators = {
-      ...participation.coordinators,
-      takesPart: ({ producerId }) => Promise.resolve({ open: open.has(producerId), ended: null }),
+    const { participant } = world.brokers.partition("b1")!;
+    participant.coordinators = {
+      ...participant.coordinators,
+      verifyPartition: ({ producerId }) =>
+        Promise.resolve({ open: open.has(producerId), ended: null }),
     };
     world.brokers.managers.level = 2;
     await world.brokers.until("the partition has the level", async () => {
@@ -60,7 +67,7 @@ withClient.test(
 
     const decision = { term: 1, index: 1 };
     const ended = { producerId: P, producerEpoch: 0, decision, commit: false };
-    await participation.close([ended]);
+    await participant.close([ended]);
     assertEquals((await read(client, 1)).to, 2);
   },
 );

@@ -1,4 +1,7 @@
-/** kafkajs on a whole cluster: it names no member of its group where it commits in transactions. */
+/**
+ * These tests run kafkajs against a whole cluster. kafkajs does not identify its group member when
+ * it commits offsets in a transaction.
+ */
 
 import { assertEquals } from "@std/assert";
 import { eventually } from "../../real_time.ts";
@@ -17,7 +20,7 @@ Deno.test("kafkajs copies messages in transactions, with the offsets of its grou
   const consumer = kafka.consumer({ groupId: "copiers" });
   const reader = kafka.consumer({ groupId: "readers" });
   const copies: string[] = [];
-  let tries = 0;
+  let attempts = 0;
   try {
     await producer.connect();
     const messages = [1, 2, 3].map((value) => ({ value: `${value}` }));
@@ -31,13 +34,13 @@ Deno.test("kafkajs copies messages in transactions, with the offsets of its grou
         const partitions = [{ partition, offset: `${Number(offset) + 1}` }];
         const topics = [{ topic, partitions }];
         await transaction.sendOffsets({ consumerGroupId: "copiers", topics });
-        // The second message is given up at first, and comes again.
-        const isGivenUp = ++tries === 2;
-        await (isGivenUp ? transaction.abort() : transaction.commit());
-        if (isGivenUp) consumer.seek({ topic, partition, offset });
+        // The transaction of the second message is aborted once, so the message is consumed again.
+        const shouldAbort = ++attempts === 2;
+        await (shouldAbort ? transaction.abort() : transaction.commit());
+        if (shouldAbort) consumer.seek({ topic, partition, offset });
       },
     });
-    await eventually("all are copied", () => tries >= 4);
+    await eventually("all are copied", () => attempts >= 4);
     await reader.subscribe({ topic: "copies", fromBeginning: true });
     await reader.run({
       eachMessage: ({ message }) => Promise.resolve(void copies.push(`${message.value}`)),

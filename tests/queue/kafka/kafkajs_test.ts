@@ -1,4 +1,4 @@
-/** kafkajs against brokers in this process. */
+/** These tests run kafkajs against in-process brokers. */
 
 import { assertEquals } from "@std/assert";
 // @ts-types="kafkajs/types/index.d.ts"

@@ -1,4 +1,4 @@
-/** Leader epochs as Kafka clients see them, across elections and compactions. */
+/** These tests check the leader epochs that Kafka clients see across elections and compactions. */
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -15,7 +15,7 @@ import { KafkaWorld } from "./world.ts";
 const EARLIEST = -2;
 const LATEST = -1;
 
-/** The partition has one message of an earlier term at offset 0, and is led by `b2`. */
+/** Sets up a partition that is led by `b2` and has one message of an earlier term at offset 0. */
 async function afterElection(): Promise<KafkaWorld> {
   const world = await KafkaWorld.start(3);
   world.brokers.managers.level = 2;
@@ -31,8 +31,8 @@ async function write({ brokers }: KafkaWorld, baseSequence: number): Promise<voi
 }
 
 async function moveLeader({ brokers }: KafkaWorld, name: string, more = {}): Promise<void> {
-  brokers.want([name, ...NAMES.filter((other) => other !== name)], more);
-  await brokers.led(name);
+  brokers.assign([name, ...NAMES.filter((other) => other !== name)], more);
+  await brokers.waitForLeader(name);
 }
 
 function termAt({ brokers }: KafkaWorld, name: string): number {
@@ -57,7 +57,7 @@ async function endOfEpoch(client: RawKafkaClient, leaderEpoch: number, currentLe
   return (await client.ask("OffsetForLeaderEpoch", 3, { topics })).topics[0].partitions[0];
 }
 
-/** The error codes of Fetch, ListOffsets and OffsetForLeaderEpoch. */
+/** Returns the error codes of Fetch, ListOffsets and OffsetForLeaderEpoch. */
 async function errorsFor(client: RawKafkaClient, currentLeaderEpoch: number): Promise<number[]> {
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1, currentLeaderEpoch }];
   const request = { ...fetchRequest(0), topics: [{ topic: "g", partitions }] };
@@ -81,7 +81,7 @@ Deno.test("batches, offsets and metadata all report the epoch of the current lea
   assertEquals(topics[0].partitions[0].leaderEpoch, term);
 });
 
-Deno.test("below level 3, epochs are those that an earlier release reports", async () => {
+Deno.test("below feature level 3, the epochs are the same as an earlier release reports", async () => {
   await using world = await afterElection();
   world.level = 2;
   await write(world, 1);
@@ -92,18 +92,21 @@ Deno.test("below level 3, epochs are those that an earlier release reports", asy
   assertEquals((await listOffset(client, LATEST)).leaderEpoch, second);
 });
 
-Deno.test("epochs do not fall along a compacted partition, at any level", async () => {
+Deno.test("epochs never decrease along a compacted partition, at any feature level", async () => {
   await using world = await afterElection();
   const { brokers } = world;
   const compaction = compactionOf([{ name: "cleanup.policy", value: "compact" }]);
   // The second message begins a segment, so the next leader compacts only the first.
-  brokers.want(["b2", "b1", "b3"], { settings: { retentionBytes: 0, retentionMs: 40_000 } });
+  brokers.assign(["b2", "b1", "b3"], { settings: { retentionBytes: 0, retentionMs: 40_000 } });
   await brokers.run(6_000);
   await write(world, 1);
   await moveLeader(world, "b3");
   const servedIn = termAt(world, "b3") - 1;
   await moveLeader(world, "b3", { compaction });
-  await brokers.until("a round", () => brokers.partition("b3")!.machine.places.judgedTo === 1);
+  await brokers.until(
+    "a round",
+    () => brokers.partition("b3")!.machine.compactedBatches.firstDirtyOffset === 1,
+  );
   using client = await world.client("b3");
   const term = termAt(world, "b3");
   for (const level of [2, 3]) {

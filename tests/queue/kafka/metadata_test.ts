@@ -1,3 +1,8 @@
+/**
+ * These tests check the brokers, leaders and topics that Metadata and DescribeTopicPartitions
+ * report.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
@@ -10,31 +15,34 @@ import {
 } from "../../../lib/queue/kafka/metadata.ts";
 import { TopicConfigs } from "../../../lib/queue/kafka/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
-import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { produceRequest } from "./client.ts";
 import { dispatch, HOST, PEER } from "./peer.ts";
 import { KafkaWorld, withClient } from "./world.ts";
 
-/** Gives the leader that a broker names for the first partition, and how long it took for that. */
-function leaderNamer(clock: VirtualClock, more: object) {
-  const host = { ...HOST, clock, ...more };
+/**
+ * Returns a function that requests metadata, and returns the leader of the first partition and how
+ * long the response took.
+ */
+function leaderProbe(clock: VirtualClock, overrides: object) {
+  const host = { ...HOST, clock, ...overrides };
   const Metadata = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
   const dispatcher = new Dispatcher({ Metadata });
   return async (topics: readonly { readonly name: string }[] | null) => {
     const startMs = clock.monotonicMs();
     const request = { topics, allowAutoTopicCreation: false };
-    const answer = await clock.settle(dispatch(dispatcher, "Metadata", 8, request));
-    const { leaderId } = answer.topics[0].partitions[0];
+    const response = await clock.settle(dispatch(dispatcher, "Metadata", 8, request));
+    const { leaderId } = response.topics[0].partitions[0];
     return { leaderId, tookMs: clock.monotonicMs() - startMs };
   };
 }
 
-Deno.test("a client that waits for a leader has the managers asked now and then", async () => {
+Deno.test("while a client waits for a leader, the managers are polled at intervals", async () => {
   const clock = new VirtualClock();
   const broker = { id: "b1", replicaId: "r", address: "127.0.0.1:9", rack: "", alive: true };
-  const partition = { partition: 0, groupId: "p", epoch: 1, replicas: ["r"], leader: null };
+  const partition = { partition: 0, raftGroupId: "p", epoch: 1, replicas: ["r"], leader: null };
   const settings = { retentionBytes: 0, retentionMs: 0 };
   const topic = { name: "new", settings, partitions: [{ ...partition, leaderTerm: 0 }] };
   const cluster = { clusterId: "c", version: 1, topics: [topic], brokers: [broker], managers: [] };
@@ -48,24 +56,24 @@ Deno.test("a client that waits for a leader has the managers asked now and then"
       return Promise.resolve(cluster);
     },
   };
-  const { leaderId, tookMs } = await leaderNamer(clock, { managers })([{ name: "new" }]);
+  const { leaderId, tookMs } = await leaderProbe(clock, { managers })([{ name: "new" }]);
   assertEquals(leaderId, 1);
   assert(tookMs >= 5_000, "time for the replicas to find a leader");
   assert(asked > 5 && asked < 30, `asked ${asked} times`);
 });
 
-Deno.test("the successor of a lost leader is waited for, but not by each client in vain", async () => {
+Deno.test("metadata waits for a lost leader to be replaced, but not again after a wait has timed out", async () => {
   const clock = new VirtualClock();
   const brokers = ["b1", "b2"].map((id) => {
     return { id, replicaId: id, address: "127.0.0.1:9", rack: "", alive: true };
   });
-  const group = { groupId: "p", epoch: 1 };
+  const group = { raftGroupId: "p", epoch: 1 };
   const partition = { partition: 0, ...group, replicas: ["b1", "b2"], leader: "b3" };
   const topics = [{ name: "t", partitions: [{ ...partition, leaderTerm: 1 }] }];
   const nodes = brokers.map(({ id }, at) => ({ id, number: at + 1 }));
   const managers = { request: () => Promise.resolve({ clusterId: "c", topics, brokers, nodes }) };
   const raft = { term: 1, leader: null as string | null };
-  const ask = leaderNamer(clock, { managers, served: () => ({ ...group, replica: { raft } }) });
+  const ask = leaderProbe(clock, { managers, served: () => ({ ...group, replica: { raft } }) });
   const named = async () => {
     const { leaderId, tookMs } = await ask(null);
     return { leaderId, hasWaited: tookMs >= 100 };
@@ -77,15 +85,15 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
   assertEquals(await named(), { leaderId: 1, hasWaited: false });
 });
 
-Deno.test("the epoch of a replica that awaits its removal is not reported for its successor", () => {
+Deno.test("the epoch of a replica that awaits removal is not reported for the topic that replaces it", () => {
   const raft = { term: 9, leader: "old" };
   const served = () =>
-    ({ groupId: "p", epoch: 1, replica: { raft } }) as unknown as ServedPartition;
+    ({ raftGroupId: "p", epoch: 1, replica: { raft } }) as unknown as ServedPartition;
   const view = new ClusterView({ ...HOST, served, hasConnection: () => true });
-  const leaderIn = (groupId: string, epoch: number) =>
+  const leaderIn = (raftGroupId: string, epoch: number) =>
     view.leaderOf("t", {
       partition: 0,
-      groupId,
+      raftGroupId,
       epoch,
       replicas: [],
       leader: "new",
@@ -97,7 +105,7 @@ Deno.test("the epoch of a replica that awaits its removal is not reported for it
 });
 
 withClient.test(
-  "a topic that is asked for is made, and named when it has a leader",
+  "a requested topic is created automatically, and reported once it has a leader",
   async (client, world) => {
     const codes = async (name: string, allowAutoTopicCreation: boolean) => {
       const request = { topics: [{ name }], allowAutoTopicCreation };
@@ -122,7 +130,7 @@ withClient.test(
   },
 );
 
-Deno.test("a dead broker is no replica in sync, and no client is sent to it", async () => {
+Deno.test("a dead broker is not an in-sync replica, and no client is sent to it", async () => {
   await using world = await KafkaWorld.start(2);
   world.dead = ["b2"];
   using client = await world.client("b1");
@@ -136,19 +144,23 @@ Deno.test("a dead broker is no replica in sync, and no client is sent to it", as
   assertEquals(cluster.brokers.map(({ brokerId }) => brokerId), [1]);
 });
 
-Deno.test("attack: a client writes to the topic in which the cluster keeps its groups", async () => {
+Deno.test("attack: a client writes to the internal topic that stores group state", async () => {
   await using world = await KafkaWorld.start(1);
   world.brokers.managers.level = 2;
-  await world.found("p/9/0", HOMES_TOPIC);
+  await world.found("p/9/0", COORDINATOR_TOPIC);
   using client = await world.client("b1");
-  const { responses } = await client.ask("Produce", 7, produceRequest(batchOf(1), 1, HOMES_TOPIC));
+  const { responses } = await client.ask(
+    "Produce",
+    7,
+    produceRequest(batchOf(1), 1, COORDINATOR_TOPIC),
+  );
   const [{ errorCode }] = responses[0].partitionResponses;
   assertEquals(errorCode, kafkaError.notLeaderOrFollower);
 });
 
 type Request = KafkaRequest<"DescribeTopicPartitions">;
 
-Deno.test("pages of any size name each partition once, and each missing topic", async () => {
+Deno.test("pages of any size list each partition and each missing topic exactly once", async () => {
   const topic = (name: string, count: number) => ({
     name,
     errorCode: count === 0 ? 3 : 0,

@@ -1,3 +1,5 @@
+/** These tests check the linear-time matcher for topic patterns. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
@@ -22,7 +24,7 @@ Deno.test("patterns match whole names, in the syntax of RE2", () => {
   }
 });
 
-Deno.test("patterns match what JavaScript's own do", () => {
+Deno.test("patterns match the same names as JavaScript's RegExp", () => {
   const random = new Prng(1);
   const pick = (some: readonly string[]) => some[random.below(some.length)];
   const made = (depth: number): string =>
@@ -41,10 +43,15 @@ Deno.test("patterns match what JavaScript's own do", () => {
   }
 });
 
-Deno.test("what RE2 does not take is refused, and no pattern takes long", () => {
+Deno.test("invalid RE2 syntax is refused, and no pattern takes long to match", () => {
   const tooLarge = ["((a{1000}){1000}){1000}", "(".repeat(5_000), `[${"[:word:]".repeat(100)}`];
   for (const text of ["(a", "a)", "*a", "a**", "[a", "(?=a)", "(a)\\1", "a{2,1}", ...tooLarge]) {
-    assertThrows(() => new NamePattern(text), KafkaRefusal, "Cannot match", text);
+    assertThrows(
+      () => new NamePattern(text),
+      KafkaRefusal,
+      "Cannot use the regular expression",
+      text,
+    );
   }
   assertEquals(new NamePattern("((.*)*)*x").matches("a".repeat(249)), false);
 });

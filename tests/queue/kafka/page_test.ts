@@ -1,4 +1,4 @@
-/** What docs/kafka.md says is there, against what brokers answer. */
+/** These tests check that the requests listed in docs/kafka.md are the ones that brokers offer. */
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -12,7 +12,7 @@ const requests = readReadmeTable("kafka", join(ROOT, "docs/kafka.md"))
   .flatMap(([, , named]) => named.split(", ")).filter((one) => one !== "");
 const refused = requests.filter((one) => !one.includes(" "));
 
-Deno.test("docs/kafka.md names the requests that brokers take, in their newest versions", async () => {
+Deno.test("docs/kafka.md lists the requests that brokers accept, with their newest versions", async () => {
   const names = new Map<number, string>(Object.entries(apis).map(([name, { key }]) => [key, name]));
   await using world = await KafkaWorld.start(1);
   using client = await world.client("b1");

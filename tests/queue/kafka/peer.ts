@@ -1,4 +1,7 @@
-/** What handlers get without a broker: a host, and the connection of a client that may do everything. */
+/**
+ * This module provides stubs for testing handlers without a broker: a host, and the connection of a
+ * client with all permissions.
+ */
 
 import { assertEquals, fail } from "@std/assert";
 import { viewOf } from "../../../lib/base/bytes.ts";
@@ -11,11 +14,15 @@ import type { Dispatcher, KafkaPeer } from "../../../lib/queue/kafka/dispatcher.
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
 import { Login } from "../../../lib/queue/kafka/login.ts";
-import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka/messages/mod.ts";
-import { ProduceOrder } from "../../../lib/queue/kafka/parts.ts";
+import type {
+  ApiName,
+  DecodedKafkaResponse,
+  KafkaRequestInput,
+} from "../../../lib/queue/kafka/messages/mod.ts";
+import { ProduceOrder } from "../../../lib/queue/kafka/time_slicing.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
 
-/** The server's side of a login against these users, with a nonce and a salt that never change. */
+/** Returns the server side of a login for these users, with a fixed nonce and salt. */
 export function loginAgainst(
   directory: UserDirectory,
   more: Partial<ConstructorParameters<typeof Login>[0]> = {},
@@ -24,11 +31,11 @@ export function loginAgainst(
     clock: systemClock,
     users: directory,
     directory,
-    judge: (_, isRight) => isRight(),
+    checkAttempt: (_, isRight) => isRight(),
     principalOf: (name) => ({ kind: "user", name }),
     newNonce: () => "n",
     saltOf: () => new Uint8Array(16),
-    withPlain: true,
+    allowsPlain: true,
     admit: () => {},
     ...more,
   });
@@ -36,7 +43,7 @@ export function loginAgainst(
 
 const unexpected = () => Promise.reject(new Error("no other server is asked"));
 const login = loginAgainst(noUsers);
-login.become({ kind: "anonymous" });
+login.setPrincipal({ kind: "anonymous" });
 const { signal } = new AbortController();
 export const PEER: KafkaPeer = {
   host: "127.0.0.1",
@@ -45,16 +52,16 @@ export const PEER: KafkaPeer = {
   login,
   order: new ProduceOrder(systemClock, signal),
   allows: () => true,
-  note: () => Promise.resolve(),
+  audit: () => Promise.resolve(),
   managers: { request: unexpected },
   groups: { request: unexpected },
 };
 
-/** A broker `b1` without partitions, which reaches no other server. */
+/** A broker `b1` that has no partitions and cannot reach any other server. */
 export const HOST: KafkaHost = {
   name: "b1",
   addresses: () => ({ address: "b1:9000" }),
-  makesTopics: true,
+  autoCreatesTopics: true,
   logDirectory: "data",
   freeBytes: () => 1_000,
   managersLog: () => Promise.resolve(null),
@@ -63,27 +70,27 @@ export const HOST: KafkaHost = {
   logger: silentLogger,
   newRequestId: randomIdentity,
   managers: PEER.managers,
-  groups: { ...PEER.groups, of: () => fail("no group is asked for") },
+  groups: { ...PEER.groups, onBehalfOf: () => fail("no group is asked for") },
   queue: { topic: unexpected, partitionRequest: unexpected },
   clusterId: () => null,
   topicOf: () => undefined,
   served: () => undefined,
-  leaveFirstLevel: () => Promise.resolve(),
+  upgradeFromLevel1: () => Promise.resolve(),
   hasConnection: () => true,
   allows: () => true,
 };
 
-/** A request through its bytes and those of its response. */
+/** Encodes a request, dispatches it, and decodes the response. */
 export async function dispatch<Name extends ApiName>(
   dispatcher: Dispatcher,
   name: Name,
   version: number,
-  request: Asked<Name>,
+  request: KafkaRequestInput<Name>,
   peer = PEER,
-): Promise<KafkaResponseRead<Name>> {
+): Promise<DecodedKafkaResponse<Name>> {
   const header = { version, correlationId: 7, clientId: "test" };
   const frame = writeRequest(name, header, request).subarray(FRAME_LENGTH_BYTES);
-  const answer = (await dispatcher.respond(frame, peer))!;
-  assertEquals(viewOf(answer).getInt32(0), answer.length - FRAME_LENGTH_BYTES);
-  return readResponse(name, header, answer.subarray(FRAME_LENGTH_BYTES));
+  const response = (await dispatcher.respond(frame, peer))!;
+  assertEquals(viewOf(response).getInt32(0), response.length - FRAME_LENGTH_BYTES);
+  return readResponse(name, header, response.subarray(FRAME_LENGTH_BYTES));
 }

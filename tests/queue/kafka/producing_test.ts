@@ -1,3 +1,8 @@
+/**
+ * These tests check how Produce applies topic settings and preserves the order of a producer's
+ * batches.
+ */
+
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -9,7 +14,7 @@ import { produceRequest } from "./client.ts";
 import { KafkaWorld, withClient } from "./world.ts";
 
 withClient.test(
-  "a compacted topic names the messages of a batch that have no key",
+  "a compacted topic reports which messages of a batch have no key",
   async (client, world) => {
     const policy = { name: "cleanup.policy", value: "compact" };
     world.brokers.partition("b1")!.compaction = () => compactionOf([policy]);
@@ -35,7 +40,7 @@ for (const managers of ["answer", "hang"] as const) {
   });
 }
 
-Deno.test("the first batches of a client that wants no answer, and leaves, obey the settings too", async () => {
+Deno.test("topic settings also apply to the first batches of a client that uses acks=0 and disconnects", async () => {
   await using world = await KafkaWorld.start(1);
   world.options = [{ topic: "g", options: [{ name: "max.message.bytes", value: "100" }] }];
   {
@@ -50,7 +55,7 @@ Deno.test("the first batches of a client that wants no answer, and leaves, obey 
 });
 
 withClient.test(
-  "a producer's second batch does not overtake a first one that was refused for a moment",
+  "a producer's second batch does not overtake a first one that was temporarily refused",
   async (client, world) => {
     const send = async (baseSequence: number) =>
       (await client.produce(sentBy(2 ** 51 + 7, baseSequence), -1, 8))[0];

@@ -1,6 +1,6 @@
 /**
- * Our statements of Kafka's messages against Kafka's own schemas, version by version, where those
- * lie beside the repository.
+ * These tests compare trilog's message declarations with Kafka's own schemas, version by version.
+ * They are skipped unless those schemas are present beside the repository.
  */
 
 import { assertEquals } from "@std/assert";
@@ -10,7 +10,10 @@ import type { AnyApi } from "../../../lib/queue/kafka/api.ts";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import type { Fields } from "../../../lib/queue/kafka/schema.ts";
 
-/** Of an earlier version of Kafka, which has the old versions of messages, and of the present one. */
+/**
+ * The schema folders of an earlier Kafka release, which still has the old message versions, and of
+ * the current one.
+ */
 const FOLDERS = ["kafka-messages", "kafka-messages-4.4"]
   .map((folder) => join(import.meta.dirname!, "../../../../shared/data", folder));
 const MISSING = !FOLDERS.every((folder) => existsSync(folder));
@@ -29,48 +32,55 @@ interface Reference {
   readonly apiKey: number;
   readonly flexibleVersions: string;
   readonly fields: readonly ReferenceField[];
-  /** Structs that several fields have. */
+  /** The structs that several fields share. */
   readonly commonStructs?: readonly {
     readonly name: string;
     readonly fields: readonly ReferenceField[];
   }[];
 }
 
-/** Names of ours that say more than Kafka's, which later versions have widened. */
+/**
+ * The fields for which trilog uses a more specific name, because Kafka generalised the name in
+ * later versions.
+ */
 const RENAMED = new Map([["generationIdOrMemberEpoch", "generationId"]]);
 
-/** The schema that knows a version, or the newest one: it still has the fields of older versions. */
+/**
+ * Returns the schema that supports a version, or else the newest one, which still has the fields of
+ * older versions.
+ */
 function referenceOf(name: string, version: number): Reference {
-  const known = FOLDERS.map((folder) => join(folder, `${name}.json`)).filter((path) =>
+  const schemas = FOLDERS.map((folder) => join(folder, `${name}.json`)).filter((path) =>
     existsSync(path)
   )
     .map((path) => JSON.parse(Deno.readTextFileSync(path).replace(/^\s*\/\/.*$/gm, "")));
-  return known.find(({ validVersions }) => holds(validVersions, version)) ?? known.at(-1)!;
+  return schemas.find(({ validVersions }) => rangeContains(validVersions, version)) ??
+    schemas.at(-1)!;
 }
 
-/** Whether a range such as `4`, `2-7`, `3+` or `none` holds a version. */
-function holds(range: string | undefined, version: number): boolean {
+/** Returns whether a range such as `4`, `2-7`, `3+` or `none` contains a version. */
+function rangeContains(range: string | undefined, version: number): boolean {
   const [, from, to] = /^(\d+)(\+|-\d+)?$/.exec(range ?? "none") ?? [];
   if (from === undefined) return false;
   const last = to === undefined ? Number(from) : to === "+" ? Infinity : Number(to.slice(1));
   return version >= Number(from) && version <= last;
 }
 
-/** The fields of one version, a line each: depth, name, type, and whether it may be null. */
+/** Returns one line for each field of a version, with its depth, name, type and nullability. */
 function linesOf(
   fields: readonly ReferenceField[],
   version: number,
   common: Reference["commonStructs"] = [],
   depth = 0,
 ): string[] {
-  return fields.filter(({ versions, tag }) => holds(versions, version) && tag === undefined)
+  return fields.filter(({ versions, tag }) => rangeContains(versions, version) && tag === undefined)
     .flatMap((field) => {
       const lowered = field.name[0].toLowerCase() + field.name.slice(1);
       const fields = field.fields ??
         common.find(({ name }) => field.type.replace("[]", "") === name)?.fields;
       const struct = field.type.startsWith("[]") ? "[]struct" : "struct";
       const type = fields === undefined ? field.type : struct;
-      const isNullable = holds(field.nullableVersions, version);
+      const isNullable = rangeContains(field.nullableVersions, version);
       return [
         `${depth} ${RENAMED.get(lowered) ?? lowered} ${type}${isNullable ? " or null" : ""}`,
         ...linesOf(fields ?? [], version, common, depth + 1),
@@ -98,7 +108,7 @@ for (const [name, api] of Object.entries<AnyApi>(apis)) {
           const title = part === "request" ? "Request" : "Response";
           const reference = referenceOf(`${name}${title}`, version);
           assertEquals(api.key, reference.apiKey);
-          const isFlexible = holds(reference.flexibleVersions, version);
+          const isFlexible = rangeContains(reference.flexibleVersions, version);
           assertEquals(version >= (api.flexibleFrom ?? Infinity), isFlexible);
           assertEquals(
             ourLinesOf(api[part].fields ?? {}, version),

@@ -1,4 +1,6 @@
-/** The producer for another Kafka cluster, after a batch whose outcome stayed unknown. */
+/**
+ * These tests check the producer for external Kafka clusters after a batch with an unknown outcome.
+ */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -13,14 +15,15 @@ interface ProduceRequest {
   readonly topicData: readonly { partitionData: readonly { records: Uint8Array[] }[] }[];
 }
 
-Deno.test("the batch after one that timed out is not taken for its duplicate", async () => {
+Deno.test("the batch after one that timed out is not mistaken for its duplicate", async () => {
   const stored: string[] = [];
   let producers = 0;
   let losesResponses = true;
   const cluster = {
     refresh: () => Promise.resolve(),
-    askAny: () => Promise.resolve({ errorCode: 0, producerId: ++producers, producerEpoch: 0 }),
-    askLeader(...[, , , , request]: [string, number, string, number, ProduceRequest]) {
+    callAnyBroker: () =>
+      Promise.resolve({ errorCode: 0, producerId: ++producers, producerEpoch: 0 }),
+    callLeader(...[, , , , request]: [string, number, string, number, ProduceRequest]) {
       const header = readBatchHeader(request.topicData[0].partitionData[0].records[0]);
       const key = `${header.producerId} ${header.baseSequence}`;
       if (!stored.includes(key)) stored.push(key);

@@ -1,11 +1,11 @@
-/** Random values of the protocol's types, made from the statements of the messages themselves. */
+/** This module generates random values of the protocol's types from the message declarations. */
 
 import type { Prng } from "../../../lib/base/prng.ts";
 import type { Fields, Type } from "../../../lib/queue/kafka/schema.ts";
 
 type AnyType = Type<unknown, never>;
 
-/** A value that reading a message of this version may give. */
+/** Returns a random value that decoding a message of this version could produce. */
 export function sampleOf(type: AnyType, version: number, random: Prng): unknown {
   const { name, fields, nullableFrom = Infinity, versions, fallback } = type;
   if (versions !== undefined && (version < versions.from || version > versions.to)) return fallback;

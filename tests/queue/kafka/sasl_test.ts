@@ -1,4 +1,7 @@
-/** Logins by SASL, message by message. What real clients say is in `tests/e2e`. */
+/**
+ * These tests check SASL exchanges message by message. Logins of real clients are tested in
+ * `tests/e2e`.
+ */
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
@@ -11,32 +14,34 @@ const SALT = new Uint8Array(16).fill(7);
 const verifiers = verifiersOf("pencil", () => SALT);
 const options: SaslOptions = {
   users: { find: (name) => name === "a,b=c" ? verifiers : null },
-  judge: (_, isRight) => isRight(),
+  checkAttempt: (_, isRight) => isRight(),
   newNonce: () => "server",
   saltOf: () => SALT,
 };
 
-/** Logs in as a client would; returns whether the server has proved itself, and the user's name. */
+/**
+ * Logs in as a client would. Returns whether the server's signature is valid, and the user's name.
+ */
 function logIn(hash: ScramHash, user: string, password: string, repeated = "") {
   const exchange = mechanisms[hash === "sha-256" ? "SCRAM-SHA-256" : "SCRAM-SHA-512"](options);
   const first = `n=${user.replaceAll("=", "=3D").replaceAll(",", "=2C")},r=client`;
-  const challenge = displayText(exchange(utf8(`n,,${first}`)).answer);
+  const challenge = displayText(exchange(utf8(`n,,${first}`)).response);
   const [, nonce, salt, rounds] = /^r=([^,]+),s=([^,]+),i=(\d+)$/.exec(challenge)!;
   assertEquals(nonce, "clientserver");
   const unsigned = `c=biws,r=${repeated}${nonce}`;
   const keys = new PasswordKeys(hash, password, Uint8Array.fromBase64(salt), Number(rounds));
   const signed = utf8(`${first},${challenge},${unsigned}`);
   const last = exchange(utf8(`${unsigned},p=${keys.proof(signed).toBase64()}`));
-  const signature = Uint8Array.fromBase64(displayText(last.answer).slice("v=".length));
+  const signature = Uint8Array.fromBase64(displayText(last.response).slice("v=".length));
   return [keys.isSignature(signed, signature), last.user];
 }
 
-function refused(act: () => unknown): void {
-  assertEquals(assertThrows(act, KafkaRefusal).kafkaCode, kafkaError.saslAuthenticationFailed);
+function refused(action: () => unknown): void {
+  assertEquals(assertThrows(action, KafkaRefusal).kafkaCode, kafkaError.saslAuthenticationFailed);
 }
 
 for (const hash of ["sha-256", "sha-512"] as const) {
-  Deno.test(`a user logs in by SCRAM with ${hash}, and verifies the server by its answer`, () => {
+  Deno.test(`a user logs in by SCRAM with ${hash}, and verifies the server's signature`, () => {
     assertEquals(logIn(hash, "a,b=c", "pencil"), [true, "a,b=c"]);
     assertEquals(logIn(hash, "a,b=c", "pencil", "client"), [true, "a,b=c"], "as librdkafka does");
     refused(() => logIn(hash, "a,b=c", "pencils"));
@@ -55,7 +60,7 @@ Deno.test("a user logs in by PLAIN", () => {
   }
 });
 
-Deno.test("whatever a client says instead is refused", () => {
+Deno.test("any other message from a client is refused", () => {
   const random = new Prng(1);
   const parts = ["n,,", "n=a,", "r=x", "c=biws,", "p=AAAA", "y,", "=", ",", "\0", "\u00e9"];
   for (let round = 0; round < 3_000; round += 1) {

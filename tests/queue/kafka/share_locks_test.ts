@@ -1,4 +1,7 @@
-/** Kafka's share apis over the coordinator of a work group, on virtual time. */
+/**
+ * These tests check Kafka's share group APIs against the coordinator of a work group, in virtual
+ * time.
+ */
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -16,7 +19,7 @@ const RELEASE = 2;
 const RENEW = 4;
 const topicId = "id";
 
-/** One message in the topic `jobs`, and the share group `g`, which begins before it. */
+/** Sets up one message in the topic `jobs`, and a share group `g` that starts before it. */
 async function shareWorld() {
   const world = new WorkWorld();
   world.produce(0);
@@ -39,8 +42,8 @@ async function shareWorld() {
       idsOf: () => Promise.resolve(new Map([...topics].map(([id, name]) => [name, id]))),
     },
   } as unknown as GroupsHost;
-  const settle = async <T>(answer: T | Promise<T>): Promise<T> =>
-    (await Promise.all([answer, world.run(500)]))[0];
+  const settle = async <T>(response: T | Promise<T>): Promise<T> =>
+    (await Promise.all([response, world.run(500)]))[0];
   const set = (name: string, value: string) =>
     settle(changeShareGroup(host, "g", [{ name, value }]));
   await set("share.auto.offset.reset", "earliest");
@@ -49,18 +52,21 @@ async function shareWorld() {
     const connection = new AbortController();
     const context = { version: 2, clientId: null, peer: { ...PEER, signal: connection.signal } };
     let epoch = 0;
-    /** Says `type` of the message; gives the code for that, and the number of a new delivery. */
+    /**
+     * Fetches, and acknowledges the message with `type`. Returns the acknowledgement's error code
+     * and the delivery count of any new delivery.
+     */
     const fetch = async (type?: number, forgets = false): Promise<(number | null)[]> => {
       const acknowledgementBatches = type === undefined
         ? []
         : [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [type] }];
-      const answer = await settle(ShareFetch!({
+      const response = await settle(ShareFetch!({
         ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs: 200, minBytes: 1 },
         ...{ maxBytes: 1_000, maxRecords: 9, batchSize: 9, shareAcquireMode: 0, isRenewAck: false },
         topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
         forgottenTopicsData: forgets ? [{ topicId, partitions: [0] }] : [],
       }, context));
-      const part = answer!.responses[0]?.partitions[0];
+      const part = response!.responses[0]?.partitions[0];
       return [part?.acknowledgeErrorCode ?? 0, part?.acquiredRecords[0]?.deliveryCount ?? null];
     };
     return { fetch, connection };
@@ -68,7 +74,7 @@ async function shareWorld() {
   return { world, host, topics, set, settle, member };
 }
 
-Deno.test("a share group hands a message out five times, or as often as it is set", async () => {
+Deno.test("a share group delivers a message five times, or as often as is configured", async () => {
   const { member, set, settle, host } = await shareWorld();
   const { fetch } = member("a");
   assertEquals(await fetch(), [0, 1]);
@@ -81,7 +87,7 @@ Deno.test("a share group hands a message out five times, or as often as it is se
   assertEquals(changed.map(({ value }) => value), ["earliest", "7"]);
 });
 
-Deno.test("a lock ends though its member goes on fetching, unless it is renewed", async () => {
+Deno.test("a lock expires even though its member keeps fetching, unless it is renewed", async () => {
   const { member, set } = await shareWorld();
   await set("share.record.lock.duration.ms", "1200");
   const [first, second] = [member("a"), member("b")];
@@ -103,7 +109,7 @@ Deno.test("a lock keeps its duration when the setting is shortened, although its
   assertEquals(await first.fetch(ACCEPT), [0, null]);
 });
 
-Deno.test("a renewed lock has the duration that the response names", async () => {
+Deno.test("a renewed lock has the duration that the response reports", async () => {
   const { member, set, world } = await shareWorld();
   await set("share.record.lock.duration.ms", "2000");
   const { fetch } = member("a");
@@ -114,15 +120,17 @@ Deno.test("a renewed lock has the duration that the response names", async () =>
   assertEquals(await fetch(ACCEPT), [0, null]);
 });
 
-Deno.test("a member learns that the coordinator refused to renew its lock", async () => {
+Deno.test("a member gets an error if the coordinator refuses to renew its lock", async () => {
   const { member, world } = await shareWorld();
   const { fetch } = member("a");
   await fetch();
-  await world.settle(world.leader.order(world.machine.lanesOf("g")[0], "finish", 0, 1));
+  await world.settle(
+    world.leader.changeJobs(world.machine.sharePartitionsOf("g")[0], "finish", 0, 1),
+  );
   assertEquals(await fetch(RENEW), [kafkaError.invalidRecordState, null]);
 });
 
-Deno.test("the messages of a member whose connection ends go to others at once", async () => {
+Deno.test("the messages of a member that disconnects are redelivered immediately", async () => {
   const { member } = await shareWorld();
   const first = member("a");
   assertEquals(await first.fetch(), [0, 1]);
@@ -130,7 +138,7 @@ Deno.test("the messages of a member whose connection ends go to others at once",
   assertEquals(await member("b").fetch(), [0, 2]);
 });
 
-Deno.test("a message is accepted in the request that gives up its partition", async () => {
+Deno.test("a message can be accepted in the request that removes its partition from the session", async () => {
   const { member, world } = await shareWorld();
   const first = member("a");
   await first.fetch();
@@ -139,7 +147,7 @@ Deno.test("a message is accepted in the request that gives up its partition", as
   assertEquals(await member("b").fetch(), [0, null]);
 });
 
-Deno.test("a member hears that the topic of its message was deleted", async () => {
+Deno.test("a member gets an error if the topic of its message was deleted", async () => {
   const { member, topics } = await shareWorld();
   const { fetch } = member("a");
   await fetch();
@@ -147,7 +155,7 @@ Deno.test("a member hears that the topic of its message was deleted", async () =
   assertEquals(await fetch(ACCEPT), [kafkaError.unknownTopicId, null]);
 });
 
-Deno.test("an acknowledgement that the home has missed is said again", async () => {
+Deno.test("an acknowledgement that did not reach the coordinator is sent again", async () => {
   const { member, world } = await shareWorld();
   const { fetch } = member("a");
   await fetch();
@@ -162,7 +170,7 @@ Deno.test("an acknowledgement that the home has missed is said again", async () 
 Deno.test("a share session counts its requests, and ends with its connection", () => {
   const sessions = new ShareSessions(() => "worker", () => {});
   const take = (shareSessionEpoch: number, of = PEER) => {
-    const taken = sessions.take(of, { groupId: "g", memberId: "m", shareSessionEpoch });
+    const taken = sessions.sessionFor(of, { groupId: "g", memberId: "m", shareSessionEpoch });
     return typeof taken === "number" ? taken : taken.worker;
   };
   assertEquals(take(1), kafkaError.shareSessionNotFound);

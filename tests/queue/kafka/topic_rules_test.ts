@@ -1,7 +1,9 @@
+/** These tests check how a topic's size and timestamp settings apply to batches. */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { obeyTopic } from "../../../lib/queue/kafka/topic_rules.ts";
+import { applyTopicSettings } from "../../../lib/queue/kafka/topic_rules.ts";
 import { batchWith } from "../batch/support.ts";
 
 const NOW_MS = 1_700_000_000_000;
@@ -10,39 +12,56 @@ function batchAt(...timesMs: number[]): Uint8Array {
   return batchWith(timesMs.map((timestampMs) => ({ value: new Uint8Array(3), timestampMs })));
 }
 
-/** What becomes of a batch for a topic that sets these. */
-function obey(settings: Readonly<Record<string, string>>, batch: Uint8Array): number {
-  return obeyTopic({ lastKnown: (_, name) => settings[name] ?? null }, "t", batch, NOW_MS);
+/** Applies the given topic settings to a batch. */
+function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8Array): number {
+  return applyTopicSettings(
+    { cachedValue: (_, name) => settings[name] ?? null },
+    "t",
+    batch,
+    NOW_MS,
+  );
 }
 
-Deno.test("a topic without such settings takes every batch as it is", () => {
+Deno.test("a topic without these settings accepts every batch unchanged", () => {
   const batch = batchAt(1, NOW_MS + 1e12);
   const before = batch.slice();
-  assertEquals(obey({}, batch), -1);
+  assertEquals(applySettings({}, batch), -1);
   assertEquals(batch, before);
 });
 
-Deno.test("a topic refuses what is too large, too old or too far ahead", () => {
+Deno.test("a topic refuses a batch that is too large, too old or too far in the future", () => {
   const batch = batchAt(NOW_MS);
-  assertThrows(() => obey({ "max.message.bytes": "10" }, batch), Error, "max.message.bytes is 10");
+  assertThrows(
+    () => applySettings({ "max.message.bytes": "10" }, batch),
+    Error,
+    "max.message.bytes is 10",
+  );
   const bounds = {
     "message.timestamp.before.max.ms": "1000",
     "message.timestamp.after.max.ms": "500",
   };
-  assertEquals(obey(bounds, batchAt(NOW_MS - 1_000, NOW_MS + 500)), -1);
-  assertThrows(() => obey(bounds, batchAt(NOW_MS - 1_001)), Error, "timestamp is out of range");
-  assertThrows(() => obey(bounds, batchAt(NOW_MS + 501)), Error, "timestamp is out of range");
+  assertEquals(applySettings(bounds, batchAt(NOW_MS - 1_000, NOW_MS + 500)), -1);
+  assertThrows(
+    () => applySettings(bounds, batchAt(NOW_MS - 1_001)),
+    Error,
+    "timestamp is out of range",
+  );
+  assertThrows(
+    () => applySettings(bounds, batchAt(NOW_MS + 501)),
+    Error,
+    "timestamp is out of range",
+  );
 });
 
-Deno.test("messages get the broker's time, and a damaged batch stays damaged", () => {
+Deno.test("messages get the broker's time, and a corrupt batch is still detected", () => {
   const stamped = { "message.timestamp.type": "LogAppendTime" };
   const batch = batchAt(5, 2, 9);
-  assertEquals(obey(stamped, batch), NOW_MS);
+  assertEquals(applySettings(stamped, batch), NOW_MS);
   assertEquals(validateBatch(batch).maxTimestampMs, NOW_MS);
   const timesMs = [...recordsOf(batch)].map(({ timestampMs }) => timestampMs - NOW_MS);
   assertEquals(timesMs, [-4, -7, 0]);
   const damaged = batchAt(5);
   damaged[damaged.length - 1] ^= 1;
-  assertThrows(() => obey(stamped, damaged), Error, "checksum");
+  assertThrows(() => applySettings(stamped, damaged), Error, "checksum");
   assert(readBatchHeader(damaged).maxTimestampMs === 5);
 });

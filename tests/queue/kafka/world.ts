@@ -1,4 +1,6 @@
-/** Real brokers with their gateways, under managers that have one topic. */
+/**
+ * This module runs real brokers with their Kafka gateways, under stub managers that have one topic.
+ */
 
 import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -14,38 +16,40 @@ import {
   type TopicOption,
   topicOptionsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
+import { recordAuditMethod } from "../../../lib/queue/protocol/users.ts";
 import { CLUSTER, type REAL, TestBrokers } from "../broker/cluster.ts";
 import { topicOf } from "../client/topic_metadata.ts";
 import { RawKafkaClient } from "./client.ts";
 import { HOST } from "./peer.ts";
 
 export class KafkaWorld {
-  /** Names of topics that clients made, in that order. */
+  /** The names of the topics that clients have created, in order. */
   readonly created: string[] = [];
-  /** Settings of topics beside retention. */
+  /** The topic settings other than retention. */
   options: readonly { readonly topic: string; readonly options: readonly TopicOption[] }[] = [];
-  /** Names of brokers that the managers take for dead. */
+  /** The names of the brokers that the managers consider dead. */
   dead: readonly string[] = [];
-  /** Names of topics that were deleted lately. */
+  /** The names of recently deleted topics. */
   deleted: readonly string[] = [];
-  /** Acts in the audit log, with their outcome. */
-  readonly noted: string[] = [];
-  /** Whether the managers answer: never, if they only take requests. */
+  /** The operations in the audit log, with their outcomes. */
+  readonly audited: string[] = [];
+  /** How the managers behave. With "hang", they accept requests but never respond. */
   managers: "answer" | "refuse" | "hang" = "answer";
-  /** Replica ids of brokers to which the gateways see no connection. */
-  lost: readonly string[] = [];
-  /** What the managers have heard of the leader of every partition. */
+  /** The replica ids of the brokers to which the gateways have no connection. */
+  disconnected: readonly string[] = [];
+  /** The leader that the managers report for every partition. */
   reported: { leader: string | null; leaderTerm: number } = { leader: null, leaderTerm: 0 };
 
-  /** The cluster's level, as far as the gateways have heard. */
+  /** The cluster's feature level as the gateways know it. */
   level = HIGHEST_LEVEL;
-  readonly levelHeard = deferred<void>();
+  readonly levelReceived = deferred<void>();
   onLevelAsked = () => {};
 
   private constructor(readonly brokers: TestBrokers) {}
 
-  /** So many brokers; partition 0 of topic `g` is on all, led by the first. */
+  /**
+   * Starts `count` brokers. All of them host partition 0 of topic `g`, and the first one leads it.
+   */
   static async start(count: number, surroundings?: typeof REAL): Promise<KafkaWorld> {
     const world = new KafkaWorld(await TestBrokers.start(count, undefined, surroundings));
     const names = Array.from({ length: count }, (_, at) => `b${at + 1}`);
@@ -64,14 +68,14 @@ export class KafkaWorld {
 
   client(name: string): Promise<RawKafkaClient> {
     const { address } = this.brokers.get(name).broker;
-    return RawKafkaClient.connect(address, this.brokers.surroundings.sockets);
+    return RawKafkaClient.connect(address, this.brokers.environment.sockets);
   }
 
-  /** Has `b1` alone lead a partition of a topic. */
-  async found(groupId: string, topic: string): Promise<void> {
+  /** Bootstraps a partition of a topic with `b1` as its only replica. */
+  async found(raftGroupId: string, topic: string): Promise<void> {
     const replicas = this.brokers.ids("b1");
-    this.brokers.managers.want(groupId, { topic, replicas, founders: replicas });
-    await this.brokers.led("b1", groupId);
+    this.brokers.managers.assign(raftGroupId, { topic, replicas, initialMembers: replicas });
+    await this.brokers.waitForLeader("b1", raftGroupId);
   }
 
   private attach(name: string): void {
@@ -81,30 +85,30 @@ export class KafkaWorld {
         ...HOST,
         name,
         level: () => (this.onLevelAsked(), this.level),
-        levelHeard: this.levelHeard.promise,
+        levelReceived: this.levelReceived.promise,
         clock: this.brokers.clock,
-        managers: { request: (method, request) => this.answer(method, request) },
+        managers: { request: (method, request) => this.response(method, request) },
         clusterId: () => CLUSTER,
-        topicOf: (groupId) => broker.topicOf(groupId),
-        served: (topic, partition) => broker.served(topic, partition),
+        topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
+        served: (topic, partition) => broker.servedReplica(topic, partition),
         hasConnection: (replicaId) =>
-          !this.lost.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
+          !this.disconnected.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
         allows: (principal) => principal.kind !== "user",
       }),
     );
   }
 
-  /** Answers as the managers would, through the codecs. */
-  private answer<Request, Answer>(
-    method: Method<Request, Answer>,
+  /** Responds as the managers would, and passes the messages through the real codecs. */
+  private response<Request, Reply>(
+    method: Method<Request, Reply>,
     request: Request,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     if (this.managers === "hang") return new Promise(() => {});
     if (this.managers === "refuse") {
       return Promise.reject(new TrilogError("unavailable", "Cannot ask: no manager answers"));
     }
     const params = method.request.encode(request);
-    const answer = (): unknown => {
+    const response = (): unknown => {
       switch (method.name) {
         case delegatedMethod.name: {
           const passed = delegatedMethod.request.decode(params, "request");
@@ -115,9 +119,9 @@ export class KafkaWorld {
         }
         case metadataMethod.name:
           return this.metadata(metadataMethod.request.decode(params, "request").topics);
-        case noteActMethod.name: {
-          const { who, act, outcome } = noteActMethod.request.decode(params, "request");
-          this.noted.push(`${who}: ${act}: ${outcome}`);
+        case recordAuditMethod.name: {
+          const { who, act: action, outcome } = recordAuditMethod.request.decode(params, "request");
+          this.audited.push(`${who}: ${action}: ${outcome}`);
           return {};
         }
         case topicOptionsMethod.name:
@@ -131,24 +135,24 @@ export class KafkaWorld {
           throw new Error(`the test's managers do not have ${method.name}`);
       }
     };
-    return Promise.resolve(answer() as Answer);
+    return Promise.resolve(response() as Reply);
   }
 
   private create(name: string): void {
     if (!isValidName(name)) throw new TrilogError("invalid_argument", `Cannot create ${name}`);
     const replicas = this.registered().map(({ replicaId }) => replicaId);
     this.created.push(name);
-    this.brokers.managers.want(name, { replicas, founders: replicas });
+    this.brokers.managers.assign(name, { replicas, initialMembers: replicas });
   }
 
   private metadata(names: readonly string[] | null) {
-    const { wanted, version } = this.brokers.managers;
-    const topics = [...wanted.values()].filter(({ topic }) => names?.includes(topic) ?? true);
+    const { assigned, version } = this.brokers.managers;
+    const topics = [...assigned.values()].filter(({ topic }) => names?.includes(topic) ?? true);
     return {
       clusterId: CLUSTER,
       version,
-      topics: topics.map(({ topic, groupId, epoch, replicas }) =>
-        topicOf(topic, 1, 1, { groupId, epoch, replicas, ...this.reported })
+      topics: topics.map(({ topic, raftGroupId, epoch, replicas }) =>
+        topicOf(topic, 1, 1, { raftGroupId, epoch, replicas, ...this.reported })
       ),
       brokers: this.registered().map((one) => ({ ...one, alive: !this.dead.includes(one.id) })),
       managers: [],
@@ -161,7 +165,7 @@ export class KafkaWorld {
   }
 }
 
-/** Declares tests with one broker and a client of it. */
+/** Declares tests that get one broker and a client connected to it. */
 export const withClient = {
   test(name: string, run: (client: RawKafkaClient, world: KafkaWorld) => Promise<void>): void {
     Deno.test(name, async () => {

@@ -1,21 +1,23 @@
+/** These tests check how the status of a cluster is summarised and displayed. */
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { statusLines, statusObject } from "../../../lib/tools/admin/cluster_view.ts";
+import { statusLines, statusObject } from "../../../lib/cli/shared/cluster_view.ts";
 import {
   CLUSTER_STATES,
   clusterState,
   partitionRows,
   type PartitionState,
   partitionState,
-} from "../../../lib/tools/explain/cluster_state.ts";
+} from "../../../lib/monitor/explain/cluster_state.ts";
 import type {
   BrokerStatus,
   ClusterStatus,
   PartitionStatus,
 } from "../../../lib/queue/protocol/mod.ts";
-import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { broker, cluster, manager, partition } from "./status_fixture.ts";
 
-Deno.test("the state of a partition follows from its leader, voters and living brokers", () => {
+Deno.test("the state of a partition follows from its leader, its voters and the live brokers", () => {
   const dead = (...ids: string[]) =>
     ["b1", "b2", "b3", "b4"].map((id) => broker(id, { alive: !ids.includes(id) }));
   const moved = ["r-b1", "r-b2", "r-b4"];
@@ -39,13 +41,13 @@ Deno.test("the state of a partition follows from its leader, voters and living b
   }
 });
 
-Deno.test("the first line says whether all is well", () => {
+Deno.test("the first line states whether the cluster is healthy", () => {
   const first = (more: Partial<ClusterStatus>, stale = false) =>
     statusLines(cluster(more), stale, 100)[0];
   assertEquals(first({}), "HEALTHY: 3 brokers alive; 1 partition ok");
   assertEquals(
     first({ brokers: [broker("b1")], partitions: [] }),
-    "TROUBLE: 1 broker alive, topics need 3; 0 partitions ok",
+    "TROUBLE: 1 broker alive, topics need 3 brokers; 0 partitions ok",
   );
   const oneDead = [broker("b1"), broker("b2", { alive: false }), broker("b3")];
   assertEquals(
@@ -67,25 +69,27 @@ Deno.test("the first line says whether all is well", () => {
   assertEquals(first({ brokers: slow }), "SUSPECT: 1 of 3 brokers SLOW (b3); 1 partition ok");
 });
 
-Deno.test("homes of groups are no partitions of users, and are shown where they need a look", () => {
+Deno.test("coordinator partitions do not count as user partitions, and are shown only if they need attention", () => {
   const withHome = (more: Partial<PartitionStatus>) =>
-    cluster({ partitions: [partition({}), partition({ topic: HOMES_TOPIC, ...more })] });
+    cluster({ partitions: [partition({}), partition({ topic: COORDINATOR_TOPIC, ...more })] });
   assertEquals(statusLines(withHome({}), false, 100), statusLines(cluster(), false, 100));
   const lines = statusLines(withHome({ leader: null }), false, 100);
   assertEquals(lines[0], "TROUBLE: 3 brokers alive; 2 partitions: 1 stalled");
-  assertStringIncludes(lines.at(-1)!, HOMES_TOPIC);
-  const { partitions, homes } = statusObject(withHome({}), false);
-  assertEquals([partitions.length, homes.map(({ topic }) => topic)], [1, [HOMES_TOPIC]]);
+  assertStringIncludes(lines.at(-1)!, COORDINATOR_TOPIC);
+  const { partitions, homes: coordinatorPartitions } = statusObject(withHome({}), false);
+  assertEquals([partitions.length, coordinatorPartitions.map(({ topic }) => topic)], [1, [
+    COORDINATOR_TOPIC,
+  ]]);
 });
 
-Deno.test("what has stopped is said before everything else", () => {
-  const outage = "Writes have stopped for 1 of 1 partitions: b2 and b3 are gone";
+Deno.test("an outage is reported before everything else", () => {
+  const outage = "Writes have stopped for 1 of 1 partitions: b2 and b3 are down";
   assertEquals(statusLines(cluster(), false, 100, outage).slice(0, 2), [
     `TROUBLE: ${outage}.`,
     "3 brokers alive; 1 partition ok",
   ]);
-  const { state, outage: said } = statusObject(cluster(), false, outage);
-  assertEquals([state, said], ["trouble", outage]);
+  const { state, outage: reported } = statusObject(cluster(), false, outage);
+  assertEquals([state, reported], ["trouble", outage]);
 });
 
 Deno.test("without a quorum of managers nothing is called alive or ok", () => {
@@ -117,7 +121,7 @@ Deno.test("the state has an exit status for scripts", () => {
   assertEquals(statusOf({}, true), 3);
 });
 
-Deno.test("a topic's line sums up its partitions by state", () => {
+Deno.test("a topic's line summarises its partitions by state", () => {
   const all = (degraded: readonly number[], count: number) =>
     Array.from({ length: count }, (_, at) =>
       partition({
@@ -135,7 +139,7 @@ Deno.test("a topic's line sums up its partitions by state", () => {
   assertEquals(stateOf(scattered, 100), "moving: 0, 2, 4, 6, 8, 10 and 44 more");
 });
 
-Deno.test("brokers are shown by their names, an unknown identity as such", () => {
+Deno.test("brokers are shown by name, and an unknown replica id is marked as such", () => {
   const [row] = partitionRows(cluster({
     partitions: [partition({ leader: "r-b2", voters: ["r-b2", "r-gone"] })],
   }));
@@ -154,7 +158,7 @@ Deno.test("tables give every server and topic a line that fits the terminal", ()
   }
 });
 
-Deno.test("the object for scripts holds everything, by names", () => {
+Deno.test("the JSON output contains the whole status, with broker names", () => {
   const object = JSON.parse(JSON.stringify(statusObject(cluster(), false)));
   assertEquals(object.stale, false);
   assertEquals(object.brokers.length, 3);
@@ -162,9 +166,9 @@ Deno.test("the object for scripts holds everything, by names", () => {
   assertEquals(object.partitions[0].state, "ok");
 });
 
-Deno.test("a topic's state names the replicas that are quarantined or repair rot", () => {
+Deno.test("a topic's state names the replicas that are quarantined or under repair", () => {
   const shown = (more: Partial<PartitionStatus>) =>
     statusLines(cluster({ partitions: [partition(more)] }), false, 200).at(-1)!;
   assert(shown({ quarantined: ["r-b2"] }).endsWith("degraded: 0; quarantined: 0 on b2"));
-  assert(shown({ repairing: ["r-b1"] }).endsWith("repairing rot: 0 on b1"));
+  assert(shown({ repairing: ["r-b1"] }).endsWith("repairing corruption: 0 on b1"));
 });

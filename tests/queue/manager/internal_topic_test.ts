@@ -1,4 +1,7 @@
-/** The internal topic in metrics, and a user's topic that an earlier release created under its name. */
+/**
+ * These tests check that metrics exclude the internal topic, and how a user's topic with the same
+ * name from an earlier release is handled.
+ */
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
@@ -9,13 +12,13 @@ import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
   deleteTopicMethod,
-  HOMES,
-  HOMES_TOPIC,
   metricsMethod,
-  openHomesMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import type { ManagerMachine } from "../../../lib/tools/sim/deployment/servers.ts";
+import type { ManagerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 const deadlineMs = 10_000;
@@ -34,16 +37,20 @@ Deno.test("the metrics of topics and partitions leave out the internal topic", a
   const cluster = await VirtualCluster.start(1, { managers: 1 });
   const { client: { managers } } = cluster.program;
   await cluster.settle(cluster.createTopic("orders", 2));
-  await cluster.settle(managers.request(openHomesMethod, { topics: [] }, deadlineMs));
-  assertEquals(await gauges(cluster, "topics", "partitions", "internal_partitions"), [1, 2, HOMES]);
+  await cluster.settle(managers.request(createCoordinatorTopicMethod, { topics: [] }, deadlineMs));
+  assertEquals(await gauges(cluster, "topics", "partitions", "internal_partitions"), [
+    1,
+    2,
+    COORDINATOR_PARTITIONS,
+  ]);
   cluster.deployment.brokers[0].stop("kill");
   const brokers = () => cluster.deployment.metadata!.sortedBrokers();
   await cluster.until("a broker is declared dead", () => brokers().some(({ alive }) => !alive));
   const names = ["partitions_underreplicated", "internal_partitions_underreplicated"];
-  assertEquals(await gauges(cluster, ...names), [2, HOMES]);
+  assertEquals(await gauges(cluster, ...names), [2, COORDINATOR_PARTITIONS]);
 });
 
-Deno.test("a user's topic with the internal name blocks the level until it is deleted", async () => {
+Deno.test("a user's topic with the internal name blocks the feature level until it is deleted", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1, isUpgraded: true });
   const { deployment, program: { client } } = cluster;
   const level = (raise: boolean) =>
@@ -51,11 +58,11 @@ Deno.test("a user's topic with the internal name blocks the level until it is de
   await cluster.settle(cluster.createTopic("orders"));
   // This build's managers refuse the name before they propose the command.
   const settings = { retentionBytes: 0, retentionMs: 0 };
-  const command = encodeCommand(createTopic, { name: HOMES_TOPIC, partitions: 1, settings });
+  const command = encodeCommand(createTopic, { name: COORDINATOR_TOPIC, partitions: 1, settings });
   await cluster.settle(
     (deployment.managers[0] as ManagerMachine).node!.service.command(command, deadlineMs),
   );
-  await cluster.settle(client.producer().send(HOMES_TOPIC, { value: "mine" }));
+  await cluster.settle(client.producer().send(COORDINATOR_TOPIC, { value: "mine" }));
   for (const machine of deployment.machines) {
     machine.heal();
     machine.start();
@@ -70,7 +77,7 @@ Deno.test("a user's topic with the internal name blocks the level until it is de
   assertEquals(await gauges(cluster, "topics", "internal_partitions"), [2, 0]);
   const reads = new PartitionReads(
     client,
-    { topic: HOMES_TOPIC, partition: 0 },
+    { topic: COORDINATOR_TOPIC, partition: 0 },
     () => ({ deadlineMs }),
   );
   const records = recordsFrom(await cluster.settle(reads.fetch(0, 1_000)), 0);
@@ -78,10 +85,16 @@ Deno.test("a user's topic with the internal name blocks the level until it is de
 
   const remove = (requestId: string) =>
     cluster.settle(
-      client.managers.request(deleteTopicMethod, { requestId, name: HOMES_TOPIC }, deadlineMs),
+      client.managers.request(
+        deleteTopicMethod,
+        { requestId, name: COORDINATOR_TOPIC },
+        deadlineMs,
+      ),
     );
   await remove("first");
   assertEquals((await level(true)).level, HIGHEST_LEVEL);
-  await cluster.settle(client.managers.request(openHomesMethod, { topics: [] }, deadlineMs));
-  await assertRejects(() => remove("second"), TrilogError, "it belongs to the cluster itself");
+  await cluster.settle(
+    client.managers.request(createCoordinatorTopicMethod, { topics: [] }, deadlineMs),
+  );
+  await assertRejects(() => remove("second"), TrilogError, "it is an internal topic");
 });

@@ -1,25 +1,28 @@
-/** Members of Kafka groups as brokers speak for them, under managers on virtual time. */
+/**
+ * This module simulates members of classic Kafka groups. It sends the requests that brokers would
+ * forward to the managers, on virtual time.
+ */
 
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
-  type JoinKafkaGroupAnswer,
   joinKafkaGroupMethod,
+  type JoinKafkaGroupResponse,
   type KafkaGroupRefusal,
   kafkaGroupsMethod,
   type KafkaGroupView,
   kafkaHeartbeatMethod,
   leaveKafkaGroupMethod,
   type Method,
-  type SyncKafkaGroupAnswer,
   syncKafkaGroupMethod,
+  type SyncKafkaGroupResponse,
 } from "../../../lib/queue/protocol/mod.ts";
 import { Managers } from "./manager_fixture.ts";
 
-const HOLD_MS = 2_000;
+const LONG_POLL_MS = 2_000;
 
-/** What a consumer says of partitions of topic `t`: see `kafka_assignment.ts`. */
+/** Encodes a consumer assignment of partitions of topic `t`; see `kafka_assignment.ts`. */
 export function assignmentOf(...partitions: number[]): Uint8Array {
   const numbers = new Uint8Array(4 * (1 + partitions.length));
   const view = new DataView(numbers.buffer);
@@ -30,10 +33,10 @@ export function assignmentOf(...partitions: number[]): Uint8Array {
 export class KafkaMembers {
   constructor(readonly managers = new Managers()) {}
 
-  /** At the level at which managers coordinate groups. */
+  /** Starts the managers at feature level 1, at which they coordinate groups. */
   static async start(managers = new Managers()): Promise<KafkaMembers> {
     managers.level = 1;
-    await managers.pass(1_000);
+    await managers.advance(1_000);
     await managers.register("b1", "b2", "b3");
     await managers.createTopic("t", "m1", 6);
     return new KafkaMembers(managers);
@@ -47,23 +50,23 @@ export class KafkaMembers {
     return Object.assign(new Member(this, id), more);
   }
 
-  /** Lets all of them go on at the same time; resolves with the answers. */
+  /** Advances the clock until all promises have resolved, and returns their results. */
   together<T>(work: readonly Promise<T>[]): Promise<T[]> {
     return this.managers.clock.settle(Promise.all(work));
   }
 
-  /** What the heartbeats of these are answered. */
+  /** Sends a heartbeat for each member and returns the refusals. */
   heartbeats(...members: readonly Member[]): Promise<KafkaGroupRefusal[]> {
     return this.together(members.map((member) => member.heartbeat()));
   }
 
-  /** What a heartbeat of this one is answered, and its question whether it may commit. */
+  /** Returns the refusals of a member's heartbeat and of its check whether it may commit. */
   standing(member: Member): Promise<KafkaGroupRefusal[]> {
     return this.together([member.heartbeat(), member.heartbeat(true)]);
   }
 
-  /** As a broker asks: again where no manager leads or the leader has changed. */
-  async ask<Request, Answer>(method: Method<Request, Answer>, request: Request): Promise<Answer> {
+  /** Sends a request as a broker does, retrying while there is no leader or the leader changes. */
+  async ask<Request, Reply>(method: Method<Request, Reply>, request: Request): Promise<Reply> {
     for (;;) {
       try {
         return await this.managers.call(method, request);
@@ -93,9 +96,9 @@ export class Member {
 
   constructor(private readonly members: KafkaMembers, readonly id: string) {}
 
-  async join(): Promise<JoinKafkaGroupAnswer> {
+  async join(): Promise<JoinKafkaGroupResponse> {
     for (;;) {
-      const answer = await this.members.ask(joinKafkaGroupMethod, {
+      const response = await this.members.ask(joinKafkaGroupMethod, {
         group: this.group,
         member: this.id,
         isNew: this.isNew,
@@ -106,28 +109,28 @@ export class Member {
         rebalanceTimeoutMs: this.rebalanceTimeoutMs,
         protocolType: this.protocolType,
         protocols: this.protocols.map((name) => ({ name, metadata: utf8(this.metadata) })),
-        maxWaitMs: HOLD_MS,
+        maxWaitMs: LONG_POLL_MS,
       });
-      if (answer.pending) continue;
-      if (answer.refusal === "none") {
+      if (response.pending) continue;
+      if (response.refusal === "none") {
         this.isNew = false;
-        this.generation = answer.generation;
+        this.generation = response.generation;
       }
-      return answer;
+      return response;
     }
   }
 
   async sync(
     assignments: Readonly<Record<string, Uint8Array>> = {},
-  ): Promise<SyncKafkaGroupAnswer> {
+  ): Promise<SyncKafkaGroupResponse> {
     for (;;) {
-      const answer = await this.members.ask(syncKafkaGroupMethod, {
+      const response = await this.members.ask(syncKafkaGroupMethod, {
         ...this.standing,
         assignments: Object.entries(assignments)
           .map(([member, assignment]) => ({ member, assignment })),
-        maxWaitMs: HOLD_MS,
+        maxWaitMs: LONG_POLL_MS,
       });
-      if (!answer.pending) return answer;
+      if (!response.pending) return response;
     }
   }
 
@@ -141,8 +144,11 @@ export class Member {
     return (await this.members.ask(leaveKafkaGroupMethod, request)).refusals[0];
   }
 
-  /** Joins, and where it leads gives each member one partition of `t`. */
-  async takePart(): Promise<Uint8Array> {
+  /**
+   * Joins and syncs. If this member is the group leader, it assigns each member one partition of
+   * `t`.
+   */
+  async joinAndSync(): Promise<Uint8Array> {
     for (;;) {
       const { leader, members } = await this.join();
       const shares = members.map(({ id }, at) => [id, assignmentOf(at)] as const);

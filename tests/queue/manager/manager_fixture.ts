@@ -1,4 +1,7 @@
-/** Managers over a replication that is instant: what one applies, all apply. */
+/**
+ * This module provides three managers with instant replication, so that every manager applies each
+ * command at once.
+ */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -19,12 +22,12 @@ import type { ManagerNode } from "../../../lib/queue/manager/leadership.ts";
 import { Manager } from "../../../lib/queue/manager/manager.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
-import type { UpkeepSettings } from "../../../lib/queue/manager/upkeep_service.ts";
+import type { ReplicaMoveSettings } from "../../../lib/queue/manager/replica_mover.ts";
 import type { Call, Handler } from "../../../lib/consensus/net/rpc.ts";
 import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { unlimited } from "../metadata/fixture.ts";
-import { InstantHomes } from "./instant_homes.ts";
+import { InstantCoordinators } from "./instant_coordinators.ts";
 
 export const second = 1000;
 const names = ["m1", "m2", "m3"];
@@ -39,39 +42,39 @@ export class Managers {
   readonly clock = new VirtualClock();
   readonly servers = new Map<string, Server>();
   leader: string | null = "m1";
-  /** What callers have proved to be. */
+  /** The authenticated identity of callers. */
   principal: Principal = { kind: "peer" };
   term = 1;
-  /** Managers coordinate groups at the first level alone. */
+  /** The feature level. Managers coordinate groups only at level 1. */
   level = HIGHEST_LEVEL;
   /** Whether the leader's no-op is committed. */
   readReady = true;
   /** Whether the leader still reaches a majority. */
   quorum = true;
-  /** Changes of managers that were carried out. */
+  /** The membership changes of managers that were executed. */
   readonly changed: string[] = [];
-  /** What a command takes until it is committed, in milliseconds. */
+  /** The time that a command takes to commit, in milliseconds. */
   replicationMs = 0;
-  /** Bytes of the longest command so far. */
+  /** The size of the largest command so far, in bytes. */
   longestCommand = 0;
-  /** How far the stamps of the log are ahead of the clock. */
-  stampsAheadMs = 0;
-  /** Of the next calls; null: their callers stay. */
+  /** How far the log's timestamps are ahead of the clock. */
+  logTimeAheadMs = 0;
+  /** The abort signal of subsequent calls, or null if their callers never disconnect. */
   signal: AbortSignal | null = null;
-  /** A manager that applies nothing before it is asked for what is newest. */
+  /** The name of a manager that applies commands only when it has to pass a read barrier. */
   lagging: string | null = null;
-  /** Where groups are coordinated from level 2 on. */
-  readonly homes: InstantHomes | null;
+  /** The coordinator partitions, which coordinate groups from feature level 2 on. */
+  readonly coordinatorPartitions: InstantCoordinators | null;
   private readonly unapplied: (() => void)[] = [];
   private index = 0;
 
   constructor(
     liveness = { intervalMs: second, timeToDeadMs: 10 * second },
-    upkeep?: UpkeepSettings,
+    maintenance?: ReplicaMoveSettings,
     groupRetentionMs = 0,
     hasHomes = false,
   ) {
-    this.homes = hasHomes ? new InstantHomes(this) : null;
+    this.coordinatorPartitions = hasHomes ? new InstantCoordinators(this) : null;
     for (const name of names) {
       const machine = new MetadataMachine();
       const handlers = new Map<string, Handler>();
@@ -86,8 +89,8 @@ export class Managers {
         logger: silentLogger,
         liveness,
         groupRetentionMs,
-        ...(upkeep === undefined ? {} : { upkeep }),
-        ...(this.homes === null ? {} : { homes: this.homes }),
+        ...(maintenance === undefined ? {} : { maintenance }),
+        ...(this.coordinatorPartitions === null ? {} : { homes: this.coordinatorPartitions }),
       });
       this.servers.set(name, { machine, manager, handlers });
     }
@@ -97,13 +100,16 @@ export class Managers {
     return this.servers.get("m1")!.machine.state;
   }
 
-  /** Lets time pass, and with it everything that is due. */
-  async pass(durationMs: number): Promise<void> {
+  /** Advances the clock and runs all timers that become due. */
+  async advance(durationMs: number): Promise<void> {
     await this.clock.settle(sleep(this.clock, durationMs));
   }
 
-  /** Has all managers notice groups that a test has put into their states, which are new ones then. */
-  tellOfGroups(): void {
+  /**
+   * Makes all managers notice the groups that a test has inserted into their states, by restoring
+   * each state from a snapshot.
+   */
+  reloadGroups(): void {
     for (const { machine } of this.servers.values()) machine.restore(machine.snapshot());
   }
 
@@ -112,12 +118,15 @@ export class Managers {
     this.term += 1;
   }
 
-  /** Asks a manager (the leader by default) through the bytes that would travel. */
-  async call<Request, Answer>(
-    method: Method<Request, Answer>,
+  /**
+   * Sends a request to a manager (the leader by default), encoding and decoding it as the network
+   * would.
+   */
+  async call<Request, Reply>(
+    method: Method<Request, Reply>,
     request: Request,
     name: string = this.leader ?? "m1",
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     const call = {
       deadlineMs: 30 * second,
       method: method.name,
@@ -130,8 +139,8 @@ export class Managers {
     return method.answer.decode(unpack(pack(await handler(params, call))), method.name);
   }
 
-  /** The same, with the passing of the time that the answer takes. */
-  ask<Request, Answer>(method: Method<Request, Answer>, request: Request, name?: string) {
+  /** Sends a request like {@link call}, and advances the clock until the response arrives. */
+  ask<Request, Reply>(method: Method<Request, Reply>, request: Request, name?: string) {
     return this.clock.settle(this.call(method, request, name));
   }
 
@@ -140,7 +149,7 @@ export class Managers {
   }
 
   heartbeat(id: string, more: Partial<HeartbeatBrokerRequest> = {}) {
-    return this.ask(heartbeatBrokerMethod, beat(id, more));
+    return this.ask(heartbeatBrokerMethod, heartbeatRequest(id, more));
   }
 
   async createTopic(
@@ -164,7 +173,7 @@ export class Managers {
 
   stop(): void {
     for (const { manager } of this.servers.values()) manager.stop();
-    this.homes?.stop();
+    this.coordinatorPartitions?.stop();
   }
 
   [Symbol.dispose](): void {
@@ -187,7 +196,7 @@ export class Managers {
           }),
       },
       replica: {
-        stampMs: () => this.clock.wallMs() + this.stampsAheadMs,
+        logTimeMs: () => this.clock.wallMs() + this.logTimeAheadMs,
         appliedIndex: 0,
         get level() {
           return levelOf();
@@ -220,16 +229,16 @@ export class Managers {
     this.longestCommand = Math.max(this.longestCommand, bytes.length);
     this.index += 1;
     const { index, term, level } = this;
-    const context = { index, term, level, timeMs: this.clock.wallMs() + this.stampsAheadMs };
-    let answer = new Uint8Array(0);
+    const context = { index, term, level, timeMs: this.clock.wallMs() + this.logTimeAheadMs };
+    let response = new Uint8Array(0);
     if (name === this.lagging) this.catchUp();
     for (const [other, { machine }] of this.servers) {
       const apply = () => machine.apply(bytes, context);
-      if (other === name) answer = new Uint8Array(apply());
+      if (other === name) response = new Uint8Array(apply());
       else if (other === this.lagging) this.unapplied.push(apply);
       else apply();
     }
-    return answer;
+    return response;
   }
 
   private catchUp(): void {
@@ -267,29 +276,32 @@ export function registration(id: string, replicaId = `r-${id}`) {
   return { id, replicaId, ...addresses, rack: "", server: "", clusterId: null };
 }
 
-export function beat(
+export function heartbeatRequest(
   id: string,
   more: Partial<HeartbeatBrokerRequest> = {},
 ): HeartbeatBrokerRequest {
   const nothing = { assignmentVersion: 0, led: [], hosted: [], maxWaitMs: 0, commitMs: null };
-  return { replicaId: `r-${id}`, ...nothing, news: null, ...more };
+  return { replicaId: `r-${id}`, ...nothing, updates: null, ...more };
 }
 
-/** The same three brokers, at the level at which managers coordinate groups themselves. */
-export async function managersOfGroups(): Promise<Managers> {
+/**
+ * Returns managers with three brokers at feature level 1, at which they coordinate groups
+ * themselves.
+ */
+export async function levelOneManagers(): Promise<Managers> {
   const managers = await managersWith(3);
   managers.level = 1;
   return managers;
 }
 
-/** Managers that have named their cluster, with brokers b1 to bN registered. */
+/** Returns managers with an initialised cluster and the registered brokers b1 to bN. */
 export async function managersWith(
   brokers: number,
-  upkeep?: UpkeepSettings,
+  maintenance?: ReplicaMoveSettings,
   hasHomes = false,
 ): Promise<Managers> {
-  const managers = new Managers(undefined, upkeep, 0, hasHomes);
-  await managers.pass(2 * second);
+  const managers = new Managers(undefined, maintenance, 0, hasHomes);
+  await managers.advance(2 * second);
   const ids = Array.from({ length: brokers }, (_, at) => `b${at + 1}`);
   await managers.register(...ids);
   return managers;

@@ -1,7 +1,7 @@
-/** What `cluster recover` says of partitions that need no recovery. */
+/** These tests check what `cluster recover` reports about partitions that need no recovery. */
 
 import { assertEquals } from "@std/assert";
-import { needless } from "../../../lib/tools/operations/partition_recovery.ts";
+import { whyNoRecoveryNeeded } from "../../../lib/cli/cluster/partition_recovery.ts";
 import { membersOf } from "../../../lib/queue/metadata/survivors.ts";
 import type { PartitionStatus } from "../../../lib/queue/protocol/mod.ts";
 import { broker, partition } from "./status_fixture.ts";
@@ -11,28 +11,28 @@ const brokers = ["b1", "b2", "b3"].map((id) => broker(id, { alive: id !== "b2" }
 function refusal(more: Partial<PartitionStatus>): string | null {
   const status = partition(more);
   const { members, living } = membersOf({ brokers }, status);
-  return living.length * 2 > members.length ? needless(status, members, living) : null;
+  return living.length * 2 > members.length ? whyNoRecoveryNeeded(status, members, living) : null;
 }
 
-Deno.test("a majority that is alive and sound is named", () => {
-  const majority = "b3, b1 are alive and sound, a majority of its voters b3, b1, b2";
+Deno.test("the live and intact majority is listed", () => {
+  const majority = "b3, b1 are alive and healthy, a majority of its voters b3, b1, b2";
   assertEquals(refusal({}), majority);
 });
 
-Deno.test("a quarantined replica, or a voter whose identity is gone, is no living one", () => {
+Deno.test("a quarantined replica, or a voter whose identity no longer exists, does not count as live", () => {
   assertEquals(refusal({ quarantined: ["r-b1"] }), null);
   assertEquals(refusal({ voters: ["r-b1", "r-former", "r-b2"] }), null);
 });
 
-Deno.test("a second recovery of a partition is refused: it goes on already", () => {
-  const before = "it was recovered before and goes on in epoch 2: ";
-  const alone = `${before}its only voter b3 is alive and sound`;
+Deno.test("a second recovery of a partition is refused while the first is in progress", () => {
+  const before = "it was already recovered and continues in epoch 2: ";
+  const alone = `${before}its only voter b3 is alive and healthy`;
   assertEquals(refusal({ epoch: 2, voters: ["r-b3"] }), alone);
-  // Until the new voters are reported the survivor, which is named first, is the only one.
+  // Until the new voters are reported, the only voter is the survivor, which is the first replica.
   assertEquals(refusal({ epoch: 2, voters: [], replicas: ["r-b3", "r-b1", "r-b2"] }), alone);
 });
 
-Deno.test("in the middle of a move the voters that have lost their majority are named", () => {
+Deno.test("during a move, the voter set that has lost its majority is listed", () => {
   const former = ["r-b1", "r-b2", "r-b3"];
   const next = ["r-b1", "r-b2", "r-gone"];
   const found = membersOf({ brokers }, partition({}), [former, next]);

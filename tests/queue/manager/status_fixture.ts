@@ -1,4 +1,4 @@
-/** A cluster's status in which all is well, to be changed field by field. */
+/** This module builds the status of a healthy cluster, whose fields tests can override. */
 
 import type {
   BrokerStatus,
@@ -22,7 +22,7 @@ export function partition(more: Partial<PartitionStatus> = {}): PartitionStatus 
   return {
     topic: "logs",
     partition: 0,
-    groupId: "p/1/0",
+    raftGroupId: "p/1/0",
     epoch: 1,
     leader: "r-b1",
     leaderTerm: 2,

@@ -1,3 +1,8 @@
+/**
+ * These tests check how the managers enforce permissions, record operations in the audit log, and
+ * resist abuse by users.
+ */
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
@@ -7,7 +12,6 @@ import {
   deleteGroupMethod,
   deleteTopicMethod,
   drainBrokerMethod,
-  forgetMethod,
   type Grant,
   grantMethod,
   groupHeartbeatMethod,
@@ -15,22 +19,25 @@ import {
   leaveGroupMethod,
   listUsersMethod,
   type Method,
-  noteActMethod,
-  registerMethod,
+  recordAuditMethod,
   removeUserMethod,
   reserveGenerationMethod,
-  retireConsumerMethod,
   setPasswordMethod,
   userDirectoryMethod,
   whoamiMethod,
 } from "../../../lib/queue/protocol/mod.ts";
+import {
+  registerMethod,
+  retireConsumerMethod,
+  unregisterMethod,
+} from "../../../lib/queue/registrations/manager_methods.ts";
 import { changeManagersMethod } from "../../../lib/queue/manager/change_managers.ts";
 import type { Principal } from "../../../lib/consensus/net/credentials.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { Access, nameOf } from "../../../lib/queue/access/access.ts";
-import { Gate } from "../../../lib/queue/manager/gate.ts";
-import { type Leadership, MOST_OF_USER } from "../../../lib/queue/manager/leadership.ts";
+import { Access, principalName } from "../../../lib/queue/access/access.ts";
+import { PermissionGate } from "../../../lib/queue/manager/gate.ts";
+import { type Leadership, MAX_REQUESTS_PER_USER } from "../../../lib/queue/manager/leadership.ts";
 import { UserService } from "../../../lib/queue/manager/user_service.ts";
 import { initialise } from "../../../lib/queue/metadata/brokers.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
@@ -39,7 +46,7 @@ import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { joinRequest, unlimited, verifiersOf } from "../metadata/fixture.ts";
-import { type Managers, managersOfGroups, managersWith, second } from "./manager_fixture.ts";
+import { levelOneManagers, type Managers, managersWith, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../../refusals.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 
@@ -49,9 +56,12 @@ const producesLogs: Grant = { right: "produce", topics: "logs-*" };
 const removal = { action: "remove", name: "m3", address: null, replaces: null } as const;
 const producer = { requestId: "p", kind: "producer", topic: "logs-web", partition: null } as const;
 
-/** Managers with three brokers, the administrator root, and alice, who may produce to logs-*. */
+/**
+ * Returns managers with three brokers, the administrator root, and the user alice, who may produce
+ * to logs-*.
+ */
 async function world(): Promise<Managers> {
-  const managers = await managersOfGroups();
+  const managers = await levelOneManagers();
   managers.principal = { kind: "client" };
   await managers.createTopic("logs-web");
   const grants: Record<string, Grant> = { root: administers, alice: producesLogs };
@@ -62,9 +72,9 @@ async function world(): Promise<Managers> {
   return managers;
 }
 
-async function refusal<Request, Answer>(
+async function refusal<Request, Reply>(
   managers: Managers,
-  method: Method<Request, Answer>,
+  method: Method<Request, Reply>,
   request: Request,
   manager = "m2",
 ): Promise<string> {
@@ -80,7 +90,7 @@ function newPassword(user: string, requestId: string, byte: number) {
   return { requestId, user, verifiers: verifiersOf(byte) };
 }
 
-/** The service of users of a manager whose replica is as the `fake` leadership says. */
+/** Returns a user service for a manager whose replica is described by the `fake` leadership. */
 function userService(
   clock: Clock,
   access: Access,
@@ -88,11 +98,11 @@ function userService(
   machine = new MetadataMachine(),
 ): UserService {
   const context = { machine, clock, access, logger: silentLogger, leadership: fake as Leadership };
-  const gate = new Gate({ ...context, maxPartitions: 1 });
+  const gate = new PermissionGate({ ...context, maxPartitions: 1 });
   return new UserService({ ...context, gate, rpc: { handle: () => {} } });
 }
 
-Deno.test("any manager refuses what a user has no right for, and notes it", async () => {
+Deno.test("any manager refuses a request that the user has no permission for, and records it", async () => {
   using managers = await world();
   const topic = newTopic("logs-new", "r1");
   const drain = { requestId: "r2", broker: "b1", draining: true };
@@ -111,21 +121,21 @@ Deno.test("any manager refuses what a user has no right for, and notes it", asyn
   await managers.ask(setPasswordMethod, newPassword("alice", "r6", 2));
   managers.principal = { kind: "anonymous" };
   assertEquals(await refusal(managers, createTopicMethod, topic), "unauthorized");
-  await managers.pass(2 * second);
+  await managers.advance(2 * second);
   managers.principal = { kind: "user", name: "root" };
   const { entries } = await managers.ask(auditMethod, { consistency }, "m3");
-  const acts = entries.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`);
-  assertEquals(acts.slice(0, 4), [
+  const actions = entries.map(({ who, act: action, outcome }) => `${who}: ${action}: ${outcome}`);
+  assertEquals(actions.slice(0, 4), [
     "client: create topic logs-web, partitions: 1: done",
     "client: add user root: done",
     "client: add user alice: done",
     "alice: change password of user alice: done",
   ]);
-  assertEquals(acts[4], "alice: manager.create_topic (admin logs-new): not_authorized");
-  assertEquals(acts.at(-1), "anonymous: manager.create_topic (admin logs-new): unauthorized");
+  assertEquals(actions[4], "alice: manager.create_topic (admin logs-new): not_authorized");
+  assertEquals(actions.at(-1), "anonymous: manager.create_topic (admin logs-new): unauthorized");
 });
 
-Deno.test("attack: a user without rights changes the managers", async () => {
+Deno.test("attack: a user without permissions changes the managers", async () => {
   using managers = await world();
   const request = { requestId: "r1", deadlineMs: second, ...removal };
   managers.principal = { kind: "user", name: "alice" };
@@ -135,9 +145,9 @@ Deno.test("attack: a user without rights changes the managers", async () => {
   for (const _ of ["first", "repeat"]) {
     assertEquals(await managers.ask(changeManagersMethod, request), "removed");
   }
-  await managers.pass(2 * second);
+  await managers.advance(2 * second);
   const { entries } = await managers.ask(auditMethod, { consistency });
-  assertEquals(entries.slice(-2).map(({ who, act, outcome }) => [who, act, outcome]), [
+  assertEquals(entries.slice(-2).map(({ who, act: action, outcome }) => [who, action, outcome]), [
     ["root", "remove manager m3", "done"],
     ["alice", "manager.change_managers (admin *)", "not_authorized"],
   ]);
@@ -155,7 +165,7 @@ Deno.test("attack: a manager that has not joined yet is open to every client", a
   };
   const users = userService(cluster.clock, access, leadership, machine);
   const isOpen = () => access.allows({ kind: "anonymous" }, "admin", "*");
-  await cluster.pass(10 * second);
+  await cluster.advance(10 * second);
   assertEquals([access.ready, isOpen()], [false, false]);
   machine.restore(new MetadataMachine().snapshot());
   assertEquals(isOpen(), false, "what it has so far may be older than the first user");
@@ -165,14 +175,14 @@ Deno.test("attack: a manager that has not joined yet is open to every client", a
 
   const open = new Access(false);
   const founding = userService(cluster.clock, open, leadership);
-  await cluster.pass(second);
+  await cluster.advance(second);
   hasJoined = true;
-  await cluster.pass(second);
+  await cluster.advance(second);
   assertEquals([open.ready, open.required], [true, false], "a new cluster has no users");
   founding.stop();
 });
 
-Deno.test("a manager that hears no leader may lack newer users", () => {
+Deno.test("a manager without contact to a leader may lack newer users", () => {
   const access = new Access(true);
   let leader: string | null = "m1";
   const node = { replica: null, status: () => ({ leader }) };
@@ -183,7 +193,7 @@ Deno.test("a manager that hears no leader may lack newer users", () => {
   users.stop();
 });
 
-Deno.test("attack: managers without a majority forget the first user, the last command before", async () => {
+Deno.test("attack: managers without a majority ignore the first user if it was their last command", async () => {
   using cluster = await managersWith(3);
   const verifiers = verifiersOf(1);
   const first = encodeCommand(addUser, { user: "root", verifiers, grants: [administers] });
@@ -214,41 +224,41 @@ Deno.test("attack: names of a mebibyte fill the audit log", async () => {
   for (const [name, code] of [["alice", "not_authorized"], ["root", "invalid_topic"]]) {
     managers.principal = { kind: "user", name };
     assertEquals(await refusal(managers, createTopicMethod, topic), code);
-    await managers.pass(2 * second);
+    await managers.advance(2 * second);
   }
   const { entries } = await managers.ask(auditMethod, { consistency });
-  const lengths = entries.slice(-2).map(({ act }) => act.length);
+  const lengths = entries.slice(-2).map(({ act: action }) => action.length);
   assertEquals(lengths, [limits.auditCharacters, limits.auditCharacters]);
 });
 
-Deno.test("attack: a user without rights fills the log of a manager", async () => {
+Deno.test("attack: a user without permissions fills the log of a manager", async () => {
   using managers = await world();
   const { clock } = managers;
   const { machine, manager: { leadership } } = managers.servers.get("m1")!;
   const lines: string[] = [];
   const logger = { ...silentLogger, warn: (line: string) => void lines.push(line) };
   const access = new Access(true);
-  const gate = new Gate({ machine, clock, logger, leadership, access, maxPartitions: 1 });
+  const gate = new PermissionGate({ machine, clock, logger, leadership, access, maxPartitions: 1 });
   const denial = { who: "alice", from: "test:1", act: "x", outcome: "not_authorized" };
-  for (let at = 0; at < 1_000; at += 1) gate.refused(denial);
-  await managers.pass(2 * second);
+  for (let at = 0; at < 1_000; at += 1) gate.recordDenial(denial);
+  await managers.advance(2 * second);
   assertEquals(lines.length, 17, "the last one names how many there were");
 });
 
-Deno.test("attack: a user that changes its password until the managers remember nothing else", async () => {
+Deno.test("attack: a user changes its password until the table of request ids is full", async () => {
   using managers = await world();
   const change = (at: number, user: string) => {
     managers.principal = { kind: "user", name: user };
     return managers.call(setPasswordMethod, newPassword(user, `${user}-${at}`, at % 200));
   };
-  for (let at = 0; at < MOST_OF_USER; at += 1) await change(at, "alice");
+  for (let at = 0; at < MAX_REQUESTS_PER_USER; at += 1) await change(at, "alice");
   await rejectsWith("overloaded", () => change(-1, "alice"));
   await change(0, "root");
-  await managers.pass(limits.requestLeastMemoryMs);
+  await managers.advance(limits.minRequestMemoryMs);
   await change(-1, "alice");
 });
 
-Deno.test("attack: a password that keeps every server busy which checks it", async () => {
+Deno.test("attack: an expensive password verifier keeps every server busy that checks it", async () => {
   using managers = await world();
   managers.principal = { kind: "user", name: "alice" };
   const { "sha-256": usual } = verifiersOf(2);
@@ -271,7 +281,7 @@ Deno.test("attack: a password that keeps every server busy which checks it", asy
   }
 });
 
-Deno.test("attack: a user without the right speaks for members of a group", async () => {
+Deno.test("attack: a user without permission impersonates members of a group", async () => {
   using managers = await world();
   const victim = joinRequest("victim", { topics: ["logs-web"], instance: "place" });
   await managers.createTopic("other");
@@ -291,7 +301,7 @@ Deno.test("attack: a user without the right speaks for members of a group", asyn
   assertEquals(kept.partitions.map(({ topic }) => topic), ["logs-web"]);
 });
 
-Deno.test("attack: a manager that lags behind judges rights by what it has applied", async () => {
+Deno.test("attack: a lagging manager checks permissions against its outdated state", async () => {
   using managers = await world();
   managers.lagging = "m2";
   const victim = joinRequest("victim", { topics: ["logs-web"] });
@@ -309,11 +319,11 @@ Deno.test("attack: a manager that lags behind judges rights by what it has appli
   const { id } = await managers.ask(registerMethod, { requestId: "c", ...consumer });
   await refusesAlice(retireConsumerMethod, { id });
   const { id: next } = await managers.ask(registerMethod, { requestId: "c2", ...consumer });
-  await refusesAlice(forgetMethod, { requestId: "f", kind: "consumer", id: next });
+  await refusesAlice(unregisterMethod, { requestId: "f", kind: "consumer", id: next });
 });
 
-Deno.test("attack: a manager that was away serves users that were removed meanwhile", async () => {
-  using managers = await managersOfGroups();
+Deno.test("attack: a manager that was disconnected serves users that were removed meanwhile", async () => {
+  using managers = await levelOneManagers();
   managers.lagging = "m2";
   let made = 0;
   const newId = () => ({ requestId: `r${made += 1}` });
@@ -340,7 +350,7 @@ Deno.test("attack: a manager that was away serves users that were removed meanwh
   }
 });
 
-Deno.test("a producer is registered for a topic that was just made, and a deletion is repeated", async () => {
+Deno.test("a producer is registered for a topic that was just created, and a deletion can be retried", async () => {
   using managers = await world();
   managers.lagging = "m2";
   await managers.createTopic("logs-new");
@@ -348,16 +358,16 @@ Deno.test("a producer is registered for a topic that was just made, and a deleti
   const { id } = await managers.ask(registerMethod, { ...producer, topic: "logs-new" }, "m2");
   const forgetting = { requestId: "f", kind: "producer", id } as const;
   for (const _ of ["first", "repeat"]) {
-    assertEquals(await managers.ask(forgetMethod, forgetting, "m2"), { topic: "logs-new" });
+    assertEquals(await managers.ask(unregisterMethod, forgetting, "m2"), { topic: "logs-new" });
   }
   const again = { ...forgetting, requestId: "g" };
-  assertEquals(await refusal(managers, forgetMethod, again), "no_such_producer");
+  assertEquals(await refusal(managers, unregisterMethod, again), "no_such_producer");
 });
 
-Deno.test("a request that a server passes on is judged and noted as its client's", async () => {
+Deno.test("a request that a server forwards is checked and recorded under its client's name", async () => {
   using managers = await world();
   const ask = (name: string, principal: Principal) => {
-    const request = newTopic(name, `${name}-of-${nameOf(principal)}`);
+    const request = newTopic(name, `${name}-of-${principalName(principal)}`);
     const passed = delegated(
       { request: (method, params) => managers.ask(method, params, "m2") },
       principal,
@@ -373,14 +383,16 @@ Deno.test("a request that a server passes on is judged and noted as its client's
   assertEquals(await ask("app", { kind: "anonymous" }), "unauthorized");
   const byBroker = { who: "root", from: "10.0.0.9:1234", act: "delete messages of web/0" };
   for (const outcome of ["done", "not_authorized"]) {
-    await managers.ask(noteActMethod, { requestId: outcome, ...byBroker, outcome }, "m2");
+    await managers.ask(recordAuditMethod, { requestId: outcome, ...byBroker, outcome }, "m2");
   }
   const { requests } = managers.servers.get("m2")!.machine.state;
   assert(!requests.has("done"), "acts of Kafka clients do not fill the memory of requests");
-  await managers.pass(2 * second);
+  await managers.advance(2 * second);
   const { entries } = await managers.ask(auditMethod, { consistency });
-  const acts = entries.slice(-5).map(({ who, from, act, outcome }) => [who, from, act, outcome]);
-  assertEquals(acts, [
+  const actions = entries.slice(-5).map((
+    { who, from, act: action, outcome },
+  ) => [who, from, action, outcome]);
+  assertEquals(actions, [
     ["root", "10.0.0.9:1234", "create topic web, partitions: 1", "done"],
     ["root", "10.0.0.9:1234", "delete messages of web/0", "done"],
     ["alice", "10.0.0.9:1234", "manager.create_topic (admin web)", "not_authorized"],
@@ -389,7 +401,7 @@ Deno.test("a request that a server passes on is judged and noted as its client's
   ]);
 });
 
-Deno.test("attack: a producer that registers while its topic is deleted does not make it again", async () => {
+Deno.test("attack: a producer that registers while its topic is deleted does not recreate it", async () => {
   using managers = await world();
   managers.replicationMs = 10;
   managers.principal = { kind: "client" };
@@ -400,22 +412,22 @@ Deno.test("attack: a producer that registers while its topic is deleted does not
   assertEquals(managers.servers.get("m1")!.machine.state.topics.size, 0);
 });
 
-Deno.test("a broker that waits hears of a change of users at once", async () => {
+Deno.test("a waiting broker is notified of a change of users at once", async () => {
   using managers = await world();
   const first = await managers.ask(userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 });
   assertEquals(first.users?.map(({ name }) => name), ["alice", "root"]);
   const known = { knownVersion: first.version, maxWaitMs: 10 * second };
   const waiting = managers.call(userDirectoryMethod, known, "m2");
-  await managers.pass(second);
+  await managers.advance(second);
   const startMs = managers.clock.monotonicMs();
   const revoked = { user: "alice", grant: producesLogs, granted: false };
   await managers.ask(grantMethod, { requestId: "g", ...revoked });
-  const news = await managers.clock.settle(waiting);
-  assertEquals(news.users?.[0].grants, []);
+  const updates = await managers.clock.settle(waiting);
+  assertEquals(updates.users?.[0].grants, []);
   assertEquals(managers.clock.monotonicMs() - startMs < second, true);
 });
 
-Deno.test("whoami names the user and the rights, and whether the cluster has users", async () => {
+Deno.test("whoami returns the user, the permissions, and whether the cluster has users", async () => {
   using open = await managersWith(0);
   open.principal = { kind: "anonymous" };
   const anybody = { kind: "anonymous", user: null, grants: [], required: false } as const;

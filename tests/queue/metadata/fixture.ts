@@ -1,10 +1,18 @@
-/** A metadata machine with short words for its commands. */
+/** This module wraps a metadata state machine with helpers for its commands. */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import type { UserRecord } from "../../../lib/queue/protocol/users.ts";
-import { declare, initialise, registerBroker } from "../../../lib/queue/metadata/brokers.ts";
-import { type Command, decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import type { joinGroup } from "../../../lib/queue/metadata/groups.ts";
+import {
+  declareLiveness,
+  initialise,
+  registerBroker,
+} from "../../../lib/queue/metadata/brokers.ts";
+import {
+  type Command,
+  decodeCommandResult,
+  encodeCommand,
+} from "../../../lib/queue/metadata/command.ts";
+import type { joinGroup } from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import {
   type PartitionReport,
@@ -13,8 +21,8 @@ import {
 } from "../../../lib/queue/metadata/reports.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import type { Partition } from "../../../lib/queue/metadata/state.ts";
-import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
-import { place } from "../../../lib/queue/metadata/moves.ts";
+import type { ConsumerGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+import { movePartition } from "../../../lib/queue/metadata/moves.ts";
 import {
   joinGroupMethod,
   type LedPartition,
@@ -26,14 +34,14 @@ export const unlimited = { retentionBytes: 0, retentionMs: 0 };
 export class Cluster {
   readonly machine = new MetadataMachine();
   index = 0;
-  /** Groups are changed here at the first level alone. */
+  /** The feature level. This state machine changes groups only at level 1. */
   level = HIGHEST_LEVEL;
-  /** Stamp of the next command, less its index. */
+  /** The base timestamp. A command's timestamp is this value plus its log index. */
   timeMs = 1_700_000_000_000;
 
-  /** Applies a command as the next entry; throws its refusal. */
-  run<Fields, Answer>(command: Command<Fields, Answer>, fields: Fields, requestId = ""): Answer {
-    return decodeAnswer(command, this.apply(encodeCommand(command, fields, requestId)));
+  /** Applies a command as the next log entry, and throws its refusal. */
+  run<Fields, Reply>(command: Command<Fields, Reply>, fields: Fields, requestId = ""): Reply {
+    return decodeCommandResult(command, this.apply(encodeCommand(command, fields, requestId)));
   }
 
   apply(bytes: Uint8Array): Uint8Array {
@@ -52,14 +60,14 @@ export class Cluster {
   }
 
   declareDead(...dead: string[]): void {
-    this.run(declare, { term: 1, dead, alive: [] });
+    this.run(declareLiveness, { term: 1, dead, alive: [] });
   }
 
   createTopic(name: string, partitions = 1, requestId = ""): void {
     this.run(createTopic, { name, partitions, settings: unlimited }, requestId);
   }
 
-  /** For the line that makes the cluster. */
+  /** Creates a topic and returns the cluster, for chaining. */
   withTopic(name: string, partitions = 1): this {
     this.createTopic(name, partitions);
     return this;
@@ -67,14 +75,14 @@ export class Cluster {
 
   /** Moves a topic's first partition. */
   move(topic: string, ...brokers: string[]): void {
-    this.run(place, { topic, partition: 0, brokers });
+    this.run(movePartition, { topic, partition: 0, brokers });
   }
 
   report(fields: Partial<ReportFields>): void {
-    this.run(report, { partitions: [], retired: [], buried: [], replicas: [], ...fields });
+    this.run(report, { partitions: [], retired: [], tombstones: [], replicas: [], ...fields });
   }
 
-  /** Another manager, which has come to this state by a snapshot. */
+  /** Returns a second state machine that is restored from a snapshot of this one. */
   restored(): MetadataMachine {
     const machine = new MetadataMachine();
     machine.restore(this.machine.snapshot());
@@ -92,7 +100,7 @@ export class Cluster {
   }
 }
 
-/** A cluster of brokers b1 to bN. */
+/** Returns a cluster with the brokers b1 to bN. */
 export function clusterOf(brokers: number, level = HIGHEST_LEVEL): Cluster {
   const cluster = new Cluster();
   cluster.level = level;
@@ -101,7 +109,7 @@ export function clusterOf(brokers: number, level = HIGHEST_LEVEL): Cluster {
   return cluster;
 }
 
-/** Verifiers that differ by a number. */
+/** Returns password verifiers that are derived from one byte. */
 export function verifiersOf(byte: number): UserRecord["verifiers"] {
   const key = new Uint8Array([byte]);
   const verifier = { salt: key, iterations: 4_096, storedKey: key, serverKey: key };
@@ -116,18 +124,18 @@ export const root: UserRecord = {
   createdAtMs: 1,
 };
 
-/** A member that joins the group `g` for the topic `t`. */
+/** Returns the fields with which a member joins the group `g` for the topic `t`. */
 export function joining(member: string, more: Partial<Parameters<typeof joinGroup.apply>[1]> = {}) {
-  const own = { group: "g", member, client: "", topics: ["t"], strategy: "range" } as const;
-  return { ...own, sessionTimeoutMs: 10_000, instance: null, ...more };
+  const defaults = { group: "g", member, client: "", topics: ["t"], strategy: "range" } as const;
+  return { ...defaults, sessionTimeoutMs: 10_000, instance: null, ...more };
 }
 
-/** The request that makes a member join. */
+/** Returns a member's join request. */
 export function joinRequest(member: string, more: Partial<RequestOf<typeof joinGroupMethod>> = {}) {
   return { ...joining(member), returning: false, ...more };
 }
 
-/** A group as it was before its topics got their partitions. */
+/** Returns a group record that has members but no partitions yet. */
 export function groupOf(
   name: string,
   ids: readonly string[],
@@ -140,10 +148,10 @@ export function groupOf(
   return { name, strategy: "range", topics, members, partitions: [], ...dates };
 }
 
-/** What the leader of the first partition reports. */
-export function said(more: Partial<PartitionReport> = {}): PartitionReport {
+/** Returns a report from the leader of the first partition. */
+export function leaderReport(more: Partial<PartitionReport> = {}): PartitionReport {
   return {
-    groupId: "p/1/0",
+    raftGroupId: "p/1/0",
     epoch: 1,
     leader: "r-b1",
     term: 2,
@@ -155,22 +163,22 @@ export function said(more: Partial<PartitionReport> = {}): PartitionReport {
   };
 }
 
-/** The same in a heartbeat. */
+/** Returns the same report in the form that a heartbeat carries. */
 export function led(more: Partial<LedPartition> = {}): LedPartition {
-  const { leader: _, ...report } = said({ term: 1 });
+  const { leader: _, ...report } = leaderReport({ term: 1 });
   return { ...report, sizeBytes: 100, ...more };
 }
 
-/** What a leading manager remembers that has heard nobody. */
-export const nothingHeard = {
-  silentMs: () => null,
+/** The in-memory state of a leader that has received no heartbeats. */
+export const emptyLeaderMemory = {
+  unresponsiveMs: () => null,
   commitMs: () => null,
   repairing: () => new Map(),
   leaders: () => new Map(),
   led: () => undefined,
 };
 
-/** A sound replica in a heartbeat. */
-export function hostedReplica(groupId = "p/1/0", epoch = 1) {
-  return { groupId, epoch, quarantined: false, repairing: false };
+/** Returns an intact replica in the form that a heartbeat carries. */
+export function hostedReplica(raftGroupId = "p/1/0", epoch = 1) {
+  return { raftGroupId, epoch, quarantined: false, repairing: false };
 }

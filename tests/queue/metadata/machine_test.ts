@@ -1,29 +1,34 @@
+/**
+ * These tests check the metadata state machine's commands for topics and brokers, its deduplication
+ * of requests, and its snapshots.
+ */
+
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ErrorCode } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import { declare, initialise } from "../../../lib/queue/metadata/brokers.ts";
+import { declareLiveness, initialise } from "../../../lib/queue/metadata/brokers.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, unlimited } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 import { throwsWith } from "../../refusals.ts";
 
-/** Expects a refusal with that code, and that nothing has changed by it. */
+/** Asserts that `run` is refused with `code` and leaves the state unchanged. */
 function refuses(cluster: Cluster, code: ErrorCode, run: () => void): void {
   const before = cluster.machine.snapshot();
   throwsWith(code, run);
   assertEquals(cluster.machine.snapshot(), before);
 }
 
-Deno.test("the first cluster id stays", () => {
+Deno.test("the cluster id cannot be changed", () => {
   const cluster = clusterOf(0);
   cluster.initialise();
   refuses(cluster, "wrong_cluster", () => cluster.run(initialise, { clusterId: "c2" }));
   assertEquals(cluster.machine.state.clusterId, "c1");
 });
 
-Deno.test("a topic needs three registered brokers of which two live", () => {
+Deno.test("a topic needs three registered brokers, of which two are alive", () => {
   const two = clusterOf(2);
   refuses(two, "not_enough_brokers", () => two.createTopic("logs"));
   const three = clusterOf(3);
@@ -46,7 +51,7 @@ Deno.test("topic names and partition counts are checked", () => {
   refuses(cluster, "topic_exists", () => cluster.createTopic("logs"));
 });
 
-Deno.test("many small topics that are made together in a large cluster do not stop the managers", () => {
+Deno.test("creating many small topics at once in a large cluster does not block the managers", () => {
   const cluster = clusterOf(5);
   for (let at = 0; at < 9; at += 1) cluster.createTopic(`large${at}`, limits.topicPartitions);
   const startMs = processorMs();
@@ -56,12 +61,12 @@ Deno.test("many small topics that are made together in a large cluster do not st
   assert(tookMs < 1_000, `${tookMs} ms`);
 });
 
-Deno.test("a topic of a deleted one's name has groups of its own", () => {
+Deno.test("a topic that reuses a deleted topic's name gets new Raft groups", () => {
   const cluster = clusterOf(3).withTopic("logs", 2);
-  assertEquals(cluster.partition("logs", 1).groupId, "p/1/1");
+  assertEquals(cluster.partition("logs", 1).raftGroupId, "p/1/1");
   cluster.run(deleteTopic, { name: "logs" });
   cluster.createTopic("logs", 2);
-  assertEquals(cluster.partition("logs", 1).groupId, "p/2/1");
+  assertEquals(cluster.partition("logs", 1).raftGroupId, "p/2/1");
 });
 
 Deno.test("deleting a topic leaves a tombstone for each replica", () => {
@@ -81,13 +86,13 @@ Deno.test("altering adds partitions and changes only the limits that are named",
   const topic = cluster.machine.state.topics.get("logs")!;
   assertEquals(topic.settings, { retentionBytes: 1024, retentionMs: 60_000 });
   assertEquals(topic.partitions.slice(0, 2), before);
-  assertEquals(topic.partitions[2].groupId, "p/1/2");
+  assertEquals(topic.partitions[2].raftGroupId, "p/1/2");
   const fewer = () => cluster.run(alterTopic, { ...leave, partitions: 2 });
   refuses(cluster, "invalid_argument", fewer);
   refuses(cluster, "no_such_topic", () => cluster.run(alterTopic, { ...leave, name: "none" }));
 });
 
-Deno.test("a broker that returns as it was changes nothing", () => {
+Deno.test("a broker that registers again unchanged changes nothing", () => {
   const cluster = clusterOf(3);
   const before = cluster.machine.snapshot();
   cluster.register("b1");
@@ -104,21 +109,21 @@ Deno.test("a broker that was declared dead is alive again when it registers", ()
   assertEquals(cluster.machine.state.placementVersion, placementVersion);
 });
 
-Deno.test("a judgement that reaches the log in another leader's term is passed over", () => {
+Deno.test("a liveness decision that reaches the log in another leader's term is ignored", () => {
   const cluster = clusterOf(3);
   const before = cluster.machine.snapshot();
-  cluster.run(declare, { term: 2, dead: ["r-b1"], alive: [] });
+  cluster.run(declareLiveness, { term: 2, dead: ["r-b1"], alive: [] });
   assertEquals(cluster.machine.snapshot(), before);
 });
 
-Deno.test("a wiped broker's new identity takes the old one's places, for good", () => {
+Deno.test("a wiped broker's new identity permanently replaces the old one in all placements", () => {
   const cluster = clusterOf(3).withTopic("logs");
   const before = cluster.partition("logs");
   cluster.register("b1", "r-new");
   const after = cluster.partition("logs");
   assertEquals(after.replicas, before.replicas.map((id) => id === "r-b1" ? "r-new" : id));
   assertEquals([...after.placed].sort(), ["r-b2", "r-b3", "r-new"]);
-  assertEquals(after.founders, before.founders);
+  assertEquals(after.initialMembers, before.initialMembers);
   assertEquals(after.placedVersion, cluster.machine.state.placementVersion);
   assertEquals(cluster.machine.state.brokers.get("b1")?.superseded, ["r-b1"]);
   refuses(cluster, "superseded", () => cluster.register("b1", "r-b1"));
@@ -137,7 +142,7 @@ Deno.test("tombstones of an identity that lost its disk are dropped", () => {
   assertEquals(cluster.tombstones(), ["r-b2 p/1/0", "r-b3 p/1/0"]);
 });
 
-Deno.test("a request that is repeated gets its first answer and has no second effect", () => {
+Deno.test("a retried request gets its first result and has no second effect", () => {
   const cluster = clusterOf(3);
   const create = encodeCommand(createTopic, { name: "a", partitions: 1, settings: unlimited }, "q");
   const first = cluster.apply(create);
@@ -150,26 +155,26 @@ Deno.test("a request that is repeated gets its first answer and has no second ef
   refuses(cluster, "invalid_argument", () => cluster.run(deleteTopic, { name: "a" }, "q"));
 });
 
-Deno.test("a refused request is judged again when it is repeated", () => {
+Deno.test("a refused request is evaluated again when it is retried", () => {
   const cluster = clusterOf(2);
   refuses(cluster, "not_enough_brokers", () => cluster.createTopic("logs", 1, "q"));
   cluster.register("b3");
   cluster.createTopic("logs", 1, "q");
 });
 
-Deno.test("remembered requests are bounded, and none is forgotten within a minute", () => {
+Deno.test("the table of request results is bounded, and evicts nothing within a minute", () => {
   const cluster = clusterOf(3).withTopic("logs");
   const alter = { name: "logs", partitions: null, retentionBytes: null, retentionMs: null };
   const ask = (requestId: string) => cluster.run(alterTopic, alter, requestId);
-  // The fixture's stamps are a millisecond apart.
-  for (let request = 0; request < limits.requestAnswers; request += 1) ask(`q${request}`);
+  // The fixture's timestamps are a millisecond apart.
+  for (let request = 0; request < limits.rememberedRequests; request += 1) ask(`q${request}`);
   throwsWith("overloaded", () => ask("new"));
   ask("q0");
-  cluster.index += limits.requestLeastMemoryMs;
+  cluster.index += limits.minRequestMemoryMs;
   ask("new");
   const restored = cluster.restored();
   for (const { requests } of [cluster.machine.state, restored.state]) {
-    assertEquals(requests.size, limits.requestAnswers);
+    assertEquals(requests.size, limits.rememberedRequests);
     assertEquals(requests.stored().slice(0, 2).map(({ requestId }) => requestId), ["q1", "q2"]);
   }
   cluster.index += limits.requestMemoryMs;
@@ -202,7 +207,7 @@ Deno.test("malformed commands are refused and change nothing", () => {
   assertEquals(cluster.machine.snapshot(), before);
 });
 
-Deno.test("a section can be asked for by name", () => {
+Deno.test("a section can be queried by name", () => {
   const cluster = clusterOf(1);
   const [done, brokers] = unpack(cluster.machine.query(pack("brokers"))) as [boolean, Packable[]];
   assertEquals([done, brokers.length], [true, 1]);
@@ -226,7 +231,7 @@ Deno.test("a snapshot of a newer format, section or section version is refused",
   assertEquals(cluster.machine.snapshot(), snapshot, "a refused snapshot leaves the state alone");
 });
 
-Deno.test("a snapshot that lacks a section restores without what it would hold", () => {
+Deno.test("a section that is missing from a snapshot is restored as empty", () => {
   const cluster = clusterOf(3);
   const sections = unpack(cluster.machine.snapshot().subarray(1)) as Packable[][];
   const older = sections.filter(([name]) => name !== "requests");

@@ -1,17 +1,20 @@
-/** Random commands against the machine, with a check of everything after each of them. */
+/**
+ * These tests apply random commands to the metadata state machine and check all invariants after
+ * each command.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import { noteMoment } from "../../../lib/queue/metadata/history.ts";
+import { decodeCommandResult, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
-import { draws } from "./draws.ts";
+import { commandGenerators } from "./random_commands.ts";
 import { clusterOf } from "./fixture.ts";
 
-/** What holds in every state. */
+/** Checks the invariants of a single state. */
 function checkState(state: MetadataView): void {
   const current = new Set(state.sortedBrokers().map((broker) => broker.replicaId));
   const superseded = new Set(state.sortedBrokers().flatMap((broker) => broker.superseded));
@@ -21,21 +24,27 @@ function checkState(state: MetadataView): void {
   const groups = new Set<string>();
   for (const topic of state.topics.values()) {
     topic.partitions.forEach((partition, number) => {
-      assertEquals(partition.groupId, `p/${topic.number}/${number}`);
-      assert(!groups.has(partition.groupId), "a group is one partition");
-      groups.add(partition.groupId);
+      assertEquals(partition.raftGroupId, `p/${topic.number}/${number}`);
+      assert(!groups.has(partition.raftGroupId), "a group is one partition");
+      groups.add(partition.raftGroupId);
       assertEquals(new Set(partition.replicas).size, 3);
-      const { begun, quarantined, placed } = partition;
-      assert(begun.every((id) => placed.includes(id)), "only a placed replica has begun");
-      assert(quarantined.every((id) => begun.includes(id)), "only one that began is quarantined");
+      const { durableReplicas, quarantined, placed } = partition;
+      assert(durableReplicas.every((id) => placed.includes(id)), "only a placed replica has begun");
+      assert(
+        quarantined.every((id) => durableReplicas.includes(id)),
+        "only one that began is quarantined",
+      );
       for (const id of partition.replicas) {
         assert(current.has(id), "wanted replicas are on registered brokers");
         assert(partition.placed.includes(id), "what is wanted may have data");
-        assert(!state.tombstones.has(`${id} ${partition.groupId}`), "the wanted is not deleted");
+        assert(
+          !state.tombstones.has(`${id} ${partition.raftGroupId}`),
+          "the wanted is not deleted",
+        );
       }
       for (const id of partition.placed) assert(!superseded.has(id), "a lost disk has no data");
       assert(partition.startOffset <= partition.endOffset);
-      assertEquals(state.partitionOf(partition.groupId), { topic, partition: number });
+      assertEquals(state.partitionOf(partition.raftGroupId), { topic, partition: number });
     });
   }
   const wanted = [...state.topics.values()].flatMap(({ partitions }) => partitions)
@@ -54,8 +63,8 @@ function checkState(state: MetadataView): void {
   }
   for (const id of state.removed) assert(!current.has(id), "the removed stay out");
   for (const id of state.draining) assert(state.brokers.has(id), "only brokers are drained");
-  for (const { groupId, epoch } of state.recoveries.values()) {
-    assertEquals(state.recordOf(groupId)?.epoch, epoch, "the last recovery is remembered");
+  for (const { raftGroupId, epoch } of state.recoveries.values()) {
+    assertEquals(state.recordOf(raftGroupId)?.epoch, epoch, "the last recovery is remembered");
   }
   for (const tombstone of state.tombstones.values()) {
     assert(current.has(tombstone.replicaId), "a tombstone has a broker that obeys it");
@@ -63,36 +72,39 @@ function checkState(state: MetadataView): void {
   }
 }
 
-/** What holds between a state and the next. */
+/** Checks the invariants between a state and its successor. */
 function checkStep(before: Snapshot, after: Snapshot, seen: Map<string, string>): void {
   assert(after.version >= before.version && after.placementVersion >= before.placementVersion);
   if (after.placed !== before.placed) assert(after.placementVersion > before.placementVersion);
-  for (const [groupId, epoch] of before.epochs) {
-    assert((after.epochs.get(groupId) ?? epoch) >= epoch, "epochs never go back");
+  for (const [raftGroupId, epoch] of before.epochs) {
+    assert((after.epochs.get(raftGroupId) ?? epoch) >= epoch, "epochs never go back");
   }
-  for (const [groupId, topic] of after.groups) {
-    const earlier = seen.get(groupId);
-    assert(earlier === undefined || earlier === topic, `group ${groupId} is never reused`);
-    seen.set(groupId, topic);
+  for (const [raftGroupId, topic] of after.groups) {
+    const earlier = seen.get(raftGroupId);
+    assert(earlier === undefined || earlier === topic, `group ${raftGroupId} is never reused`);
+    seen.set(raftGroupId, topic);
   }
 }
 
 interface Snapshot {
   readonly version: number;
   readonly placementVersion: number;
-  /** All that brokers act on, as text. */
+  /** A text form of all state that brokers act on. */
   readonly placed: string;
   readonly epochs: ReadonlyMap<string, number>;
-  /** Topic by group, with the time that distinguishes a topic from its namesake. */
+  /**
+   * The topic of each Raft group, with the creation time that distinguishes topics of the same
+   * name.
+   */
   readonly groups: ReadonlyMap<string, string>;
 }
 
-function look(state: MetadataView): Snapshot {
+function summarise(state: MetadataView): Snapshot {
   const topics = state.sortedTopics();
   const placed = topics.map(({ name, settings, partitions }) => [
     name,
     settings,
-    partitions.map((one) => [one.groupId, one.epoch, one.replicas, one.founders]),
+    partitions.map((one) => [one.raftGroupId, one.epoch, one.replicas, one.initialMembers]),
   ]);
   const brokers = state.sortedBrokers().map((one) => [one.id, one.replicaId, one.address]);
   return {
@@ -100,11 +112,15 @@ function look(state: MetadataView): Snapshot {
     placementVersion: state.placementVersion,
     placed: JSON.stringify([placed, brokers]),
     epochs: new Map(
-      topics.flatMap(({ partitions }) => partitions.map(({ groupId, epoch }) => [groupId, epoch])),
+      topics.flatMap(({ partitions }) =>
+        partitions.map(({ raftGroupId, epoch }) => [raftGroupId, epoch])
+      ),
     ),
     groups: new Map(
       topics.flatMap((topic) =>
-        topic.partitions.map(({ groupId }) => [groupId, `${topic.name} ${topic.createdAtMs}`])
+        topic.partitions.map((
+          { raftGroupId },
+        ) => [raftGroupId, `${topic.name} ${topic.createdAtMs}`])
       ),
     ),
   };
@@ -117,33 +133,33 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
     const cluster = clusterOf(random.between(0, 4));
     let twin = cluster.restored();
     const seen = new Map<string, string>();
-    let before = look(cluster.machine.state);
+    let before = summarise(cluster.machine.state);
     for (let step = 0; step < 120; step += 1) {
-      const [command, fields] = random.pick(draws)(random, cluster.machine.state);
+      const [command, fields] = random.pick(commandGenerators)(random, cluster.machine.state);
       const requestId = random.chance(0.3) ? `q${random.below(20)}` : "";
       const bytes = encodeCommand(command, fields, requestId);
       const snapshot = cluster.machine.snapshot();
       const frozen = cluster.machine.freeze();
-      const answer = cluster.apply(bytes);
+      const response = cluster.apply(bytes);
       if (step % 4 === 0) {
         assertEquals(concatBytes([...frozen]), snapshot, "a frozen state shows no later command");
       }
       const timeMs = 1_700_000_000_000 + cluster.index;
       const context = { index: cluster.index, term: 1, timeMs, level: HIGHEST_LEVEL };
-      assertEquals(twin.apply(bytes, context), answer, `seed ${seed} step ${step}`);
+      assertEquals(twin.apply(bytes, context), response, `seed ${seed} step ${step}`);
       try {
-        decodeAnswer(command, answer);
+        decodeCommandResult(command, response);
         done.set(command.name, (done.get(command.name) ?? 0) + 1);
       } catch (thrown) {
         assert(thrown instanceof TrilogError);
         assertEquals(cluster.machine.snapshot(), snapshot, "a refusal changes nothing");
       }
       checkState(cluster.machine.state);
-      for (const { groupId } of cluster.machine.state.tombstones.values()) {
-        const what = cluster.machine.state.partitionOf(groupId) ? "retired" : "deleted";
+      for (const { raftGroupId } of cluster.machine.state.tombstones.values()) {
+        const what = cluster.machine.state.partitionOf(raftGroupId) ? "retired" : "deleted";
         done.set(what, (done.get(what) ?? 0) + 1);
       }
-      const after = look(cluster.machine.state);
+      const after = summarise(cluster.machine.state);
       checkStep(before, after, seen);
       before = after;
       assertEquals(twin.snapshot(), cluster.machine.snapshot(), `seed ${seed} step ${step}`);
@@ -161,10 +177,10 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
   }
 });
 
-Deno.test("a frozen state shows no moment that is noted while its checkpoint is written", () => {
+Deno.test("a frozen state omits history samples that are added while its checkpoint is written", () => {
   const cluster = clusterOf(1);
-  cluster.run(noteMoment, { term: 1, seen: "before" });
+  cluster.run(recordHistorySample, { term: 1, seen: "before" });
   const [snapshot, frozen] = [cluster.machine.snapshot(), cluster.machine.freeze()];
-  cluster.run(noteMoment, { term: 1, seen: "after" });
+  cluster.run(recordHistorySample, { term: 1, seen: "after" });
   assertEquals(concatBytes([...frozen]), snapshot);
 });

@@ -1,9 +1,11 @@
+/** This test checks the numbers that identify brokers in Kafka's protocol. */
+
 import { assertEquals } from "@std/assert";
 import { numberNodes } from "../../../lib/queue/metadata/brokers.ts";
 import { removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { clusterOf } from "./fixture.ts";
 
-Deno.test("a broker's name has one number for good, also after its removal and a restart", () => {
+Deno.test("a broker's name keeps its number, even after a removal and a restart", () => {
   const cluster = clusterOf(2);
   const numbers = () =>
     cluster.run(numberNodes, {}).nodes.map(({ id, number }) => `${id}=${number}`).join(" ");

@@ -1,3 +1,7 @@
+/**
+ * These tests check how the replicas of new partitions are spread over brokers, servers and racks.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { type PlacementBroker, placePartitions } from "../../../lib/queue/metadata/placement.ts";
@@ -11,13 +15,13 @@ function count(lists: readonly (readonly string[])[], id: string): number {
   return lists.filter((ids) => ids.includes(id)).length;
 }
 
-Deno.test("three brokers all hold each partition and lead in turn", () => {
+Deno.test("three brokers each hold every partition and share the leaderships", () => {
   const placed = placePartitions([broker("a"), broker("b"), broker("c")], 3, 3);
   assertEquals(placed.map((ids) => [...ids].sort()), Array(3).fill(["a", "b", "c"]));
   assertEquals(placed.map((ids) => ids[0]), ["a", "b", "c"]);
 });
 
-Deno.test("each partition has a replica in every rack while there are as many racks", () => {
+Deno.test("each partition has a replica in every rack if there are as many racks as replicas", () => {
   const brokers = [
     broker("a1", { rack: "a" }),
     broker("a2", { rack: "a" }),
@@ -37,7 +41,7 @@ Deno.test("with two racks no rack holds all of a partition", () => {
   }
 });
 
-Deno.test("dead brokers are used only where the living are too few, and never lead", () => {
+Deno.test("dead brokers are used only if there are too few live ones, and never lead", () => {
   const dead = [broker("a", { alive: false }), broker("b"), broker("c")];
   for (const ids of placePartitions(dead, 4, 3)) assert(ids[0] !== "a" && ids.includes("a"));
   const spare = [...dead, broker("d")];
@@ -56,7 +60,7 @@ Deno.test("a broker that is being drained gets nothing, although it is alive and
   }
 });
 
-Deno.test("a new broker takes what the others have more", () => {
+Deno.test("a new broker gets replicas until it has as many as the others", () => {
   const brokers = [
     broker("a", { replicas: 10, leaders: 4 }),
     broker("b", { replicas: 10, leaders: 3 }),
@@ -89,7 +93,7 @@ Deno.test("any number of equal brokers ends with leaders and replicas spread eve
   }
 });
 
-Deno.test("placing partitions one by one or all at once gives the same places", () => {
+Deno.test("placing partitions one by one or all at once gives the same result", () => {
   const brokers = ["a", "b", "c", "d", "e"].map((id) => broker(id));
   const together = placePartitions(brokers, 8, 3);
   let loads = brokers;
@@ -106,7 +110,7 @@ Deno.test("placing partitions one by one or all at once gives the same places", 
   assertEquals(single, together);
 });
 
-Deno.test("copies never share a server, whatever it carries and however many racks there are", () => {
+Deno.test("replicas never share a server, regardless of load and racks", () => {
   const brokers = [
     broker("a1", { server: "a", rack: "1" }),
     broker("a2", { server: "a", rack: "2" }),

@@ -1,40 +1,47 @@
-/** Partitions that lost their majority while their replicas changed. */
+/**
+ * These tests check the unclean recovery of partitions, especially those that lost their majority
+ * during a move.
+ */
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { messagesBetween, nextEpochOffset } from "../../../lib/queue/protocol/mod.ts";
-import { aboveAllSeen, recover } from "../../../lib/queue/metadata/recoveries.ts";
-import { bestOf, canElect, type Survivor } from "../../../lib/queue/metadata/survivors.ts";
-import { type Cluster, clusterOf, said } from "./fixture.ts";
+import { recover, withNewEpochOffset } from "../../../lib/queue/metadata/recoveries.ts";
+import { bestSurvivor, canElect, type Survivor } from "../../../lib/queue/metadata/survivors.ts";
+import { type Cluster, clusterOf, leaderReport } from "./fixture.ts";
 
 const BEFORE = ["r-b1", "r-b2", "r-b3"];
 const AFTER = ["r-b1", "r-b4", "r-b5"];
 
-/** A partition on b1, b2 and b3, as the managers know it. */
+/** Returns a cluster whose metadata has a partition on b1, b2 and b3. */
 function placed(): Cluster {
   const cluster = clusterOf(5).withTopic("t");
-  cluster.report({ partitions: [said({ term: 1, endOffset: 5, voters: BEFORE })] });
+  cluster.report({ partitions: [leaderReport({ term: 1, endOffset: 5, voters: BEFORE })] });
   return cluster;
 }
 
-function wish(quorums: readonly (readonly string[])[]) {
+function recoveryRequest(quorums: readonly (readonly string[])[]) {
   return { topic: "t", partition: 0, epoch: 1, survivor: "r-b1", endOffset: 5, quorums };
 }
 
-Deno.test("in the middle of a move the survivor's log says which majority is lost", () => {
+Deno.test("during a move, the survivor's log determines which majority is lost", () => {
   for (const quorums of [[AFTER, BEFORE], [AFTER]]) {
     const cluster = placed();
-    const attempt = () => cluster.run(recover, wish(quorums));
+    const attempt = () => cluster.run(recover, recoveryRequest(quorums));
     assertThrows(attempt, TrilogError, "is alive and sound", "every majority is there");
     cluster.declareDead("r-b4", "r-b5");
-    assertThrows(() => cluster.run(recover, wish([BEFORE])), TrilogError, "is alive and sound");
+    assertThrows(
+      () => cluster.run(recover, recoveryRequest([BEFORE])),
+      TrilogError,
+      "is alive and sound",
+    );
     attempt();
     const { epoch, replicas } = cluster.partition("t");
     assertEquals([epoch, replicas[0]], [2, "r-b1"]);
   }
 });
 
-Deno.test("each epoch goes on in a range of its own, and the difference counts messages", () => {
+Deno.test("each epoch has its own range of offsets, and message counts exclude the gaps", () => {
   const second = nextEpochOffset(500, 1_000);
   assertEquals(second, 1_000_000_000_500);
   assertEquals(nextEpochOffset(0, 0), 1_000_000_000_000);
@@ -43,31 +50,35 @@ Deno.test("each epoch goes on in a range of its own, and the difference counts m
   assertEquals(messagesBetween(0, 2e12, 1), 2e12, "without a recovery there is but one range");
 });
 
-Deno.test("a client that names the highest end known gets an epoch above it all the same", () => {
+Deno.test("a client that sends the highest known end offset still gets a new range above it", () => {
   const { state } = placed().machine;
-  const fields = wish([]);
-  assertEquals(aboveAllSeen(state, fields).endOffset, nextEpochOffset(5, 5));
+  const fields = recoveryRequest([]);
+  assertEquals(withNewEpochOffset(state, fields).endOffset, nextEpochOffset(5, 5));
   const endOffset = nextEpochOffset(3, 5);
-  assertEquals(aboveAllSeen(state, { ...fields, endOffset }).endOffset, endOffset);
+  assertEquals(withNewEpochOffset(state, { ...fields, endOffset }).endOffset, endOffset);
 });
 
-Deno.test("a group that moved away from dead brokers is not recovered for their sake", () => {
+Deno.test("a partition that has moved away from dead brokers is not recovered because of them", () => {
   const cluster = placed();
   cluster.declareDead("r-b2", "r-b3");
-  assertThrows(() => cluster.run(recover, wish([AFTER])), TrilogError, "is alive and sound");
-  cluster.run(recover, wish([]));
+  assertThrows(
+    () => cluster.run(recover, recoveryRequest([AFTER])),
+    TrilogError,
+    "is alive and sound",
+  );
+  cluster.run(recover, recoveryRequest([]));
   assertEquals(cluster.partition("t").epoch, 2, "without a log's word the last report counts");
 });
 
-Deno.test("a partition two of whose founders lost their disks goes on with the third", () => {
+Deno.test("a partition whose two other initial voters lost their disks continues with the third", () => {
   const cluster = clusterOf(3).withTopic("t");
   cluster.register("b2", "r-new2");
-  const attempt = () => cluster.run(recover, { ...wish([]), survivor: "r-b1" });
+  const attempt = () => cluster.run(recover, { ...recoveryRequest([]), survivor: "r-b1" });
   assertThrows(attempt, TrilogError, "is alive and sound", "two founders are there");
   cluster.register("b3", "r-new3");
   attempt();
-  const { epoch, replicas, founders } = cluster.partition("t");
-  assertEquals([epoch, replicas[0], founders], [2, "r-b1", []]);
+  const { epoch, replicas, initialMembers } = cluster.partition("t");
+  assertEquals([epoch, replicas[0], initialMembers], [2, "r-b1", []]);
   assertEquals(replicas.slice(1).sort(), ["r-new2", "r-new3"]);
 });
 
@@ -76,16 +87,17 @@ function survivor(replicaId: string, lastIndex: number, ...quorums: string[][]):
   return { replicaId, lastTerm: 1, lastIndex, ...offsets, quorums, isPartial: false };
 }
 
-Deno.test("a log that lacks the old messages of a compacted partition goes on only where no other can", () => {
+Deno.test("a log that lacks the old messages of a compacted partition is chosen only if there is no other", () => {
   const partial = { ...survivor("r-b1", 9), isPartial: true };
-  assertEquals(bestOf([partial, survivor("r-b2", 8), survivor("r-b3", 7)]).replicaId, "r-b2");
-  assertEquals(bestOf([partial]), partial);
+  assertEquals(bestSurvivor([partial, survivor("r-b2", 8), survivor("r-b3", 7)]).replicaId, "r-b2");
+  assertEquals(bestSurvivor([partial]), partial);
 });
 
-Deno.test("replicas elect one whose log is the most complete among majorities of all its voters", () => {
+Deno.test("replicas can elect a candidate whose log is the most complete in a majority of each voter set", () => {
   assertEquals(canElect([survivor("r-b1", 9, BEFORE)]), false);
   assertEquals(canElect([survivor("r-b1", 9, BEFORE), survivor("r-b2", 8, BEFORE)]), true);
-  // One that has joint voters in its log needs both majorities, and refuses those that lack them.
+  // A replica with a joint configuration needs both majorities, and does not vote for replicas that
+  // lack that entry.
   const joint = survivor("r-b1", 9, AFTER, BEFORE);
   assertEquals(canElect([joint, survivor("r-b2", 8, BEFORE)]), false);
   const others = [survivor("r-b2", 8, BEFORE), survivor("r-b3", 8, BEFORE)];

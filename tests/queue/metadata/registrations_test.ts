@@ -1,18 +1,23 @@
+/**
+ * These tests check how the managers store the producers and consumers that register through the
+ * HTTP API.
+ */
+
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import {
-  forget,
-  noteUses,
+  recordUses,
   register,
   registrationView,
   retireConsumer,
-} from "../../../lib/queue/metadata/registrations.ts";
+  unregister,
+} from "../../../lib/queue/registrations/state.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
   registerMethod,
   type RegistrationKind,
-} from "../../../lib/queue/protocol/registrations.ts";
+} from "../../../lib/queue/registrations/manager_methods.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
 import { codeOf } from "../../refusals.ts";
 
@@ -20,11 +25,11 @@ function add(cluster: Cluster, kind: RegistrationKind, topic: string, requestId 
   return cluster.run(register, { kind, topic, partition: null, mayMakeTopic: true }, requestId).id;
 }
 
-Deno.test("numbers are never reused, whatever is forgotten", () => {
+Deno.test("ids are never reused, even after registrations are deleted", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   assertEquals([1, 2, 3].map(() => add(cluster, "producer", "t")), [1, 2, 3]);
   assertEquals(add(cluster, "consumer", "t"), 1);
-  cluster.run(forget, { kind: "producer", id: 3 });
+  cluster.run(unregister, { kind: "producer", id: 3 });
   assertEquals(add(cluster, "producer", "t"), 4);
   cluster.run(deleteTopic, { name: "t" });
   cluster.createTopic("t");
@@ -32,7 +37,7 @@ Deno.test("numbers are never reused, whatever is forgotten", () => {
   assertEquals(add(cluster, "consumer", "t"), 2);
 });
 
-Deno.test("a registration says how many partitions its topic had and has", () => {
+Deno.test("a registration reports how many partitions its topic had and has", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "consumer", "t");
   cluster.run(alterTopic, { name: "t", partitions: 5, retentionBytes: null, retentionMs: null });
@@ -44,18 +49,18 @@ Deno.test("a registration says how many partitions its topic had and has", () =>
   });
 });
 
-Deno.test("a producer makes its topic, unless there are too few brokers; a consumer does not", () => {
+Deno.test("a producer creates its topic unless there are too few brokers, and a consumer does not", () => {
   const cluster = clusterOf(3);
   assertEquals(codeOf(() => add(cluster, "consumer", "t")), "no_such_topic");
   add(cluster, "producer", "t");
-  assertEquals(cluster.partition("t").groupId, "p/1/0");
+  assertEquals(cluster.partition("t").raftGroupId, "p/1/0");
   const small = clusterOf(2);
   assertEquals(codeOf(() => add(small, "producer", "t")), "not_enough_brokers");
   assertEquals(small.machine.state.producers.size, 0);
   assertEquals(add(cluster, "producer", "t"), 2, "a refusal costs no number");
 });
 
-Deno.test("entries of earlier versions, which do not say whether the topic may be made, make it", () => {
+Deno.test("entries of earlier releases, which lack the auto-create flag, create the topic", () => {
   const cluster = clusterOf(3);
   const { fields } = registerMethod;
   const earlier = { name: register.name, fields };
@@ -63,7 +68,7 @@ Deno.test("entries of earlier versions, which do not say whether the topic may b
   assertEquals(cluster.machine.state.topics.has("new"), true);
 });
 
-Deno.test("a topic takes its registrations along, and those of others stay", () => {
+Deno.test("deleting a topic deletes its registrations and no others", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   cluster.createTopic("u");
   for (const topic of ["t", "u", "t"]) {
@@ -75,7 +80,7 @@ Deno.test("a topic takes its registrations along, and those of others stay", () 
   assertEquals([[...producers.keys()], [...consumers.keys()]], [[2], [2]]);
 });
 
-Deno.test("a retired consumer is refused, may be retired again, and then forgotten", () => {
+Deno.test("a retired consumer is refused, may be retired again, and is then deleted", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "consumer", "t");
   for (let repeat = 0; repeat < 2; repeat += 1) {
@@ -83,12 +88,12 @@ Deno.test("a retired consumer is refused, may be retired again, and then forgott
   }
   const { state } = cluster.machine;
   assertEquals(codeOf(() => registrationView(state, "consumer", id, "t")), "no_such_consumer");
-  assertEquals(cluster.run(forget, { kind: "consumer", id }), { topic: "t" });
+  assertEquals(cluster.run(unregister, { kind: "consumer", id }), { topic: "t" });
   assertEquals(codeOf(() => cluster.run(retireConsumer, { id })), "no_such_consumer");
-  assertEquals(codeOf(() => cluster.run(forget, { kind: "consumer", id })), "no_such_consumer");
+  assertEquals(codeOf(() => cluster.run(unregister, { kind: "consumer", id })), "no_such_consumer");
 });
 
-Deno.test("a repeated request is not registered twice", () => {
+Deno.test("a retried request is not registered twice", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "producer", "t", "r");
   assertEquals(add(cluster, "producer", "t", "r"), id);
@@ -96,15 +101,15 @@ Deno.test("a repeated request is not registered twice", () => {
   assertEquals(cluster.machine.state.producers.size, 2);
 });
 
-Deno.test("there are only so many; forgetting one makes room", () => {
+Deno.test("registrations are limited, and deleting one frees capacity", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredConsumers; at += 1) add(cluster, "consumer", "t");
   assertEquals(codeOf(() => add(cluster, "consumer", "t")), "overloaded");
-  cluster.run(forget, { kind: "consumer", id: 7 });
+  cluster.run(unregister, { kind: "consumer", id: 7 });
   assertEquals(add(cluster, "consumer", "t"), limits.registeredConsumers + 1);
 });
 
-Deno.test("attack: thousands of registrations are refused, each after a look at a full table", () => {
+Deno.test("attack: thousands of registrations are refused, each after a scan of a full table", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredProducers; at += 1) add(cluster, "producer", "t");
   const producers = cluster.machine.state.producers as Map<number, unknown>;
@@ -119,18 +124,20 @@ Deno.test("attack: thousands of registrations are refused, each after a look at 
   assertEquals(looks, 1);
 });
 
-Deno.test("attack 9: in a full table, registrations that are not used for a day make room", () => {
+Deno.test("attack 9: in a full table, registrations that are unused for a day are evicted", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredProducers; at += 1) add(cluster, "producer", "t");
   assertEquals(codeOf(() => add(cluster, "producer", "t")), "overloaded");
   cluster.timeMs += limits.registrationMemoryMs / 2;
-  cluster.run(noteUses, { uses: [{ kind: "producer", id: 1 }, { kind: "producer", id: 99_999 }] });
+  cluster.run(recordUses, {
+    uses: [{ kind: "producer", id: 1 }, { kind: "producer", id: 99_999 }],
+  });
   cluster.timeMs += limits.registrationMemoryMs / 2;
   const id = add(cluster, "producer", "t");
   assertEquals([...cluster.machine.state.producers.keys()], [1, id]);
 });
 
-Deno.test("a snapshot brings registrations back, and one from before there were any has none", () => {
+Deno.test("a snapshot restores registrations, and one that predates them has none", () => {
   const cluster = clusterOf(3).withTopic("t", 2);
   add(cluster, "producer", "t");
   const id = add(cluster, "consumer", "t");

@@ -1,4 +1,7 @@
-/** Managers and brokers on virtual time, network and disks: what the managers keep, and how soon. */
+/**
+ * These tests run managers and brokers on virtual time, network and disks, and check that the
+ * metadata is durable and reaches the brokers quickly.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -8,15 +11,20 @@ import {
   drainBrokerMethod,
   movePartitionMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { METADATA_GROUP } from "../../../lib/tools/sim/deployment/machine.ts";
-import type { BrokerMachine } from "../../../lib/tools/sim/deployment/servers.ts";
+import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
+import type { BrokerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 const liveness = { intervalMs: 500, timeToDeadMs: 5_000, takeoverMs: 10_000 };
-const upkeep = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;
+const moveSettings = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;
 
 function started(seed: number, brokers = 3): Promise<VirtualCluster> {
-  return VirtualCluster.start(seed, { brokers, liveness, upkeep, managerSegmentBytes: 8 * 1024 });
+  return VirtualCluster.start(seed, {
+    brokers,
+    liveness,
+    maintenance: moveSettings,
+    managerSegmentBytes: 8 * 1024,
+  });
 }
 
 function aliveBrokers({ deployment }: VirtualCluster): string[] {
@@ -24,7 +32,7 @@ function aliveBrokers({ deployment }: VirtualCluster): string[] {
 }
 
 function hostedBy({ broker }: BrokerMachine): string[] {
-  return [...broker!.hosting.all()].map(({ notes }) => notes.groupId).sort();
+  return [...broker!.hosting.all()].map(({ manifest }) => manifest.raftGroupId).sort();
 }
 
 Deno.test("assignments reach brokers within milliseconds, not heartbeat intervals", async () => {
@@ -40,7 +48,7 @@ Deno.test("assignments reach brokers within milliseconds, not heartbeat interval
 Deno.test("the leading manager dies while topics are created: each exists once, none is lost", async () => {
   const world = await started(2);
   const { deployment } = world;
-  // The client has its connections.
+  // This request opens the client's connections.
   await world.settle(world.createTopic("first"));
   const creating = Array.from({ length: 12 }, (_, at) => world.createTopic(`t${at}`, 2));
   await world.run(2);
@@ -72,12 +80,12 @@ Deno.test("after a failover only brokers without heartbeats are declared dead, a
   await world.until("it is alive again", () => aliveBrokers(world).length === 3, 2_000);
 });
 
-Deno.test("everything at once loses power: all is there again", async () => {
+Deno.test("all metadata survives a simultaneous power loss of every server", async () => {
   const world = await started(4);
   const { deployment } = world;
   await world.settle(world.createTopic("logs", 2));
   const groups = () =>
-    deployment.metadata!.topics.get("logs")!.partitions.map((one) => one.groupId);
+    deployment.metadata!.topics.get("logs")!.partitions.map((one) => one.raftGroupId);
   const before = groups();
   for (const machine of deployment.machines) deployment.crash(machine, "power", 60_000);
   await world.run(60_000);
@@ -87,21 +95,22 @@ Deno.test("everything at once loses power: all is there again", async () => {
   assertEquals(aliveBrokers(world), ["b1", "b2", "b3"]);
 });
 
-/** A client that changes things at random and remembers what must be true in the end. */
+/** A client that makes random changes and records what must be true at the end. */
 class Operator {
-  /** Topics that certainly exist or certainly do not; the others may. */
+  /** Whether each topic exists, for the topics whose state is certain. */
   readonly certain = new Map<string, boolean>();
   acknowledged = 0;
   private number = 0;
 
   constructor(private readonly world: VirtualCluster) {}
 
-  async act(): Promise<void> {
+  async makeRandomChange(): Promise<void> {
     const { random, deployment, program: { client: { managers } } } = this.world;
     const name = `t${random.below(6)}`;
     const requestId = `q${++this.number}`;
     const brokers = random.shuffled(deployment.brokers.map(({ name }) => name)).slice(0, 3);
-    const count = (asked: Promise<unknown>) => asked.then(() => this.acknowledged += 1, () => {});
+    const count = (request: Promise<unknown>) =>
+      request.then(() => this.acknowledged += 1, () => {});
     const draw = random.next();
     if (draw < 0.45) {
       await this.change(name, true, this.world.createTopic(name, 2, requestId, 4_000));
@@ -117,9 +126,9 @@ class Operator {
     }
   }
 
-  private async change(name: string, exists: boolean, asked: Promise<unknown>): Promise<void> {
+  private async change(name: string, exists: boolean, request: Promise<unknown>): Promise<void> {
     try {
-      await asked;
+      await request;
       this.acknowledged += 1;
       this.certain.set(name, exists);
     } catch (thrown) {
@@ -131,8 +140,8 @@ class Operator {
   }
 }
 
-/** Something befalls a manager or a broker, or ends. */
-function misfortune({ random, deployment: { links, managers, brokers } }: VirtualCluster): void {
+/** Starts or ends a random fault of a manager or a broker. */
+function injectFault({ random, deployment: { links, managers, brokers } }: VirtualCluster): void {
   const broker = random.pick(brokers);
   if (random.chance(0.3)) {
     if (!broker.running) broker.start();
@@ -148,7 +157,10 @@ function misfortune({ random, deployment: { links, managers, brokers } }: Virtua
   else links.heal();
 }
 
-/** No manager may want a replica that a broker deletes, or count on it. Gives how many there were. */
+/**
+ * Checks that no manager assigns, or counts as a voter, a replica that a broker deletes. The
+ * returned function counts the deletions.
+ */
 function watchDeletions({ scheduler, deployment }: VirtualCluster): () => number {
   const watched = new WeakSet<object>();
   const wrong: string[] = [];
@@ -161,9 +173,11 @@ function watchDeletions({ scheduler, deployment }: VirtualCluster): () => number
       const remove = hosting.delete.bind(hosting);
       hosting.delete = (hosted) => {
         deletions += 1;
-        const { groupId } = hosted.notes;
-        const { replicas = [], voters = [] } = deployment.metadata?.recordOf(groupId) ?? {};
-        if ([...replicas, ...voters].includes(lastReplicaId!)) wrong.push(`${name}: ${groupId}`);
+        const { raftGroupId } = hosted.manifest;
+        const { replicas = [], voters = [] } = deployment.metadata?.recordOf(raftGroupId) ?? {};
+        if ([...replicas, ...voters].includes(lastReplicaId!)) {
+          wrong.push(`${name}: ${raftGroupId}`);
+        }
         remove(hosted);
       };
     }
@@ -180,13 +194,13 @@ for (let seed = 1; seed <= 6; seed += 1) {
     let working = true;
     const work = (async () => {
       while (working) {
-        await operator.act();
+        await operator.makeRandomChange();
         await sleep(world.program.clock, 40);
       }
     })();
     for (let fault = 0; fault < 40; fault += 1) {
       await world.run(world.random.between(50, 1_500));
-      misfortune(world);
+      injectFault(world);
     }
     deployment.links.heal();
     for (const machine of deployment.machines) machine.start();
@@ -202,7 +216,7 @@ for (let seed = 1; seed <= 6; seed += 1) {
   });
 }
 
-/** Waits until all managers have one state and all brokers are as it wants them. */
+/** Waits until all managers have the same state and all brokers host their assigned replicas. */
 async function settled(world: VirtualCluster): Promise<void> {
   const { deployment } = world;
   await world.until("brokers host what is wanted and nothing else", () => {
@@ -211,11 +225,11 @@ async function settled(world: VirtualCluster): Promise<void> {
     const partitions = [...state.topics.values()].flatMap(({ partitions }) => partitions);
     return deployment.brokers.every((broker) => {
       const wanted = partitions.filter(({ replicas }) => replicas.includes(broker.replicaId!));
-      return wanted.map(({ groupId }) => groupId).sort().join() === hostedBy(broker).join();
+      return wanted.map(({ raftGroupId }) => raftGroupId).sort().join() === hostedBy(broker).join();
     });
   });
   await world.run(1_000);
-  // Upkeep may still have something to even out.
+  // Automatic rebalancing may still be moving replicas.
   await world.until("all managers have one state", () => {
     const states = deployment.managers.map(({ metadata }) => String(metadata.snapshot()));
     return new Set(states).size === 1;

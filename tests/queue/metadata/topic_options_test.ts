@@ -1,3 +1,5 @@
+/** These tests check how the managers store the options of topics. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -14,7 +16,7 @@ import { clusterOf, unlimited } from "./fixture.ts";
 const newTopic = { name: "t", partitions: 1, settings: unlimited };
 const untouched = { name: "t", retentionBytes: null, retentionMs: null };
 
-Deno.test("a topic's options are kept, changed one by one, and gone with the topic", () => {
+Deno.test("a topic's options are stored, changed individually, and deleted with the topic", () => {
   const cluster = clusterOf(3);
   const options = () => cluster.machine.state.topicOptions.get("t");
   const compact = { name: "cleanup.policy", value: "compact" };
@@ -31,7 +33,7 @@ Deno.test("a topic's options are kept, changed one by one, and gone with the top
   assertEquals(options(), undefined);
 });
 
-Deno.test("a snapshot without options is that of earlier versions", () => {
+Deno.test("a snapshot without options has the format of earlier releases", () => {
   const cluster = clusterOf(3);
   const names = () =>
     (unpack(cluster.machine.snapshot().subarray(1)) as Packable[][]).map(([name]) => name);
@@ -42,7 +44,7 @@ Deno.test("a snapshot without options is that of earlier versions", () => {
   assertEquals(names().includes("topic_options"), true);
 });
 
-Deno.test("whether a topic returns by use is remembered beyond its deletion", () => {
+Deno.test("the auto-create option of a topic outlives its deletion", () => {
   const cluster = clusterOf(3);
   const options = [{ name: AUTO_CREATE, value: "false" }, { name: "a", value: "b" }];
   cluster.run(createConfiguredTopic, { ...newTopic, options });
@@ -56,7 +58,7 @@ Deno.test("whether a topic returns by use is remembered beyond its deletion", ()
   assertEquals(deleted(5), []);
 });
 
-Deno.test("what the managers would have to keep of options is bounded", () => {
+Deno.test("the number and the size of options are limited", () => {
   const cluster = clusterOf(3).withTopic("t");
   const many = Array.from({ length: limits.topicOptions + 1 }, (_, at) => `o${at}`);
   for (const value of ["", "x".repeat(limits.optionCharacters + 1)]) {
@@ -66,7 +68,7 @@ Deno.test("what the managers would have to keep of options is bounded", () => {
   assertEquals(cluster.machine.state.topicOptions.size, 0);
 });
 
-Deno.test("brokers hear that messages go when they are done, in a field that older ones never get", () => {
+Deno.test("brokers are told to delete finished messages, in a field that older brokers never receive", () => {
   const cluster = clusterOf(3).withTopic("t");
   const assigned = () => assignmentsView(cluster.machine.state, "r-b1").replicas[0].untilDone;
   assertEquals(assigned(), false);

@@ -1,12 +1,14 @@
+/** These tests check the metadata commands for users and permissions, and the audit log. */
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import { decodeCommandResult, encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
   addUser,
-  noteAct,
+  appendAuditEntry,
   removeUser,
   setGrant,
   setPassword,
@@ -18,12 +20,12 @@ import { throwsWith } from "../../refusals.ts";
 
 const administers: Grant = { right: "admin", topics: "*" };
 
-/** Demands a refusal with this code and exactly this message. */
-function refuses(code: ErrorCode, act: () => unknown, message: string): void {
-  assertEquals(throwsWith(code, act).message, message);
+/** Asserts that `act` is refused with this code and exactly this message. */
+function refuses(code: ErrorCode, action: () => unknown, message: string): void {
+  assertEquals(throwsWith(code, action).message, message);
 }
 
-Deno.test("the first user administers the cluster, and the last one that does cannot go", () => {
+Deno.test("the first user must be an administrator, and the last administrator cannot be removed", () => {
   const cluster = clusterOf(3);
   const add = (user: string, ...grants: Grant[]) =>
     cluster.run(addUser, { user, verifiers: verifiersOf(1), grants });
@@ -47,7 +49,7 @@ Deno.test("the first user administers the cluster, and the last one that does ca
   assertEquals(cluster.machine.state.users.size, 0, "the last user may go: all is open again");
 });
 
-Deno.test("rights are given once, taken exactly, and named by a topic or a beginning", () => {
+Deno.test("permissions are granted once, revoked exactly, and apply to a topic name or a prefix", () => {
   const cluster = clusterOf(3);
   cluster.run(addUser, { user: "alice", verifiers: verifiersOf(1), grants: [administers] });
   const change = (right: Grant["right"], topics: string, granted: boolean) =>
@@ -69,7 +71,7 @@ Deno.test("rights are given once, taken exactly, and named by a topic or a begin
   refuses("no_such_user", remove, "Cannot remove user carol: there is no such user");
 });
 
-Deno.test("a snapshot brings users, their verifiers and the audit log; listeners hear of changes", () => {
+Deno.test("a snapshot restores users, their verifiers and the audit log, and listeners are notified of changes", () => {
   const cluster = clusterOf(3);
   let heard = 0;
   cluster.machine.onUsers(() => heard += 1);
@@ -85,7 +87,7 @@ Deno.test("a snapshot brings users, their verifiers and the audit log; listeners
   assertEquals(other.state.audit, cluster.machine.state.audit);
 });
 
-Deno.test("an administrative act and its entry in the audit log are one command", () => {
+Deno.test("an administrative operation and its audit entry are one command", () => {
   const machine = new MetadataMachine();
   let index = 0;
   const run = (requestId: string, name: string) => {
@@ -93,8 +95,8 @@ Deno.test("an administrative act and its entry in the audit log are one command"
     const actor = { who: "alice", from: "10.0.0.7:5555" };
     const command = encodeCommand(createTopic, fields, requestId, actor);
     index += 1;
-    const answer = machine.apply(command, { index, term: 1, timeMs: 1_000 * index });
-    return decodeAnswer(createTopic, answer);
+    const response = machine.apply(command, { index, term: 1, timeMs: 1_000 * index });
+    return decodeCommandResult(createTopic, response);
   };
   assertThrows(() => run("r1", "logs"), TrilogError, "registered brokers: 0, alive: 0");
   assertEquals(machine.state.audit, [{
@@ -111,14 +113,14 @@ Deno.test("an administrative act and its entry in the audit log are one command"
   assertEquals(machine.state.audit[0].act, "create topic t5, partitions: 1");
 });
 
-Deno.test("attack: a user hides an act behind a thousand refused ones of another", () => {
+Deno.test("attack: a user hides an operation behind a thousand denied requests of another user", () => {
   const audit: AuditEntry[] = [];
-  const note = (who: string, act: string) =>
-    noteAct({ audit }, { timeMs: 1, who, from: "-", act, outcome: "done" });
+  const note = (who: string, action: string) =>
+    appendAuditEntry({ audit }, { timeMs: 1, who, from: "-", act: action, outcome: "done" });
   note("mallory", "first");
   note("root", "add user eve");
   for (let at = 0; at < 2 * limits.auditEntries; at += 1) note("mallory", `${at}`);
-  const kept = audit.map(({ who, act }) => `${who} ${act}`);
+  const kept = audit.map(({ who, act: action }) => `${who} ${action}`);
   assertEquals(kept.length, limits.auditEntries);
   assertEquals([kept[0], kept[1]], ["root add user eve", "mallory 1001"]);
   for (let at = 0; at < limits.auditEntries; at += 1) note("root", `${at}`);

@@ -1,3 +1,8 @@
+/**
+ * These tests check the metadata, the assignments and the status that the managers build from their
+ * state.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { heartbeatBrokerMethod, metadataMethod } from "../../../lib/queue/protocol/mod.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
@@ -10,18 +15,18 @@ import {
   partitionStatuses,
   topicsView,
 } from "../../../lib/queue/metadata/views.ts";
-import { clusterOf, nothingHeard, said } from "./fixture.ts";
+import { clusterOf, emptyLeaderMemory, leaderReport } from "./fixture.ts";
 
-const groupId = "p/1/0";
+const raftGroupId = "p/1/0";
 const voters = ["r-b1", "r-b2", "r-b3"];
-const report = said({ leader: "r-b2", term: 4, endOffset: 7 });
+const report = leaderReport({ leader: "r-b2", term: 4, endOffset: 7 });
 
 Deno.test("metadata for clients passes the protocol's own check", () => {
   const cluster = clusterOf(3).withTopic("logs", 2);
   cluster.createTopic("events");
   cluster.report({ partitions: [report] });
   const { state } = cluster.machine;
-  const answer = {
+  const response = {
     clusterId: state.clusterId,
     version: state.version,
     topics: topicsView(state, null),
@@ -29,13 +34,13 @@ Deno.test("metadata for clients passes the protocol's own check", () => {
     managers: [],
   };
   const { answer: codec } = metadataMethod;
-  assertEquals(codec.decode(codec.encode(answer), "metadata"), answer);
-  assertEquals(answer.topics.map(({ name }) => name), ["events", "logs"]);
-  assertEquals(answer.topics[1].partitions[0].leader, "r-b2");
+  assertEquals(codec.decode(codec.encode(response), "metadata"), response);
+  assertEquals(response.topics.map(({ name }) => name), ["events", "logs"]);
+  assertEquals(response.topics[1].partitions[0].leader, "r-b2");
   assertEquals(topicsView(state, ["logs", "none"]).map(({ name }) => name), ["logs"]);
 });
 
-Deno.test("a founder gets the order to found, a retired one that is wanted again does not", () => {
+Deno.test("an initial voter is told to bootstrap, but not after it was retired and assigned again", () => {
   const cluster = clusterOf(4).withTopic("logs");
   const founding = () => assignmentsView(cluster.machine.state, "r-b1").replicas[0]?.bootstrap;
   assertEquals(founding(), true);
@@ -45,20 +50,20 @@ Deno.test("a founder gets the order to found, a retired one that is wanted again
   const { placedVersion } = cluster.partition("logs");
   cluster.report({
     partitions: [{ ...report, membershipIndex: 9, voters: away }],
-    retired: [{ groupId, epoch: 1, replicaId: "r-b1", placedVersion }],
+    retired: [{ raftGroupId, epoch: 1, replicaId: "r-b1", placedVersion }],
   });
   assertEquals(founding(), undefined);
   const { placementVersion: version } = cluster.machine.state;
-  cluster.report({ buried: [{ groupId, replicaId: "r-b1", version }] });
+  cluster.report({ tombstones: [{ raftGroupId, replicaId: "r-b1", version }] });
   cluster.move("logs", "b1", "b2", "b3");
   assertEquals(founding(), false);
 });
 
-Deno.test("a joining broker gets the founders' membership but does not found", () => {
+Deno.test("a joining broker gets the initial membership but does not bootstrap", () => {
   const cluster = clusterOf(4).withTopic("logs");
   cluster.move("logs", "b2", "b3", "b4");
   const [assigned] = assignmentsView(cluster.machine.state, "r-b4").replicas;
-  assertEquals([assigned.bootstrap, [...assigned.founders].sort()], [false, voters]);
+  assertEquals([assigned.bootstrap, [...assigned.initialMembers].sort()], [false, voters]);
 });
 
 Deno.test("assignments name tombstones, and every identity's last address", () => {
@@ -67,35 +72,35 @@ Deno.test("assignments name tombstones, and every identity's last address", () =
   cluster.run(deleteTopic, { name: "logs" });
   cluster.register("b2", "r-new");
   const assignments = assignmentsView(cluster.machine.state, "r-b1");
-  assertEquals(assignments.tombstones, [{ groupId, epoch: 1 }]);
-  assertEquals(assignments.replicas.map((replica) => replica.groupId), ["p/2/0"]);
+  assertEquals(assignments.tombstones, [{ raftGroupId, epoch: 1 }]);
+  assertEquals(assignments.replicas.map((replica) => replica.raftGroupId), ["p/2/0"]);
   assertEquals(assignments.superseded, ["r-b2"]);
   assertEquals(assignments.peers.filter(({ id }) => id === "b2"), [
     { replicaId: "r-b2", id: "b2", address: "b2:9101" },
     { replicaId: "r-new", id: "b2", address: "b2:9101" },
   ]);
-  const answer = { intervalMs: 1000, assignments, level: 1, resend: false };
+  const response = { intervalMs: 1000, assignments, level: 1, resend: false };
   const { answer: codec } = heartbeatBrokerMethod;
-  assertEquals(codec.decode(codec.encode(answer), "heartbeat answer"), answer);
+  assertEquals(codec.decode(codec.encode(response), "heartbeat answer"), response);
 });
 
-Deno.test("a broker that nothing concerns is assigned nothing", () => {
+Deno.test("a broker without replicas gets empty assignments", () => {
   const cluster = clusterOf(3).withTopic("logs");
   cluster.register("b4");
   const { replicas, tombstones } = assignmentsView(cluster.machine.state, "r-b4");
   assertEquals([replicas, tombstones], [[], []]);
 });
 
-Deno.test("status counts what each broker leads and hosts, with what the leader remembers", () => {
+Deno.test("the status counts what each broker leads and hosts, and includes the leader's in-memory data", () => {
   const cluster = clusterOf(3).withTopic("logs", 2);
   cluster.report({ partitions: [report] });
   const memory = {
-    silentMs: (id: string) => id === "r-b1" ? 12 : null,
+    unresponsiveMs: (id: string) => id === "r-b1" ? 12 : null,
     commitMs: () => null,
-    repairing: () => new Map([[groupId, ["r-b3"]]]),
-    leaders: () => new Map([[groupId, { replicaId: "r-b2", epoch: 1, term: 4 }]]),
+    repairing: () => new Map([[raftGroupId, ["r-b3"]]]),
+    leaders: () => new Map([[raftGroupId, { replicaId: "r-b2", epoch: 1, term: 4 }]]),
     led: (group: string) =>
-      group === groupId ? { ...report, endOffset: 9, sizeBytes: 300 } : undefined,
+      group === raftGroupId ? { ...report, endOffset: 9, sizeBytes: 300 } : undefined,
   };
   const brokers = brokerStatuses(cluster.machine.state, memory);
   assertEquals(
@@ -108,21 +113,21 @@ Deno.test("status counts what each broker leads and hosts, with what the leader 
   assertEquals([second.leader, second.sizeBytes, second.voters], [null, 0, []]);
 });
 
-Deno.test("a partition is led by the broker whose last heartbeat says so, whatever was reported before", () => {
+Deno.test("a partition's leader comes from the latest heartbeats, regardless of earlier reports", () => {
   const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [report] });
   const heartbeats = new Heartbeats();
   const heard = new Set<string>();
   const memory = {
-    ...nothingHeard,
-    silentMs: (id: string) => heard.has(id) ? 12 : null,
+    ...emptyLeaderMemory,
+    unresponsiveMs: (id: string) => heard.has(id) ? 12 : null,
     leaders: () => heartbeats.leaders(),
   };
   const leader = () => partitionStatuses(cluster.machine.state, memory)[0].leader;
   const beat = (id: string, term = 0) => {
     const led = term === 0 ? [] : [{ ...report, term, sizeBytes: 0 }];
     heard.add(id);
-    heartbeats.heard(id, { assignmentVersion: 1, led, hosted: [], commitMs: null });
+    heartbeats.record(id, { assignmentVersion: 1, led, hosted: [], commitMs: null });
   };
   assertEquals(leader(), "r-b2", "this manager has heard nothing yet");
   beat("r-b2", 4);
@@ -138,7 +143,7 @@ Deno.test("a partition is led by the broker whose last heartbeat says so, whatev
   assertEquals(brokerStatuses(cluster.machine.state, memory).map(({ led }) => led), [0, 0, 1]);
 });
 
-Deno.test("metadata of a few topics cost no more where there are thousands of others", () => {
+Deno.test("the metadata of a few topics costs no more if there are thousands of other topics", () => {
   const cluster = clusterOf(3);
   for (const topic of ["c", "a", "b"]) cluster.createTopic(topic);
   const unsorted: MetadataView = Object.create(cluster.machine.state, {
@@ -161,7 +166,7 @@ Deno.test("the partitions are not counted again for each broker", () => {
       },
     },
   });
-  const statuses = brokerStatuses(watched, nothingHeard);
+  const statuses = brokerStatuses(watched, emptyLeaderMemory);
   assertEquals(statuses.reduce((sum, { hosted }) => sum + hosted, 0), 300);
   assertEquals(statuses.reduce((sum, { held }) => sum + held, 0), 300);
   assert(reads < 10, `${reads} times`);

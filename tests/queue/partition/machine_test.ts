@@ -1,3 +1,8 @@
+/**
+ * These tests check the state machine of a message partition: offsets, duplicate detection,
+ * trimming, snapshots, and committed offsets at feature level 1.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -6,31 +11,31 @@ import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import {
-  boundsAnswer,
+  boundsResponse,
   decodeCommand,
   encodeCommand,
   isBatch,
   type PartitionCommand,
-  produceAnswer,
+  produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
 import { TimeIndex } from "../../../lib/queue/partition/time_index.ts";
-import { orCode, throwsWith } from "../../refusals.ts";
-import { Applier, batchOf, consumerIn, keptBy, sentBy } from "./support.ts";
+import { resultOrCode, throwsWith } from "../../refusals.ts";
+import { Applier, batchOf, committedBy, consumerIn, sentBy } from "./support.ts";
 
-/** The offsets that batches get, or the codes of their refusals. */
+/** Applies the batches, and returns the base offset or the error code of each. */
 function offsetsOf(applier: Applier, ...batches: Uint8Array[]): (number | string)[] {
   return batches.map((batch) => applier.produce(batch))
-    .map((answer) => typeof answer === "string" ? answer : answer.baseOffset);
+    .map((response) => typeof response === "string" ? response : response.baseOffset);
 }
 
-/** A partition with batches of these sizes. */
-function holding(...counts: number[]): Applier {
+/** Returns a partition with batches of the given message counts. */
+function partitionWith(...counts: number[]): Applier {
   const applier = new Applier();
   for (const count of counts) applier.data(batchOf(count));
   return applier;
 }
 
-Deno.test("batches take dense offsets, refused ones and repeats take none", () => {
+Deno.test("batches get consecutive offsets, and refused batches and duplicates get none", () => {
   const applier = new Applier();
   const sent = [sentBy(1, 0, 3), sentBy(1, 5, 1), sentBy(1, 0, 3), sentBy(1, 3, 2), batchOf(4)];
   assertEquals(offsetsOf(applier, ...sent), [0, "out_of_order_sequence", 0, 3, 5]);
@@ -39,9 +44,9 @@ Deno.test("batches take dense offsets, refused ones and repeats take none", () =
   assertEquals(taken, [0, null, null, 3, 5]);
 });
 
-Deno.test("a repeat gets the first answer, stamp included, and says that it is one", () => {
+Deno.test("a duplicate gets the original offset and timestamp, and is marked as a duplicate", () => {
   const applier = new Applier();
-  applier.pass(4);
+  applier.skipEntries(4);
   const first = { baseOffset: 0, timeMs: 5_000, duplicate: false };
   assertEquals(applier.produce(sentBy(9, 0, 2)), first);
   assertEquals(applier.produce(sentBy(9, 0, 2)), { ...first, duplicate: true });
@@ -54,7 +59,7 @@ Deno.test("the last five batches of a producer are recognised, an older one is o
   assertEquals(offsetsOf(applier, ...six), ["out_of_order_sequence", 1, 2, 3, 4, 5]);
 });
 
-Deno.test("a batch with a known sequence and another count is no repeat", () => {
+Deno.test("a batch with a known sequence number and a different count is not a duplicate", () => {
   const offsets = offsetsOf(new Applier(), sentBy(1, 0, 2), sentBy(1, 0, 1), sentBy(1, 2));
   assertEquals(offsets, [0, "out_of_order_sequence", 2]);
 });
@@ -66,25 +71,28 @@ Deno.test("a newer epoch begins with sequence 0 and fences the older one", () =>
   assertEquals(offsets, [0, "out_of_order_sequence", 1, "producer_fenced", 2]);
 });
 
-Deno.test("sequences go on at 0 after 2^31 - 1", () => {
+Deno.test("sequence numbers wrap to 0 after 2^31 - 1", () => {
   const applier = new Applier();
   applier.data(sentBy(1, 0));
   const { machine } = applier;
-  // Two thousand million messages are not produced here: the state is made as if they had been.
+  // The test builds the state directly instead of producing two billion messages.
   machine.restore(withSequence(machine.snapshot(), 2 ** 31 - 3));
   applier.index = 10;
   const sent = [sentBy(1, 2 ** 31 - 2, 3), sentBy(1, 0), sentBy(1, 1), sentBy(1, 1)];
   assertEquals(offsetsOf(applier, ...sent), [1, "out_of_order_sequence", 4, 4]);
 });
 
-/** The snapshot of a machine with one remembered batch, with another base sequence. */
+/**
+ * Returns the snapshot of a state machine with one remembered batch, after replacing that batch's
+ * base sequence number.
+ */
 function withSequence(snapshot: Uint8Array, sequence: number): Uint8Array {
   const [version, index, times, , ...rest] = unpack(snapshot) as Packable[];
   const batch = [sequence, 1, 0, 1_000];
   return pack([version, index, times, [[[1, 0, [batch]]], []], ...rest]);
 }
 
-Deno.test("one-at-a-time publishing costs no memory in the index", () => {
+Deno.test("producing one message at a time costs no memory in the index", () => {
   const applier = new Applier();
   const batch = batchOf(1);
   for (let at = 0; at < 20_000; at += 1) applier.data(batch);
@@ -92,7 +100,7 @@ Deno.test("one-at-a-time publishing costs no memory in the index", () => {
   assertEquals(applier.machine.locate(12_345), { index: 12_346, baseOffset: 12_345, count: 1 });
 });
 
-Deno.test("publishing and committing by turns costs a few bytes an entry", () => {
+Deno.test("alternating batches and commits cost a few bytes per entry", () => {
   const applier = new Applier();
   const batch = batchOf(1);
   for (let at = 0; at < 5_000; at += 1) {
@@ -108,17 +116,17 @@ Deno.test("publishing and committing by turns costs a few bytes an entry", () =>
   }
 });
 
-Deno.test("a batch read back with its patched offset numbers its messages as the answer said", () => {
-  const applier = holding(10);
+Deno.test("a batch that is read back with its base offset has the offsets that the response reported", () => {
+  const applier = partitionWith(10);
   const batch = batchOf(3);
-  const { baseOffset } = produceAnswer.decode(applier.data(batch));
+  const { baseOffset } = produceResponse.decode(applier.data(batch));
   patchBaseOffset(batch, applier.machine.baseOffsetOf(2)!, 1);
   assertEquals([...recordsOf(batch)].map((record) => record.offset), [10, 11, 12]);
   assertEquals(baseOffset, 10);
 });
 
 Deno.test("a claim returns the committed offset and locks out the previous owner", () => {
-  const applier = holding(10);
+  const applier = partitionWith(10);
   const claim = applier.claim.bind(applier, "g");
   const commit = applier.commit.bind(applier, "g");
   assertEquals(commit(1, "old", 2), "fenced");
@@ -137,7 +145,7 @@ Deno.test("a claim returns the committed offset and locks out the previous owner
   assertEquals(commit(3, "reset", 2), { offset: 3 });
 });
 
-Deno.test("a repeated request is answered again, an empty answer too", () => {
+Deno.test("a retried request gets the same response, even an empty one", () => {
   const applier = new Applier();
   const dequeue = applier.dequeue.bind(applier, 1);
   assertEquals(dequeue("a"), { offset: null, skipped: 0 });
@@ -150,8 +158,8 @@ Deno.test("a repeated request is answered again, an empty answer too", () => {
   assertEquals(dequeue(null), { offset: null, skipped: 0 });
 });
 
-Deno.test("a request that comes late, after others of its consumer, takes nothing", () => {
-  const applier = holding(3);
+Deno.test("a request that arrives after later ones of its consumer dequeues nothing", () => {
+  const applier = partitionWith(3);
   const dequeue = applier.dequeue.bind(applier, 1);
   assertEquals(consumerIn(applier.machine, 1).turn, 0);
   assertEquals(dequeue("early", 1), "stale_sequence");
@@ -164,8 +172,8 @@ Deno.test("a request that comes late, after others of its consumer, takes nothin
   assertEquals(dequeue("c", 2), { offset: 2, skipped: 0 });
 });
 
-Deno.test("a consumer behind the log start learns once how much it missed", () => {
-  const applier = holding(4, 4);
+Deno.test("a consumer behind the log start is notified once of how many messages it missed", () => {
+  const applier = partitionWith(4, 4);
   assertEquals(applier.dequeue(1), { offset: 0, skipped: 0 });
   assertEquals(consumerIn(applier.machine, 1).left, 7);
   applier.command({ kind: "trim", index: 2 });
@@ -176,8 +184,8 @@ Deno.test("a consumer behind the log start learns once how much it missed", () =
   assertEquals(applier.dequeue(2), { offset: 4, skipped: 0 }, "a new one begins at what there is");
 });
 
-Deno.test("a repeat whose message was trimmed gets the next one, a late attempt does not", () => {
-  const applier = holding(2, 2);
+Deno.test("a retry whose message was trimmed gets the next message, but a late attempt does not", () => {
+  const applier = partitionWith(2, 2);
   const dequeue = (turn: number) => applier.dequeue(1, "a", turn);
   assertEquals([dequeue(0), dequeue(1)], Array(2).fill({ offset: 0, skipped: 0 }));
   applier.command({ kind: "trim", index: 2 });
@@ -185,8 +193,8 @@ Deno.test("a repeat whose message was trimmed gets the next one, a late attempt 
   assertEquals([dequeue(1), dequeue(1), dequeue(2)], Array(3).fill({ offset: 2, skipped: 2 }));
 });
 
-Deno.test("after a recovery with loss offsets go on above, and the gap is passed over", () => {
-  const applier = holding(2);
+Deno.test("after an unclean recovery offsets continue above the gap, and consumers skip it", () => {
+  const applier = partitionWith(2);
   applier.command({ kind: "advance", offset: 100 });
   applier.data(batchOf(2));
   const { machine } = applier;
@@ -196,10 +204,10 @@ Deno.test("after a recovery with loss offsets go on above, and the gap is passed
 });
 
 Deno.test("messages are deleted up to an offset within a batch", () => {
-  const applier = holding(3, 4);
+  const applier = partitionWith(3, 4);
   const { machine } = applier;
   const deleteBefore = (offset: number) =>
-    orCode(() => boundsAnswer.decode(applier.command({ kind: "delete_before", offset })));
+    resultOrCode(() => boundsResponse.decode(applier.command({ kind: "delete_before", offset })));
   assertEquals(deleteBefore(5), "malformed", "at the first level");
   applier.level = 2;
   assertEquals(deleteBefore(5), { startOffset: 5, endOffset: 7 });
@@ -225,7 +233,7 @@ Deno.test("a snapshot taken before a trim and the log after it give the same sta
   assertEquals(late.machine.snapshot(), whole.machine.snapshot());
 });
 
-Deno.test("the search by time begins at or before the first message that is late enough", () => {
+Deno.test("a search by timestamp starts at or before the first matching message", () => {
   const applier = new Applier();
   const big = (timestampMs: number) => batchOf(9_000, {}, timestampMs);
   for (let at = 0; at < 60; at += 1) applier.data(big(at * 10_000));
@@ -245,7 +253,7 @@ Deno.test("the search by time begins at or before the first message that is late
   assertEquals(machine.describe().sizeBytes, 0);
 });
 
-Deno.test("the points along the time go with the batches that they describe", () => {
+Deno.test("the points of the time index are removed with the batches that they describe", () => {
   const times = new TimeIndex();
   for (let index = 1; index <= 10; index += 1) times.append(index, 600_000, index * 10);
   const sizes = [1, 2, 3, 4, 5].map((index) => {
@@ -256,8 +264,8 @@ Deno.test("the points along the time go with the batches that they describe", ()
   assertEquals([0, 60, 61, 100, 101].map((time) => times.searchFrom(time)), [5, 5, 7, 9, null]);
 });
 
-Deno.test("a description has all positions, sorted", () => {
-  const applier = holding(2);
+Deno.test("a description lists all committed offsets in sorted order", () => {
+  const applier = partitionWith(2);
   applier.claim("b", 1, "m");
   applier.claim("a", 2, "n");
   applier.dequeue(3);
@@ -266,7 +274,7 @@ Deno.test("a description has all positions, sorted", () => {
   assertEquals(described.consumers, [{ consumer: 3, nextOffset: 1 }]);
 });
 
-Deno.test("commands return from their bytes, and never look like a batch", () => {
+Deno.test("commands survive encoding and decoding, and never look like a batch", () => {
   const commands: PartitionCommand[] = [
     { kind: "claim", group: "g", born: 0, generation: 2 ** 40, member: "m" },
     { kind: "commit", group: "g", generation: 1, member: "m", offset: 7 },
@@ -286,9 +294,9 @@ Deno.test("commands return from their bytes, and never look like a batch", () =>
   assert(isBatch(batchOf(1)));
 });
 
-Deno.test("random bytes as a committed command end in a refusal and change nothing", () => {
+Deno.test("random bytes as a committed command are refused and change nothing", () => {
   const random = new Prng(77);
-  const applier = holding(2);
+  const applier = partitionWith(2);
   const before = applier.machine.snapshot();
   for (let run = 0; run < 5_000; run += 1) {
     const data = Uint8Array.from({ length: random.below(80) }, () => random.below(256));
@@ -296,7 +304,7 @@ Deno.test("random bytes as a committed command end in a refusal and change nothi
     if (data.length > 1 && random.chance(0.5)) data[1] = random.between(3, 9);
     const [refused] = applier.data(data) as readonly Packable[];
     if (refused !== 0) continue;
-    // A few of them happen to be commands: then the state is allowed to change.
+    // A few of the random inputs are valid commands, which are allowed to change the state.
     const command = decodeCommand(data);
     assertEquals(decodeCommand(encodeCommand(command)), command);
     applier.machine.restore(before);
@@ -314,8 +322,8 @@ Deno.test("a group begins without an offset where a deleted group of its name le
   applier.data(batchOf(5));
   applier.commit("g", 3, "m", 4);
   const { machine } = applier;
-  const offsetOf = (born: number) => keptBy(machine, "g", born)?.offset ?? null;
-  const claims = () => [...machine.positionsLeft?.groups.generations() ?? []];
+  const offsetOf = (born: number) => committedBy(machine, "g", born)?.offset ?? null;
+  const claims = () => [...machine.unmigratedOffsetTables?.groups.generations() ?? []];
   const forget = (below: number) => applier.command({ kind: "delete_group", group: "g", below });
   assertEquals([offsetOf(3), offsetOf(4)], [4, null]);
   forget(3);
@@ -331,12 +339,12 @@ Deno.test("a group begins without an offset where a deleted group of its name le
   assertEquals(claims(), []);
 });
 
-Deno.test("a claim of an earlier version is read", () => {
+Deno.test("a claim in the format of an earlier release is decoded", () => {
   const claim = decodeCommand(pack([1, "g", 7, "m"]));
   assertEquals(claim, { kind: "claim", group: "g", born: 0, generation: 7, member: "m" });
 });
 
-Deno.test("groups and consumers beyond the limit are refused, known ones go on", () => {
+Deno.test("groups and consumers beyond the limit are refused, and existing ones keep working", () => {
   const applier = new Applier();
   const claim = (group: string) => applier.claim(group, 1, "m");
   for (let at = 0; at < limits.partitionGroups; at += 1) claim(`g${at}`);

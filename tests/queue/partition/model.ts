@@ -1,6 +1,6 @@
 /**
- * A partition by its plainest definition, for comparison: everything is kept in lists and
- * looked up by walking over them.
+ * This module is a naive reference model of a partition, with which tests compare the state
+ * machine. It keeps everything in lists and uses linear searches.
  */
 
 import type {
@@ -25,7 +25,7 @@ interface ModelBatch extends SentBatch {
 
 interface ModelConsumer {
   next: number;
-  readonly answers: { requestId: string | null; answer: DequeueResult }[];
+  readonly responses: { requestId: string | null; response: DequeueResult }[];
 }
 
 export class PartitionModel {
@@ -82,7 +82,7 @@ export class PartitionModel {
   }
 
   claim(group: string, born: number, generation: number, member: string): GroupResult | "fenced" {
-    // What a deleted group of the same name left is as good as gone.
+    // The state that a deleted group of the same name left behind is discarded.
     if (generation >= born) this.deleteGroup(group, born);
     const fence = this.groups.get(group);
     if (fence !== undefined) {
@@ -114,22 +114,22 @@ export class PartitionModel {
     requestId: string | null,
     turn: number | null,
   ): DequeueResult | "stale_sequence" {
-    const known = this.consumers.get(consumer) ?? { next: this.start, answers: [] };
-    const last = known.answers.at(-1);
-    const repeated = requestId !== null && last?.requestId === requestId ? last.answer : null;
+    const known = this.consumers.get(consumer) ?? { next: this.start, responses: [] };
+    const last = known.responses.at(-1);
+    const repeated = requestId !== null && last?.requestId === requestId ? last.response : null;
     if (repeated !== null) {
       const isGone = repeated.offset !== null && repeated.offset < this.start;
-      if (!isGone || turn !== known.answers.length) return repeated;
+      if (!isGone || turn !== known.responses.length) return repeated;
       known.next = repeated.offset;
     }
-    if (turn !== null && turn !== known.answers.length) return "stale_sequence";
+    if (turn !== null && turn !== known.responses.length) return "stale_sequence";
     this.consumers.set(consumer, known);
     const found = this.offsets().find((offset) => offset >= known.next);
     const arrived = found ?? Math.max(known.next, this.end);
-    const answer = { offset: found ?? null, skipped: arrived - known.next };
+    const response = { offset: found ?? null, skipped: arrived - known.next };
     known.next = found === undefined ? arrived : found + 1;
-    known.answers.push({ requestId, answer });
-    return answer;
+    known.responses.push({ requestId, response });
+    return response;
   }
 
   trim(index: number): BoundsResult {

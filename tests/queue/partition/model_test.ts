@@ -1,26 +1,32 @@
+/**
+ * This test compares the state machine of a partition with a naive model, using random commands.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { ONE_BATCH_PRODUCERS_FROM } from "../../../lib/queue/batch/batch_header.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { boundsAnswer, deletedAnswer } from "../../../lib/queue/partition/commands.ts";
-import { orCode } from "../../refusals.ts";
+import { boundsResponse, deletedResponse } from "../../../lib/queue/partition/commands.ts";
+import { resultOrCode } from "../../refusals.ts";
 import { PartitionModel, type SentBatch } from "./model.ts";
 import { Applier, batchOf, consumerIn, sentBy } from "./support.ts";
 
 const STEPS = 250;
 const SEEDS = 30;
 
-/** Drives machine and model with the same random commands and holds every answer against it. */
+/**
+ * Applies the same random commands to the state machine and the model, and compares every response.
+ */
 class Comparison {
   readonly model = new PartitionModel();
   applier = new Applier();
 
-  /** `seen`: how often each kind of answer came. */
+  /** `seen` counts the responses of each kind. */
   constructor(readonly random: Prng, private readonly seen: Map<string, number>) {}
 
   step(): void {
-    const acts: [number, () => void][] = [
+    const actions: [number, () => void][] = [
       [40, () => this.produce()],
       [6, () => this.anonymous()],
       [10, () => this.claim()],
@@ -30,16 +36,18 @@ class Comparison {
       [1, () => this.advance()],
       [2, () => this.forget()],
       [6, () => this.garbage()],
-      [2, () => this.applier.pass(this.random.between(1, 3))],
+      [2, () => this.applier.skipEntries(this.random.between(1, 3))],
     ];
     let draw = this.random.below(100);
-    for (const [weight, act] of acts) {
-      if (draw < weight) return act();
+    for (const [weight, action] of actions) {
+      if (draw < weight) return action();
       draw -= weight;
     }
   }
 
-  /** The state outlives a snapshot, unchanged, and the restored machine may go on instead. */
+  /**
+   * Checks that a snapshot preserves the state, and may continue with the restored state machine.
+   */
   checkSnapshot(): void {
     const snapshot = this.applier.machine.snapshot();
     const restored = new PartitionMachine();
@@ -54,7 +62,7 @@ class Comparison {
     }
   }
 
-  /** Every entry and every offset is found where the model has it. */
+  /** Checks that every entry and every offset has the same location as in the model. */
   checkIndex(): void {
     const { machine } = this.applier;
     const kept = new Map(this.model.kept().map((batch) => [batch.index, batch]));
@@ -79,29 +87,34 @@ class Comparison {
     }
   }
 
-  private note(what: string): void {
+  private countResponse(what: string): void {
     this.seen.set(what, (this.seen.get(what) ?? 0) + 1);
   }
 
-  private same<T>(actual: T | string, expected: T | string, what: string): void {
+  private assertSame<T>(actual: T | string, expected: T | string, what: string): void {
     assertEquals(actual, expected);
-    this.note(typeof expected === "string" ? `${what} ${expected}` : what);
+    this.countResponse(typeof expected === "string" ? `${what} ${expected}` : what);
   }
 
-  /** The next batch of a producer, a repeat of an earlier one, or something out of order. */
+  /**
+   * Produces a producer's next batch, a duplicate of an earlier one, or a batch that is out of
+   * order.
+   */
   private produce(): void {
     const { random, model } = this;
     const oneBatch = random.chance(0.1);
-    const producerId = oneBatch ? ONE_BATCH_PRODUCERS_FROM + random.below(20) : random.below(3);
+    const producerId = oneBatch
+      ? FIRST_SINGLE_BATCH_PRODUCER_ID + random.below(20)
+      : random.below(3);
     const own = model.batches.filter((batch) => batch.producerId === producerId);
     let epoch = oneBatch ? 0 : Math.max(0, ...own.map((batch) => batch.epoch));
     if (!oneBatch && random.chance(0.08)) epoch = Math.max(0, epoch + random.pick([-1, 1]));
-    const same = own.filter((batch) => batch.epoch === epoch);
-    let sequence = same.reduce((sum, batch) => sum + batch.count, 0);
+    const assertSame = own.filter((batch) => batch.epoch === epoch);
+    let sequence = assertSame.reduce((sum, batch) => sum + batch.count, 0);
     let count = random.between(1, random.chance(0.5) ? 1 : 4);
     if (oneBatch) [sequence, count] = [0, 2];
-    else if (same.length > 0 && random.chance(0.3)) {
-      const earlier = random.pick(same.slice(-7));
+    else if (assertSame.length > 0 && random.chance(0.3)) {
+      const earlier = random.pick(assertSame.slice(-7));
       [sequence, count] = [earlier.sequence, earlier.count];
     } else if (random.chance(0.1)) sequence += random.between(1, 3);
     const batch = sentBy(producerId, sequence, count, epoch);
@@ -114,18 +127,18 @@ class Comparison {
   }
 
   private append(what: string, batch: Uint8Array, sent: SentBatch): void {
-    const answer = this.applier.produce(batch);
+    const response = this.applier.produce(batch);
     const { index } = this.applier;
     const expected = this.model.append({ ...sent, index, timeMs: index * 1_000 });
-    this.same(answer, expected, what);
-    if (typeof expected !== "string" && expected.duplicate) this.note("duplicate");
+    this.assertSame(response, expected, what);
+    if (typeof expected !== "string" && expected.duplicate) this.countResponse("duplicate");
   }
 
   private claim(): void {
     const [group, generation, member] = this.claimant();
     const born = this.random.chance(0.2) ? this.random.below(generation + 1) : 0;
-    const answer = this.applier.claim(group, generation, member, born);
-    this.same(answer, this.model.claim(group, born, generation, member), "claim");
+    const response = this.applier.claim(group, generation, member, born);
+    this.assertSame(response, this.model.claim(group, born, generation, member), "claim");
   }
 
   private commit(): void {
@@ -133,8 +146,8 @@ class Comparison {
     const fence = this.model.groups.get(group);
     if (fence !== undefined && this.random.chance(0.7)) ({ generation, member } = fence);
     const offset = this.random.below(this.model.end + 3);
-    const answer = this.applier.commit(group, generation, member, offset);
-    this.same(answer, this.model.commit(group, generation, member, offset), "commit");
+    const response = this.applier.commit(group, generation, member, offset);
+    this.assertSame(response, this.model.commit(group, generation, member, offset), "commit");
   }
 
   private claimant(): [string, number, string] {
@@ -149,46 +162,54 @@ class Comparison {
     const known = this.model.consumers.get(consumer);
     let requestId = this.random.chance(0.3) ? null : `r${this.random.below(1_000_000)}`;
     if (known !== undefined && this.random.chance(0.3)) {
-      requestId = known.answers.at(-1)!.requestId;
+      requestId = known.responses.at(-1)!.requestId;
     }
-    const near = Math.max(0, (known?.answers.length ?? 0) - Number(this.random.chance(0.2)));
+    const near = Math.max(0, (known?.responses.length ?? 0) - Number(this.random.chance(0.2)));
     const turn = this.random.chance(0.5) ? null : near;
     const expected = this.model.dequeue(consumer, requestId, turn);
-    this.same(this.applier.dequeue(consumer, requestId, turn), expected, "dequeue");
-    if (expected === "stale_sequence") return this.note(expected);
-    if (expected.skipped > 0) this.note("skipped");
-    if (expected.offset === null) this.note("empty");
+    this.assertSame(this.applier.dequeue(consumer, requestId, turn), expected, "dequeue");
+    if (expected === "stale_sequence") return this.countResponse(expected);
+    if (expected.skipped > 0) this.countResponse("skipped");
+    if (expected.offset === null) this.countResponse("empty");
   }
 
   private trim(): void {
     const from = this.model.kept()[0]?.index ?? 0;
     const index = this.random.between(Math.max(0, from - 2), this.applier.index + 1);
-    const answer = this.applier.command({ kind: "trim", index });
-    this.same(orCode(() => boundsAnswer.decode(answer)), this.model.trim(index), "trim");
+    const response = this.applier.command({ kind: "trim", index });
+    this.assertSame(
+      resultOrCode(() => boundsResponse.decode(response)),
+      this.model.trim(index),
+      "trim",
+    );
   }
 
   private advance(): void {
     const offset = Math.max(0, this.model.end + this.random.between(-1, 4));
-    const answer = this.applier.command({ kind: "advance", offset });
-    this.same(orCode(() => boundsAnswer.decode(answer)), this.model.advance(offset), "advance");
+    const response = this.applier.command({ kind: "advance", offset });
+    this.assertSame(
+      resultOrCode(() => boundsResponse.decode(response)),
+      this.model.advance(offset),
+      "advance",
+    );
   }
 
   private forget(): void {
     if (this.random.chance(0.5)) {
       const consumer = this.random.below(4);
-      const answer = this.applier.command({ kind: "delete_consumer", consumer });
+      const response = this.applier.command({ kind: "delete_consumer", consumer });
       const existed = this.model.consumers.delete(consumer);
-      assertEquals(deletedAnswer.decode(answer), { existed });
+      assertEquals(deletedResponse.decode(response), { existed });
       return;
     }
     const below = this.random.below(20);
-    const answer = this.applier.command({ kind: "delete_group", group: "g2", below });
+    const response = this.applier.command({ kind: "delete_group", group: "g2", below });
     const existed = this.model.deleteGroup("g2", below);
-    assertEquals(deletedAnswer.decode(answer), { existed });
-    if (existed) this.note("deleted group");
+    assertEquals(deletedResponse.decode(response), { existed });
+    if (existed) this.countResponse("deleted group");
   }
 
-  /** Damaged batches and commands are refused and change nothing. */
+  /** Checks that damaged batches and commands are refused and change nothing. */
   private garbage(): void {
     const before = this.applier.machine.snapshot();
     const damaged = batchOf(2);
@@ -211,7 +232,7 @@ class Comparison {
   }
 }
 
-Deno.test("every answer and every snapshot agrees with the naive model", () => {
+Deno.test("every response and every snapshot agrees with the naive model", () => {
   const seen = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const comparison = new Comparison(new Prng(seed), seen);

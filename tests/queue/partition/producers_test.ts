@@ -1,27 +1,35 @@
+/**
+ * These tests check the tables with which a partition detects duplicate batches of producers and of
+ * single requests.
+ */
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import {
-  KAFKA_PRODUCERS_FROM,
-  ONE_BATCH_PRODUCERS_FROM,
+  FIRST_KAFKA_PRODUCER_ID,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
-import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
-import { MOST_PRODUCERS, ProducerTable } from "../../../lib/queue/partition/producers.ts";
-import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
-import { orCode } from "../../refusals.ts";
+import { produceResponse } from "../../../lib/queue/partition/commands.ts";
+import { MAX_PRODUCERS, ProducerTable } from "../../../lib/queue/partition/producers.ts";
+import { MAX_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
+import { resultOrCode } from "../../refusals.ts";
 import { Applier, sentBy } from "./support.ts";
 
 const header = readBatchHeader(sentBy(0, 0));
 
-/** Producers and requests directly at their tables: batches would take too long to make. */
+/**
+ * Calls a producer table or a request table directly, because building real batches would take too
+ * long.
+ */
 class Sender {
   constructor(readonly table: ProducerTable | RequestTable) {}
 
-  /** The remembered offset of a repeat, null for a batch that was accepted, or the refusal. */
+  /** Returns the original offset for a duplicate, null for an accepted batch, or the error code. */
   send(producerId: number, baseSequence: number, timeMs: number): number | null | string {
     const batch = { ...header, producerId, baseSequence };
-    return orCode(() => {
+    return resultOrCode(() => {
       const repeated = this.table.check(batch, timeMs);
       if (repeated === null) this.table.accept(batch, baseSequence, timeMs);
       return repeated?.baseOffset ?? null;
@@ -29,14 +37,14 @@ class Sender {
   }
 }
 
-const { producerMemoryMs, producerLeastMemoryMs, requestMemoryMs, requestLeastMemoryMs } = limits;
+const { producerMemoryMs, minProducerMemoryMs, requestMemoryMs, minRequestMemoryMs } = limits;
 
-Deno.test("6,000 producers that write to a partition in turns are never refused", () => {
+Deno.test("6,000 producers that take turns writing to a partition are never refused", () => {
   const applier = new Applier();
   applier.timeMs = 1;
   for (let sequence = 0; sequence < 3; sequence += 1) {
     for (let id = 0; id < 6_000; id += 1) {
-      const { duplicate } = produceAnswer.decode(applier.data(sentBy(id, sequence)));
+      const { duplicate } = produceResponse.decode(applier.data(sentBy(id, sequence)));
       assert(!duplicate);
     }
     applier.timeMs += 60_000;
@@ -44,7 +52,7 @@ Deno.test("6,000 producers that write to a partition in turns are never refused"
   assertEquals(applier.machine.endOffset, 18_000);
 });
 
-Deno.test("a producer is forgotten when it was silent for the memory time", () => {
+Deno.test("a producer expires after it has been inactive for the expiry time", () => {
   const sender = new Sender(new ProducerTable());
   sender.send(1, 0, 0);
   sender.send(2, 0, producerMemoryMs);
@@ -54,39 +62,39 @@ Deno.test("a producer is forgotten when it was silent for the memory time", () =
   assertEquals(sender.table.size, 1);
 });
 
-Deno.test("a Kafka client that was forgotten goes on with the number that it has reached", () => {
+Deno.test("a Kafka client whose producer has expired continues with its current sequence number", () => {
   const sender = new Sender(new ProducerTable());
-  assertEquals(sender.send(KAFKA_PRODUCERS_FROM, 7, 0), null);
-  assertEquals(sender.send(KAFKA_PRODUCERS_FROM, 7, 0), 7);
-  assertEquals(sender.send(KAFKA_PRODUCERS_FROM, 9, 0), "out_of_order_sequence");
-  assertEquals(sender.send(KAFKA_PRODUCERS_FROM - 1, 7, 0), "out_of_order_sequence");
+  assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID, 7, 0), null);
+  assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID, 7, 0), 7);
+  assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID, 9, 0), "out_of_order_sequence");
+  assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID - 1, 7, 0), "out_of_order_sequence");
 });
 
-Deno.test("producers of a single batch do not push out those that go on", () => {
+Deno.test("producers with a single batch do not evict producers with several", () => {
   const sender = new Sender(new ProducerTable());
   sender.send(1, 0, 0);
   sender.send(1, 1, 1);
-  for (let id = 2; id <= MOST_PRODUCERS; id += 1) sender.send(id, 0, 1_000);
-  const later = 1_000 + producerLeastMemoryMs;
-  for (let id = 0; id < MOST_PRODUCERS / 2; id += 1) {
+  for (let id = 2; id <= MAX_PRODUCERS; id += 1) sender.send(id, 0, 1_000);
+  const later = 1_000 + minProducerMemoryMs;
+  for (let id = 0; id < MAX_PRODUCERS / 2; id += 1) {
     assertEquals(sender.send(1_000_000 + id, 0, later), null);
   }
-  assertEquals(sender.table.size, MOST_PRODUCERS);
+  assertEquals(sender.table.size, MAX_PRODUCERS);
   assertEquals(sender.send(1, 2, later), null);
   assertEquals(sender.send(2, 1, later), "out_of_order_sequence");
 });
 
-Deno.test("where all producers are young, a new one is refused rather than one of them forgotten", () => {
+Deno.test("if all producers are recent, a new one is refused and none is evicted", () => {
   const sender = new Sender(new ProducerTable());
-  for (let id = 0; id < MOST_PRODUCERS; id += 1) sender.send(id, 0, 1_000);
-  const last = 1_000 + producerLeastMemoryMs - 1;
+  for (let id = 0; id < MAX_PRODUCERS; id += 1) sender.send(id, 0, 1_000);
+  const last = 1_000 + minProducerMemoryMs - 1;
   assertEquals(sender.send(1_000_000, 0, last), "overloaded");
   assertEquals(sender.send(0, 0, last), 0, "a repeat of a first batch is recognised");
   assertEquals(sender.send(0, 1, last), null, "a producer that is known goes on");
   assertEquals(sender.send(1_000_000, 0, last + 1), null);
 });
 
-Deno.test("what is stored of producers and requests stays within its bytes", () => {
+Deno.test("the stored producers and requests stay within their size limits", () => {
   const applier = new Applier();
   const { machine } = applier;
   const empty = machine.snapshot().length;
@@ -95,35 +103,35 @@ Deno.test("what is stored of producers and requests stays within its bytes", () 
     for (let sequence = 0; sequence < 5; sequence += 1) {
       applier.data(sentBy(2 ** 51 + id, sequence));
     }
-    applier.data(sentBy(ONE_BATCH_PRODUCERS_FROM + 2 ** 51 + id, 0));
+    applier.data(sentBy(FIRST_SINGLE_BATCH_PRODUCER_ID + 2 ** 51 + id, 0));
   }
   const bytes = machine.snapshot().length - empty;
-  const producerBytes = limits.partitionProducersBytes / MOST_PRODUCERS;
-  const requestBytes = limits.partitionRequestsBytes / MOST_REQUESTS;
+  const producerBytes = limits.partitionProducersBytes / MAX_PRODUCERS;
+  const requestBytes = limits.partitionRequestsBytes / MAX_REQUESTS;
   assert(bytes < 100 * (producerBytes + requestBytes), `${bytes} bytes`);
 });
 
-Deno.test("a repeated request gets its first answer for at least a minute, however many come", () => {
+Deno.test("a retried request gets its original response for at least a minute, under any load", () => {
   const sender = new Sender(new RequestTable());
-  const id = (number: number) => ONE_BATCH_PRODUCERS_FROM + number;
-  for (let at = 0; at < MOST_REQUESTS; at += 1) sender.send(id(at), 0, 1_000);
-  const last = 1_000 + requestLeastMemoryMs;
-  assertEquals(sender.send(id(MOST_REQUESTS), 0, last), "overloaded");
+  const id = (number: number) => FIRST_SINGLE_BATCH_PRODUCER_ID + number;
+  for (let at = 0; at < MAX_REQUESTS; at += 1) sender.send(id(at), 0, 1_000);
+  const last = 1_000 + minRequestMemoryMs;
+  assertEquals(sender.send(id(MAX_REQUESTS), 0, last), "overloaded");
   assertEquals(sender.send(id(0), 0, last), 0);
-  assertEquals(sender.send(id(MOST_REQUESTS), 0, last + 1), null);
-  assertEquals(sender.table.size, MOST_REQUESTS);
+  assertEquals(sender.send(id(MAX_REQUESTS), 0, last + 1), null);
+  assertEquals(sender.table.size, MAX_REQUESTS);
 });
 
-Deno.test("a request is forgotten after the memory time even where there is room", () => {
+Deno.test("a request expires after the expiry time even if the table has capacity", () => {
   const sender = new Sender(new RequestTable());
-  sender.send(ONE_BATCH_PRODUCERS_FROM, 0, 0);
-  sender.send(ONE_BATCH_PRODUCERS_FROM + 1, 0, requestMemoryMs);
+  sender.send(FIRST_SINGLE_BATCH_PRODUCER_ID, 0, 0);
+  sender.send(FIRST_SINGLE_BATCH_PRODUCER_ID + 1, 0, requestMemoryMs);
   assertEquals(sender.table.size, 2);
-  sender.send(ONE_BATCH_PRODUCERS_FROM + 2, 0, requestMemoryMs + 1);
+  sender.send(FIRST_SINGLE_BATCH_PRODUCER_ID + 2, 0, requestMemoryMs + 1);
   assertEquals(sender.table.size, 2);
 });
 
-Deno.test("restored tables forget and recognise as the stored ones do", () => {
+Deno.test("restored tables expire entries and detect duplicates as the original tables do", () => {
   const producers = new Sender(new ProducerTable());
   producers.send(1, 0, 5);
   producers.send(1, 1, 6);
@@ -132,14 +140,14 @@ Deno.test("restored tables forget and recognise as the stored ones do", () => {
   assertEquals(restored.table.store(), producers.table.store());
   assertEquals([restored.send(1, 0, 8), restored.send(2, 1, 8)], [0, null]);
   const requests = new Sender(new RequestTable());
-  for (let at = 0; at < 5; at += 1) requests.send(ONE_BATCH_PRODUCERS_FROM + at * 7, 0, at);
+  for (let at = 0; at < 5; at += 1) requests.send(FIRST_SINGLE_BATCH_PRODUCER_ID + at * 7, 0, at);
   const restoredRequests = RequestTable.restore(requests.table.store());
   assertEquals(restoredRequests.store(), requests.table.store());
 });
 
-Deno.test("a snapshot of version 1 is restored: its producers go on, its requests are recognised", () => {
+Deno.test("a snapshot of version 1 is restored with its producers and its requests", () => {
   const applier = new Applier();
-  const request = ONE_BATCH_PRODUCERS_FROM + 5;
+  const request = FIRST_SINGLE_BATCH_PRODUCER_ID + 5;
   for (const batch of [sentBy(1, 0), sentBy(1, 1), sentBy(2, 0), sentBy(request, 0)]) {
     applier.data(batch);
   }
@@ -153,21 +161,21 @@ Deno.test("a snapshot of version 1 is restored: its producers go on, its request
   restored.index = applier.index;
   const sent = [sentBy(1, 1), sentBy(2, 0), sentBy(request, 0), sentBy(1, 2)].map((batch) => {
     applier.data(batch);
-    return produceAnswer.decode(restored.data(batch));
+    return produceResponse.decode(restored.data(batch));
   });
   assertEquals(sent.map(({ baseOffset }) => baseOffset), [1, 2, 3, 4]);
   assertEquals(restored.machine.snapshot(), applier.machine.snapshot());
 });
 
 Deno.test("batches in a log of the first release keep the offsets that they had there", () => {
-  const request = ONE_BATCH_PRODUCERS_FROM + 5;
+  const request = FIRST_SINGLE_BATCH_PRODUCER_ID + 5;
   const replayed = new Applier();
   replayed.isOfFirstRelease = true;
   const offsetOf = (applier: Applier, batch: Uint8Array) =>
-    produceAnswer.decode(applier.data(batch)).baseOffset;
+    produceResponse.decode(applier.data(batch)).baseOffset;
   replayed.timeMs = 0;
   assertEquals([offsetOf(replayed, sentBy(1, 0)), offsetOf(replayed, sentBy(request, 0))], [0, 1]);
-  // It forgot none by age.
+  // The first release did not expire producers by age.
   replayed.timeMs = 2 * producerMemoryMs;
   assertEquals(offsetOf(replayed, sentBy(2, 0)), 2);
   assertEquals(offsetOf(replayed, sentBy(1, 1)), 3);
@@ -176,7 +184,7 @@ Deno.test("batches in a log of the first release keep the offsets that they had 
   for (const applier of [replayed, restored]) {
     applier.timeMs = 4 * producerMemoryMs;
     assertEquals(offsetOf(applier, sentBy(2, 1)), 4);
-    // It forgot the one that was silent for longest where there were more than 4,096.
+    // It evicted the producer that had been inactive longest if there were more than 4,096.
     for (let id = 10; id < 10 + 4_095; id += 1) applier.data(sentBy(id, 0));
     assertEquals(offsetOf(applier, sentBy(2, 2)), 4_100);
     assertThrows(() => offsetOf(applier, sentBy(1, 2)));

@@ -1,4 +1,4 @@
-/** What the tests of the partition machine share. */
+/** This module contains helpers for the tests of the partition state machine. */
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -6,32 +6,32 @@ import type { Prng } from "../../../lib/base/prng.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import {
-  dequeueAnswer,
+  dequeueResponse,
   encodeCommand,
-  groupAnswer,
+  groupResponse,
+  type OffsetCommand,
   type PartitionCommand,
-  type PositionCommand,
-  produceAnswer,
+  produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
-import { positionIn } from "../../../lib/queue/partition/positions.ts";
-import { orCode } from "../../refusals.ts";
+import { lookUpOffset } from "../../../lib/queue/coordinator/consumer_groups/state/offset_tables.ts";
+import { resultOrCode } from "../../refusals.ts";
 
-/** A batch of `count` small messages. */
+/** Returns a batch of `count` small messages. */
 export function batchOf(count: number, options: FinishOptions = {}, timestampMs = 1_000) {
   const builder = new BatchBuilder();
   for (let at = 0; at < count; at += 1) builder.add(null, utf8(`m${at}`), timestampMs + at);
   return builder.finish(options);
 }
 
-/** The batch of a producer that is recognised when it tries again. */
+/** Returns a batch of an idempotent producer. */
 export function sentBy(producerId: number, baseSequence: number, count = 1, producerEpoch = 0) {
   return batchOf(count, { producerId, producerEpoch, baseSequence });
 }
 
-/** A machine with the log position that a replica would keep for it. */
+/** A state machine together with the log position that a replica would track for it. */
 export class Applier {
   index = 0;
-  /** The stamp of the next entries; null: 1,000 times the index. */
+  /** The log append time of the next entries. If it is null, the time is 1,000 times the index. */
   timeMs: number | null = null;
   isOfFirstRelease = false;
   level = 1;
@@ -50,61 +50,77 @@ export class Applier {
     return this.data(encodeCommand(command));
   }
 
-  /** The answer to a batch, or the code of its refusal; so are the next three. */
+  /**
+   * Returns the response to a batch, or the error code if it is refused. The next three methods do
+   * the same for their commands.
+   */
   produce(batch: Uint8Array) {
-    return orCode(() => produceAnswer.decode(this.data(batch)));
+    return resultOrCode(() => produceResponse.decode(this.data(batch)));
   }
 
   claim(group: string, generation: number, member: string, born = 0) {
-    const answer = this.command({ kind: "claim", group, born, generation, member });
-    return orCode(() => groupAnswer.decode(answer));
+    const response = this.command({ kind: "claim", group, born, generation, member });
+    return resultOrCode(() => groupResponse.decode(response));
   }
 
   commit(group: string, generation: number, member: string, offset: number) {
-    const answer = this.command({ kind: "commit", group, generation, member, offset });
-    return orCode(() => groupAnswer.decode(answer));
+    const response = this.command({ kind: "commit", group, generation, member, offset });
+    return resultOrCode(() => groupResponse.decode(response));
   }
 
   dequeue(consumer: number, requestId: string | null = null, turn: number | null = null) {
-    const answer = this.command({ kind: "dequeue", consumer, requestId, turn });
-    return orCode(() => dequeueAnswer.decode(answer));
+    const response = this.command({ kind: "dequeue", consumer, requestId, turn });
+    return resultOrCode(() => dequeueResponse.decode(response));
   }
 
-  /** Another replica, which has come to this state by a snapshot. */
+  /** Returns another replica that has restored this state from a snapshot. */
   restored(): Applier {
     const machine = new PartitionMachine();
     machine.restore(this.machine.snapshot());
     return Object.assign(new Applier(), this, { machine });
   }
 
-  /** Entries that do not reach the machine: no-ops and memberships. */
-  pass(entries: number): void {
+  /** Skips entries that do not reach the state machine, such as no-ops and membership changes. */
+  skipEntries(entries: number): void {
     this.index += entries;
   }
 }
 
-/** A batch of one message that does not shrink. */
+/** Returns a batch with one uncompressed message of the given size. */
 export function batchOfBytes(bytes: number): Uint8Array {
   const builder = new BatchBuilder();
   builder.add(null, new Uint8Array(bytes), 1);
   return builder.finish();
 }
 
-/** What a group made in generation `born` has committed, as brokers look it up. */
-export function keptBy({ positionsLeft }: PartitionMachine, group: string, born: number) {
-  return positionIn(positionsLeft, { group, consumer: null }, born).kept;
+/**
+ * Returns the committed offset of a group that was created in generation `born`, as a broker looks
+ * it up.
+ */
+export function committedBy(
+  { unmigratedOffsetTables }: PartitionMachine,
+  group: string,
+  born: number,
+) {
+  return lookUpOffset(unmigratedOffsetTables, { group, consumer: null }, born).kept;
 }
 
-/** How many messages are left for a consumer of the HTTP API, and its turn. */
+/**
+ * Returns the number of messages left for a consumer of the HTTP API, and its request sequence
+ * number.
+ */
 export function consumerIn(machine: PartitionMachine, consumer: number) {
-  const { next, turn } = positionIn(machine.positionsLeft, { group: null, consumer });
-  return { left: machine.messagesFrom(next ?? machine.startOffset), turn };
+  const { next, answeredRequests } = lookUpOffset(machine.unmigratedOffsetTables, {
+    group: null,
+    consumer,
+  });
+  return { left: machine.messagesFrom(next ?? machine.startOffset), turn: answeredRequests };
 }
 
 type KeepOffset = PartitionCommand & { kind: "keep_offset" };
 
-/** The command by which a Kafka client keeps an offset. */
-export function keeping(
+/** Returns the command with which a Kafka client commits an offset. */
+export function kafkaCommit(
   group: string,
   offset: number | null,
   more: Partial<KeepOffset> = {},
@@ -113,15 +129,18 @@ export function keeping(
   return { kind: "keep_offset", ...claimant, offset, metadata: null, leaderEpoch: null, ...more };
 }
 
-/** Any command about a position, of a few groups and consumers; `end`: of the partition. */
-export function randomPosition(random: Prng, end: number): PositionCommand {
+/**
+ * Returns a random offset command for one of a few groups and consumers. `end` is the partition's
+ * end offset.
+ */
+export function randomOffsetCommand(random: Prng, end: number): OffsetCommand {
   const group = random.pick(["g1", "g2", "g3"]);
   const generation = random.between(1, 4);
   const claimant = { group, generation, member: random.pick(["m1", "m2"]) };
   const offset = random.below(end + 3);
   const consumer = random.below(4);
   const remark = { metadata: "a remark", leaderEpoch: null };
-  return random.pick<PositionCommand>([
+  return random.pick<OffsetCommand>([
     { kind: "claim", ...claimant, born: random.below(3) },
     { kind: "commit", ...claimant, offset },
     { kind: "commit", ...claimant, offset },

@@ -1,4 +1,7 @@
-/** The states of `client.transaction` on a virtual cluster: aborts, fencing, lost answers and consumers. */
+/**
+ * These tests check the states of `client.transaction` on a virtual cluster, with aborts, fencing,
+ * lost responses and consumers.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -8,11 +11,11 @@ import type { Consumer } from "../../../lib/queue/client/consumer.ts";
 import type { Transaction } from "../../../lib/queue/client/transaction.ts";
 import type { TransactionOptions } from "../../../lib/queue/client/transactions.ts";
 import {
+  addParticipantsMethod,
   endTransactionMethod,
   produceMethod,
-  takePartMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { ClientProcess, readAll } from "../../../lib/tools/sim/deployment/clients.ts";
+import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 const NAMED = { id: "app" };
@@ -33,7 +36,7 @@ class World {
       .client;
   }
 
-  /** `committed`, or the code with which the transaction rejects. */
+  /** Returns `committed`, or the error code with which the transaction rejects. */
   outcome(transaction: Promise<unknown>): Promise<string> {
     return this.cluster.settle(outcomeOf(transaction), 120_000);
   }
@@ -42,14 +45,14 @@ class World {
     return this.outcome(client.transaction((one) => one.produce("out", { value }), options));
   }
 
-  /** The committed values of the output, without their padding. */
+  /** Returns the committed values of the output topic, without their padding. */
   async output(): Promise<string[]> {
     await this.cluster.run(2_000);
     const { values } = await this.cluster.settle(readAll(this.cluster.program, "out", 0));
     return [...values.values()].map((value) => value.trim());
   }
 
-  /** A consumer of the input, which has these values. */
+  /** Produces these values to the input topic and returns a consumer of it. */
   async consumerOf(values: readonly string[]): Promise<Consumer> {
     const producer = this.client.producer();
     await this.cluster.settle(Promise.all(values.map((value) => producer.send("in", { value }))));
@@ -60,12 +63,12 @@ class World {
     return (await this.cluster.settle(consumer.next()))!.offset;
   }
 
-  /** Lets `act` decide what becomes of each attempt of the client at a method. */
-  intercept(name: string, act: <T>(send: () => Promise<T>) => Promise<T>): void {
+  /** Passes each of the client's attempts at a method through `action`. */
+  intercept(name: string, action: <T>(send: () => Promise<T>) => Promise<T>): void {
     const ask = this.client.askLeader.bind(this.client);
     this.client.askLeader = (route, method, ...rest) => {
       const send = () => ask(route, method, ...rest);
-      return method.name === name ? act(send) : send();
+      return method.name === name ? action(send) : send();
     };
   }
 }
@@ -109,7 +112,7 @@ Deno.test("an abort waits for the request in flight, and leaves no transaction o
   const { client } = world;
   const events: string[] = [];
   const sent = Promise.withResolvers<void>();
-  world.intercept(takePartMethod.name, async (send) => {
+  world.intercept(addParticipantsMethod.name, async (send) => {
     sent.resolve();
     await sleep(client.clock, 500);
     return await send().finally(() => events.push("added"));
@@ -157,8 +160,8 @@ Deno.test("a commit whose retry is refused has an unknown outcome", async () => 
   const successor = world.newClient();
   let attempts = 0;
   world.intercept(endTransactionMethod.name, async (send) => {
-    const answer = await send();
-    if (attempts++ > 0) return answer;
+    const response = await send();
+    if (attempts++ > 0) return response;
     await successor.transaction((one) => one.produce("out", { value: "new" }), NAMED);
     throw NO_ANSWER;
   });
@@ -171,9 +174,9 @@ Deno.test("after a commit without any answer the client continues under its id",
   const world = await World.start();
   let isDeaf = true;
   world.intercept(endTransactionMethod.name, async (send) => {
-    const answer = await send();
+    const response = await send();
     if (isDeaf) throw NO_ANSWER;
-    return answer;
+    return response;
   });
   assertEquals(await world.write("first", NAMED), "outcome_unknown");
   isDeaf = false;
@@ -207,7 +210,7 @@ Deno.test("overlapping transactions of one consumer commit no offset of each oth
   assertEquals(await world.nextOffset(consumer), 0);
 });
 
-Deno.test("a message that is delivered during a commit comes again alone when its transaction aborts", async () => {
+Deno.test("only the message that was delivered during a commit is redelivered when its own transaction aborts", async () => {
   const world = await World.start();
   const consumer = await world.consumerOf(["a", "b"]);
   let isCommitting = false;

@@ -1,4 +1,4 @@
-/** Transactions of the client library, on a whole cluster. */
+/** These tests check the client library's transactions on a whole cluster. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
@@ -25,7 +25,7 @@ async function inCluster(test: Test): Promise<void> {
   }
 }
 
-/** All messages of `out`, once there are at least `count`. */
+/** Returns all messages of `out`, once there are at least `count`. */
 function seen(client: Client, count: number): Promise<string[]> {
   return eventually(`${count} messages are seen`, async () => {
     const found = await written(client);
@@ -47,12 +47,12 @@ async function written(client: Client): Promise<string[]> {
 
 Deno.test("a transaction is seen whole, or not at all", async () => {
   await inCluster(async (client) => {
-    const both = async (name: string, act: () => void = () => {}) =>
+    const both = async (name: string, action: () => void = () => {}) =>
       await client.transaction(async (transaction) => {
         for (const partition of [0, 1]) {
           await transaction.produce("out", { partition, value: `${name}${partition}` });
         }
-        act();
+        action();
         return name;
       });
     assertEquals(await both("a"), "a");
@@ -65,7 +65,7 @@ Deno.test("a transaction is seen whole, or not at all", async () => {
   });
 });
 
-Deno.test("what a consumer hands out is done with the transaction that is made of it", async () => {
+Deno.test("a consumer's delivered messages are committed with the transaction that processes them", async () => {
   await inCluster(async (client) => {
     const producer = client.producer();
     for (let at = 0; at < 20; at += 1) await producer.send("orders", { value: `${at}` });
@@ -98,7 +98,7 @@ Deno.test("what a consumer hands out is done with the transaction that is made o
   });
 });
 
-Deno.test("another program under the same id ends what the first one has open", async () => {
+Deno.test("another process with the same id aborts the first one's open transaction", async () => {
   await inCluster(async (client, another) => {
     const id = "pricing";
     const first = client.transaction(async (transaction) => {

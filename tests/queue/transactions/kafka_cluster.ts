@@ -1,14 +1,21 @@
-/** A cluster on virtual time, and connections that send single transactional requests of Kafka to it. */
+/**
+ * This module provides a cluster on virtual time, and connections that send single Kafka requests
+ * for transactions to it.
+ */
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { homeOf } from "../../../lib/queue/client/homes.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka/messages/mod.ts";
-import { HOMES_TOPIC, type ProducerIdentity } from "../../../lib/queue/protocol/mod.ts";
-import { readAll } from "../../../lib/tools/sim/deployment/clients.ts";
-import type { Machine } from "../../../lib/tools/sim/deployment/machine.ts";
+import type {
+  ApiName,
+  DecodedKafkaResponse,
+  KafkaRequestInput,
+} from "../../../lib/queue/kafka/messages/mod.ts";
+import { COORDINATOR_TOPIC, type ProducerIdentity } from "../../../lib/queue/protocol/mod.ts";
+import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
+import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { produceRequest, RawKafkaClient } from "../kafka/client.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
@@ -30,18 +37,20 @@ export class KafkaCluster {
     return new KafkaCluster(time);
   }
 
-  /** The broker that leads a partition. */
+  /** Returns the broker that leads a partition. */
   leaderOf(topic: string, partition: number): Machine {
     const { deployment } = this.time;
-    const { groupId } = deployment.metadata!.topics.get(topic)!.partitions[partition];
+    const { raftGroupId } = deployment.metadata!.topics.get(topic)!.partitions[partition];
     const leads = (broker: Machine) =>
       broker.running &&
-      broker.replicas().some(({ group, isLeader }) => isLeader && group.split("@")[0] === groupId);
+      broker.replicas().some(({ group, isLeader }) =>
+        isLeader && group.split("@")[0] === raftGroupId
+      );
     return deployment.brokers.find(leads)!;
   }
 
   coordinatorOf({ transactionalId }: Producer): Machine {
-    return this.leaderOf(HOMES_TOPIC, homeOf(transactionalId));
+    return this.leaderOf(COORDINATOR_TOPIC, coordinatorPartitionOf(transactionalId));
   }
 
   otherThan(broker: Machine): Machine {
@@ -55,7 +64,7 @@ export class KafkaCluster {
     return new Connection(time, client);
   }
 
-  /** The committed messages of the first partition, once all decisions have arrived. */
+  /** Returns the committed messages of the first partition, once all decisions have arrived. */
   async committed(): Promise<string[]> {
     await this.time.run(1_000);
     const { values } = await this.time.settle(readAll(this.time.program, TOPIC, 0));
@@ -73,8 +82,8 @@ export class Connection {
   ask<Name extends ApiName>(
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
     return this.time.settle(this.client.ask(name, version, request));
   }
 
@@ -127,7 +136,7 @@ export class Connection {
     return topics[0].partitions[0].errorCode;
   }
 
-  /** The group's committed offset, once all decisions have arrived. */
+  /** Returns the group's committed offset, once all decisions have arrived. */
   async committedOffset(partition = 0): Promise<number> {
     await this.time.run(1_000);
     const topics = [{ name: TOPIC, partitionIndexes: [partition] }];

@@ -1,11 +1,14 @@
-/** The offsets of transactions apply in log order, and only for the current members of a group. */
+/**
+ * These tests check that the offsets of transactions apply in log order, and only for the current
+ * members of a group.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
-import { heldAnswer } from "../../../lib/queue/groups/held_offsets.ts";
-import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
-import { KAFKA_MEMBERS } from "../../../lib/queue/groups/members.ts";
+import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
+import { holdOffsetsResponse } from "../../../lib/queue/coordinator/transactions/pending_offsets.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { CLASSIC_GROUP_MEMBER } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { encodeCommand as encodePosition } from "../../../lib/queue/partition/commands.ts";
 import { rejectsWith } from "../../refusals.ts";
@@ -100,7 +103,7 @@ Deno.test("offsets under the epoch of an earlier assignment are rejected", async
   await succeed(() => connection.addOffsets(producer), () => send(101, first));
 });
 
-const PLACE = { topic: TOPIC, partition: 0, groupId: "p/1/0" };
+const PLACE = { topic: TOPIC, partition: 0, raftGroupId: "p/1/0" };
 
 /** The log of a coordinator partition, which is restored from a snapshot before each entry. */
 class Log {
@@ -111,7 +114,7 @@ class Log {
     this.apply({ kind: "adopt", ...PLACE, part: 0, isLast: true, groups: [], consumers: [] });
   }
 
-  apply(command: HomeCommand) {
+  apply(command: CoordinatorCommand) {
     const snapshot = this.machine.snapshot();
     this.machine = new GroupMachine();
     this.machine.restore(snapshot);
@@ -120,18 +123,24 @@ class Log {
   }
 
   hold(producerId: number, offset: number, memberId: string | null = null) {
-    const claimant = { group: GROUP, born: 1, generation: 1, member: KAFKA_MEMBERS };
+    const claimant = { group: GROUP, born: 1, generation: 1, member: CLASSIC_GROUP_MEMBER };
     const claim = encodePosition({ kind: "claim", ...claimant });
-    const offsets = [{ groupId: PLACE.groupId, claim, offset, metadata: null, leaderEpoch: null }];
+    const offsets = [{
+      raftGroupId: PLACE.raftGroupId,
+      claim,
+      offset,
+      metadata: null,
+      leaderEpoch: null,
+    }];
     const held = { producerId, producerEpoch: 0, group: GROUP, offsets };
     return this.apply({ kind: "hold_offsets", ...held, known: null, ticket: null, memberId });
   }
 
-  /** Returns the group's offset afterwards. */
+  /** Commits a producer's transaction and returns the group's offset afterwards. */
   commit(producerId: number): number | null {
     const ended = [{ producerId, producerEpoch: 0, decision: { term: 1, index: 1 }, commit: true }];
     this.apply({ kind: "close_transactions", ended });
-    return this.machine.positions.get(PLACE.groupId)!.groups.committed(GROUP, 1);
+    return this.machine.storedOffsets.get(PLACE.raftGroupId)!.groups.committed(GROUP, 1);
   }
 }
 
@@ -162,7 +171,7 @@ Deno.test("the entry rejects the offsets of a static member that was replaced me
     state: "stable",
     members: [{ joined, assignment: new Uint8Array() }],
   });
-  await rejectsWith("fenced", async () => heldAnswer.decode(await log.hold(1, 10, "old")));
+  await rejectsWith("fenced", async () => holdOffsetsResponse.decode(await log.hold(1, 10, "old")));
   log.hold(2, 20, "new");
   assertEquals([log.commit(1), log.commit(2)], [null, 20]);
 });

@@ -1,3 +1,8 @@
+/**
+ * These tests check how a partition's state machine tracks open, committed and aborted
+ * transactions.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -5,18 +10,18 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import {
-  boundsAnswer,
+  boundsResponse,
   type EndedTransaction,
-  produceAnswer,
+  produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
-import { orCode } from "../../refusals.ts";
+import { resultOrCode } from "../../refusals.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 
 const P = 2 ** 51;
-/** The first batch of its transaction. */
+/** The header fields of the first batch of a transaction. */
 const FIRST = { producerId: P, producerEpoch: 0, baseSequence: 0, isTransactional: true };
 
-/** A partition with transactions, and each batch by the offset that it took. */
+/** A partition with transactions, which records each batch by its offset. */
 class Ledger {
   readonly applier = new Applier();
   readonly machine = this.applier.machine;
@@ -27,14 +32,19 @@ class Ledger {
     this.applier.level = 2;
   }
 
-  /** A batch of `count` messages of a transaction; returns its offset or the code of its refusal. */
+  /**
+   * Writes a transactional batch of `count` messages. Returns its offset, or the error code if it
+   * is refused.
+   */
   write(producerId: number, producerEpoch = 0, count = 1): number | string {
     const name = `${producerId}/${producerEpoch}`;
     const baseSequence = this.sequences.get(name) ?? 0;
     const batch = batchOf(count, { ...FIRST, producerId, producerEpoch, baseSequence });
-    const answer = orCode(() => produceAnswer.decode(this.applier.data(batch)).baseOffset);
-    if (typeof answer === "number") this.sequences.set(name, baseSequence + count);
-    return answer;
+    const response = resultOrCode(() =>
+      produceResponse.decode(this.applier.data(batch)).baseOffset
+    );
+    if (typeof response === "number") this.sequences.set(name, baseSequence + count);
+    return response;
   }
 
   close(producerId: number, commit: boolean, producerEpoch = 0): EndedTransaction {
@@ -45,7 +55,7 @@ class Ledger {
   }
 
   repeat(...ended: readonly EndedTransaction[]): void {
-    boundsAnswer.decode(this.applier.command({ kind: "close", ended, beganAt: null }));
+    boundsResponse.decode(this.applier.command({ kind: "close", ended, beganAt: null }));
   }
 
   isAborted(producerId: number, baseOffset: number): boolean {
@@ -65,11 +75,11 @@ Deno.test("committed messages end where the oldest open transaction begins", () 
   ledger.close(P + 1, false);
   assertEquals(machine.stableOffset, 6);
   assertEquals([ledger.isAborted(P, 3), ledger.isAborted(P + 1, 4)], [false, true]);
-  // The next transaction of the same producer is another.
+  // The next transaction of the same producer is independent.
   assertEquals([ledger.write(P + 1), ledger.isAborted(P + 1, 6)], [6, false]);
 });
 
-Deno.test("a decision that is repeated, or comes late, ends no other transaction", () => {
+Deno.test("a duplicate or delayed decision ends no other transaction", () => {
   const ledger = new Ledger();
   ledger.write(P);
   const first = ledger.close(P, false);
@@ -80,7 +90,7 @@ Deno.test("a decision that is repeated, or comes late, ends no other transaction
   assertEquals([ledger.machine.stableOffset, ledger.isAborted(P, 1)], [2, false]);
 });
 
-Deno.test("a decision counts where the producer had written nothing", () => {
+Deno.test("a decision is recorded even if the producer had written nothing", () => {
   const ledger = new Ledger();
   const first = ledger.close(P, true);
   ledger.write(P);
@@ -88,7 +98,7 @@ Deno.test("a decision counts where the producer had written nothing", () => {
   assertEquals(ledger.machine.stableOffset, 0);
 });
 
-Deno.test("an end with a raised epoch refuses what the former owner still sends", () => {
+Deno.test("a marker with a higher epoch makes the partition refuse the former owner's batches", () => {
   const ledger = new Ledger();
   assertEquals(ledger.write(P, 4), 0);
   ledger.close(P, false, 5);
@@ -103,7 +113,7 @@ Deno.test("a producer with an open transaction is never forgotten", () => {
   applier.data(batchOf(1, FIRST));
   applier.timeMs += 2 * limits.producerMemoryMs;
   applier.data(batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 0 }));
-  const repeat = produceAnswer.decode(applier.data(batchOf(1, FIRST)));
+  const repeat = produceResponse.decode(applier.data(batchOf(1, FIRST)));
   assertEquals([repeat.duplicate, repeat.baseOffset], [true, 0]);
   ledger.close(P, true);
   applier.data(batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 1 }));
@@ -129,7 +139,7 @@ Deno.test("a producer that only aborts needs one range, and none when its messag
   assertEquals(machine.transactions.hasAborted, false);
 });
 
-Deno.test("retention may drop messages of an open transaction, and readers begin behind them", () => {
+Deno.test("retention may delete messages of an open transaction, and readers start after them", () => {
   const ledger = new Ledger();
   ledger.write(P, 0, 4);
   ledger.write(P, 0, 4);
@@ -139,7 +149,7 @@ Deno.test("retention may drop messages of an open transaction, and readers begin
   assertEquals(ledger.machine.stableOffset, 8);
 });
 
-Deno.test("a log that goes on after a loss keeps open transactions until they are closed", () => {
+Deno.test("a log that continues after an unclean recovery keeps open transactions until they are closed", () => {
   const ledger = new Ledger();
   ledger.write(P);
   ledger.applier.command({ kind: "advance", offset: 10 });
@@ -148,7 +158,7 @@ Deno.test("a log that goes on after a loss keeps open transactions until they ar
   assertEquals(ledger.machine.stableOffset, 10);
 });
 
-Deno.test("before the second level transactions are refused as the first releases refuse them", () => {
+Deno.test("below feature level 2, transactions are refused as in the first releases", () => {
   const applier = new Applier(new PartitionMachine());
   const before = applier.machine.snapshot();
   assertEquals(applier.data(batchOf(1, FIRST)), [
@@ -161,7 +171,7 @@ Deno.test("before the second level transactions are refused as the first release
   assertEquals(applier.machine.snapshot(), before);
 });
 
-Deno.test("snapshots without transactions have the form that they had", () => {
+Deno.test("snapshots without transactions keep their earlier format", () => {
   const ledger = new Ledger();
   ledger.applier.data(batchOf(1));
   assertEquals((unpack(ledger.machine.snapshot()) as Packable[]).length, 8);
@@ -173,7 +183,7 @@ Deno.test("snapshots without transactions have the form that they had", () => {
   assertEquals(earlier.stableOffset, 2);
 });
 
-/** Every batch with what became of it, by plain lists. */
+/** This test compares the machine with a simple model that lists every batch and its outcome. */
 Deno.test("whatever happens, each message is committed, aborted or open as its transaction is", () => {
   for (let seed = 0; seed < 30; seed += 1) {
     const random = new Prng(seed);

@@ -1,4 +1,7 @@
-/** Delayed requests of Kafka producers that stay in one epoch never reach their next transaction. */
+/**
+ * These tests check that delayed requests of Kafka producers that stay in one epoch never affect
+ * their next transaction.
+ */
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
@@ -16,7 +19,10 @@ const {
 /** The version of Produce that kafkajs sends. */
 const KAFKAJS = 7;
 
-/** A producer with an open transaction, the connection that it abandons, and its next one. */
+/**
+ * Returns a producer with an open transaction, the connection that it abandons, and its next
+ * connection.
+ */
 async function start() {
   const cluster = await KafkaCluster.start();
   const [old, current] = [await cluster.connect(), await cluster.connect()];
@@ -48,7 +54,7 @@ Deno.test("a delayed abort of a transaction that never opened does not end the n
   assertEquals(await current.stateOf(producer), "Ongoing");
 });
 
-Deno.test("delayed requests open no transaction, also where one waits behind the other", async () => {
+Deno.test("delayed requests open no transaction, even if one is queued behind the other", async () => {
   const { cluster, old, current, producer } = await start();
   await succeedOnRetry(concurrentTransactions, () => current.end(producer, "commit"));
   assertEquals(await old.addPartition(producer), concurrentTransactions);

@@ -1,4 +1,7 @@
-/** A work group that started at the end of a topic still gets all messages of later partitions. */
+/**
+ * These tests check that a work group that started at the end of a topic still gets all messages of
+ * partitions that are added later.
+ */
 
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
@@ -7,7 +10,7 @@ import { ask, filled, TAKE, type WorkWorld } from "./work_world.ts";
 /** A request as a share consumer makes it. */
 const FROM_END = { ...TAKE, fromEnd: true };
 
-/** A group that has skipped the one message of its topic, and whose worker has gone. */
+/** Returns a group that has skipped the only message of its topic, and whose worker has left. */
 async function startedAtEnd(begins: "latest" | null = null): Promise<WorkWorld> {
   const world = filled(1, { begins });
   assertEquals(await ask(world, "a", FROM_END), []);
@@ -41,7 +44,7 @@ Deno.test("an added partition is delivered from its first message, also by a new
 
 Deno.test("a topic that is deleted and created again is delivered from its first message", async () => {
   const world = await startedAtEnd();
-  world.apply({ kind: "forget", groupIds: ["p/1/0"] });
+  world.apply({ kind: "forget", raftGroupIds: ["p/1/0"] });
   world.machine.restore(world.machine.snapshot());
   world.newLeader();
   createAgain(world);
@@ -52,14 +55,14 @@ Deno.test("a topic that is deleted and created again is delivered from its first
 Deno.test("below level 3 a group does not remember a deleted topic", async () => {
   const world = await startedAtEnd();
   world.level = SECOND_LEVEL;
-  world.apply({ kind: "forget", groupIds: ["p/1/0"] });
+  world.apply({ kind: "forget", raftGroupIds: ["p/1/0"] });
   assertEquals(world.machine.group("g")!.deletedTopics, null);
 });
 
 Deno.test("a group whose offsets of a topic were deleted starts at the end again", async () => {
   const world = await startedAtEnd();
-  const place = { topic: "jobs", partition: 0, groupId: "p/1/0", offset: null };
-  world.apply({ kind: "reset", group: "g", places: [place] });
+  const partitionRef = { topic: "jobs", partition: 0, raftGroupId: "p/1/0", offset: null };
+  world.apply({ kind: "reset", group: "g", partitionRefs: [partitionRef] });
   world.produce(0);
   assertEquals(await delivered(world), []);
 });

@@ -1,4 +1,7 @@
-/** Leases while a group's lease length changes, and the keys that running jobs of ordered groups hold. */
+/**
+ * These tests check leases while a group's lease length changes, and the keys that running jobs of
+ * ordered groups hold.
+ */
 
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
@@ -22,9 +25,9 @@ function offsetsOf(jobs: readonly WorkJob[]): number[] {
   return jobs.map(({ offset }) => offset);
 }
 
-Deno.test("a lease keeps the length that its worker was told, and new deliveries get the new one", async () => {
+Deno.test("a lease keeps the length that its worker received, and new deliveries get the new one", async () => {
   const world = filled(2, { leaseMs: LONG_MS });
-  const [old] = await ask(world, "a", { ...TAKE, room: 1 });
+  const [old] = await ask(world, "a", { ...TAKE, maxJobs: 1 });
   await setLease(world, SHORT_MS);
   const [fresh] = await ask(world, "b", POLL);
   await world.run(LONG_MS - 1_000);
@@ -99,7 +102,7 @@ Deno.test("below level 3 a group stores no former lease length", async () => {
   assertEquals(world.apply({ kind: "lower_longest_lease", group: "g", leaseMs: 0 }), false);
 });
 
-/** An ordered group with two jobs of one key. */
+/** Returns an ordered group with two jobs of one key. */
 function twoOfOneKey(): WorkWorld {
   const world = new WorkWorld({ ordered: true, leaseMs: 10_000, backoffMs: 0 });
   for (const _ of [1, 2]) world.produce(0, "k");
@@ -114,10 +117,14 @@ Deno.test("a late done does not free a key while another worker runs the job", a
     assertEquals([running.offset, running.attempt], [0, 2]);
     if (failsOver) world.newLeader();
     assertEquals(
-      await ask(world, "paused", { ...TAKE, turn: 2, results: [resultOf(expired, "done")] }),
+      await ask(world, "paused", { ...TAKE, sequence: 2, results: [resultOf(expired, "done")] }),
       [],
     );
-    const next = await ask(world, "b", { ...TAKE, turn: 2, results: [resultOf(running, "done")] });
+    const next = await ask(world, "b", {
+      ...TAKE,
+      sequence: 2,
+      results: [resultOf(running, "done")],
+    });
     assertEquals(offsetsOf(next), [1]);
   }
 });
@@ -128,7 +135,7 @@ Deno.test("a late done finishes a job of an ordered group that no worker runs", 
   await world.run(11_000);
   const next = await ask(world, "paused", {
     ...TAKE,
-    turn: 2,
+    sequence: 2,
     results: [resultOf(expired, "done")],
   });
   assertEquals(offsetsOf(next), [1]);
@@ -139,14 +146,14 @@ Deno.test("after failover a running job keeps its key against an earlier job tha
   const [dead] = await ask(world, "a", TAKE);
   const [running] = await ask(world, "a", {
     ...TAKE,
-    turn: 2,
+    sequence: 2,
     results: [resultOf(dead, "reject")],
   });
   await world.settle(world.leader.resolveDead("g", "revive"));
   world.newLeader();
   assertEquals(await ask(world, "b", TAKE), []);
   await ask(world, "a", { results: [resultOf(running, "done")] });
-  assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, turn: 2 })), [0]);
+  assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
 });
 
 Deno.test("after failover a running job keeps its key although its message was removed", async () => {
@@ -155,6 +162,10 @@ Deno.test("after failover a running job keeps its key although its message was r
   world.startOffset = 1;
   world.newLeader();
   assertEquals(await ask(world, "b", TAKE), []);
-  const next = await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(running, "done")] });
+  const next = await ask(world, "a", {
+    ...TAKE,
+    sequence: 2,
+    results: [resultOf(running, "done")],
+  });
   assertEquals(offsetsOf(next), [1]);
 });

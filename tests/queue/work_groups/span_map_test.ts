@@ -1,8 +1,10 @@
+/** These tests compare `SpanMap` with a simple model. */
+
 import { assertEquals } from "@std/assert";
-import { SpanMap } from "../../../lib/queue/groups/span_map.ts";
+import { SpanMap } from "../../../lib/queue/coordinator/work_groups/span_map.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
-/** The same with a value for each offset. */
+/** A model that stores one value per offset. */
 class Plain {
   readonly values: { tag: number; mark: number }[] = [];
   from = 0;
@@ -19,7 +21,7 @@ class Plain {
   }
 }
 
-Deno.test("spans are what a value for each offset would be, whatever is changed", () => {
+Deno.test("after any changes, the spans match a model with one value per offset", () => {
   const random = new Prng(7);
   for (let run = 0; run < 30; run += 1) {
     const map = new SpanMap();
@@ -35,7 +37,7 @@ Deno.test("spans are what a value for each offset would be, whatever is changed"
         map.append(plain.values.length + count, tag, mark);
         for (let at = 0; at < count; at += 1) plain.values.push({ tag, mark });
       } else if (kind < 9) {
-        // Many single offsets fill chunks.
+        // Many changes of single offsets fill the chunks.
         const from = plain.from + random.below(present);
         const count = 1 + random.below(Math.min(plain.values.length - from, kind < 8 ? 3 : width));
         map.set(from, from + count, tag, mark);

@@ -1,14 +1,20 @@
+/** This test checks the metrics of work groups. */
+
 import { assertEquals } from "@std/assert";
-import { workFamilies } from "../../../lib/queue/groups/work_metrics.ts";
+import { workFamilies } from "../../../lib/queue/coordinator/work_groups/work_metrics.ts";
 import { ask, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 Deno.test("metrics show a work group's jobs by state", async () => {
   const world = new WorkWorld();
   world.produce(0, null, { "trilog-not-before": "60000" });
   for (let at = 0; at < 3; at += 1) world.produce(0);
-  const [job] = await ask(world, "a", { ...TAKE, room: 2 });
+  const [job] = await ask(world, "a", { ...TAKE, maxJobs: 2 });
   await ask(world, "a", { results: [resultOf(job, "done")] });
-  const families = workFamilies([{ group: world.machine.group("g")!, workers: 1, stampMs: 1_100 }]);
+  const families = workFamilies([{
+    group: world.machine.group("g")!,
+    workers: 1,
+    logTimeMs: 1_100,
+  }]);
   const values = families.flatMap(({ name, samples }) =>
     samples.map(({ labels, value }) => [name, ...labels.slice(2), value].join(" "))
   );

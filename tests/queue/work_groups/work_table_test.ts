@@ -1,44 +1,46 @@
+/** These tests check the state transitions of jobs in `WorkTable`. */
+
 import { assertEquals } from "@std/assert";
 import {
   type Change,
   type ChangeKind,
   decodeChanges,
   encodeChanges,
-} from "../../../lib/queue/groups/changes.ts";
-import { type Jobs, WorkTable } from "../../../lib/queue/groups/work_table.ts";
+} from "../../../lib/queue/coordinator/work_groups/changes.ts";
+import { type JobRange, WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
 function change(kind: ChangeKind, from: number, to: number, more: Partial<Change> = {}): Change {
   return { kind, from, to, delivery: 0, untilMs: 0, ...more };
 }
 
-Deno.test("a job that fails is tried again, and what its former worker says later is void", () => {
+Deno.test("a failed job is retried, and a later report from its former worker is ignored", () => {
   const table = WorkTable.beginAt(10);
   table.apply(change("take", 10, 13), { index: 7, timeMs: 1 });
   table.apply(change("finish", 10, 11), { index: 8, timeMs: 2 });
   table.apply(change("retry", 11, 12, { delivery: 7, untilMs: 50 }), { index: 9, timeMs: 3 });
   assertEquals([...table.list()], [
-    { from: 11, to: 12, state: "waiting", tries: 1, mark: 50 },
-    { from: 12, to: 13, state: "taken", tries: 1, mark: 7 },
+    { from: 11, to: 12, state: "waiting", attempts: 1, mark: 50 },
+    { from: 12, to: 13, state: "taken", attempts: 1, mark: 7 },
   ]);
   table.apply(change("take", 11, 12), { index: 10, timeMs: 60 });
   table.apply(change("reject", 11, 13, { delivery: 7 }), { index: 11, timeMs: 61 });
   assertEquals([...table.list()], [
-    { from: 11, to: 12, state: "taken", tries: 2, mark: 10 },
-    { from: 12, to: 13, state: "dead", tries: 1, mark: 61 },
+    { from: 11, to: 12, state: "taken", attempts: 2, mark: 10 },
+    { from: 12, to: 13, state: "dead", attempts: 1, mark: 61 },
   ]);
   table.apply(change("release", 11, 12, { delivery: 10 }), { index: 12, timeMs: 62 });
-  assertEquals([...table.list(11, 12)].map(({ tries }) => tries), [1]);
+  assertEquals([...table.list(11, 12)].map(({ attempts }) => attempts), [1]);
   table.apply(change("finish", 11, 12), { index: 13, timeMs: 63 });
   table.apply(change("revive", 12, 13), { index: 14, timeMs: 64 });
-  assertEquals([...table.list()], [{ from: 12, to: 13, state: "waiting", tries: 0, mark: 0 }]);
+  assertEquals([...table.list()], [{ from: 12, to: 13, state: "waiting", attempts: 0, mark: 0 }]);
   table.apply(change("lose", 12, 20), { index: 15, timeMs: 65 });
   assertEquals([table.first, table.next, table.count("finished"), table.lost], [20, 20, 2, 8]);
 });
 
-type Job = Omit<Jobs, "from" | "to">;
+type Job = Omit<JobRange, "from" | "to">;
 
-/** The rules of a single job, written down for one offset at a time. */
+/** Applies a change to a single job. This is the model with which the table is compared. */
 function changed(
   job: Job,
   { kind, delivery, untilMs }: Change,
@@ -48,25 +50,27 @@ function changed(
   const held = job.state === "taken" && job.mark === delivery;
   switch (kind) {
     case "take":
-      return job.state === "waiting" ? { state: "taken", tries: job.tries + 1, mark: index } : job;
+      return job.state === "waiting"
+        ? { state: "taken", attempts: job.attempts + 1, mark: index }
+        : job;
     case "finish":
     case "lose":
     case "pass":
-      return { state: "finished", tries: 0, mark: 0 };
+      return { state: "finished", attempts: 0, mark: 0 };
     case "retry":
       return held ? { ...job, state: "waiting", mark: untilMs } : job;
     case "release":
-      return held ? { state: "waiting", tries: job.tries - 1, mark: untilMs } : job;
+      return held ? { state: "waiting", attempts: job.attempts - 1, mark: untilMs } : job;
     case "reject":
       return held ? { ...job, state: "dead", mark: timeMs } : job;
     case "defer":
       return job.state === "waiting" ? { ...job, mark: untilMs } : job;
     case "revive":
-      return job.state === "dead" ? { state: "waiting", tries: 0, mark: 0 } : job;
+      return job.state === "dead" ? { state: "waiting", attempts: 0, mark: 0 } : job;
   }
 }
 
-Deno.test("a table that goes on from a backup hands out again what was out", () => {
+Deno.test("a table that is restored from a backup redelivers the jobs that were running", () => {
   const table = WorkTable.beginAt(10);
   table.apply(change("take", 10, 15), { index: 7, timeMs: 1 });
   table.apply(change("finish", 11, 12), { index: 8, timeMs: 2 });
@@ -74,18 +78,18 @@ Deno.test("a table that goes on from a backup hands out again what was out", () 
   table.apply(change("retry", 13, 14, { delivery: 7, untilMs: 50 }), { index: 10, timeMs: 4 });
   const copy = WorkTable.of(table.save());
   assertEquals([...copy.list()], [
-    { from: 10, to: 11, state: "waiting", tries: 0, mark: 0 },
-    { from: 11, to: 12, state: "finished", tries: 0, mark: 0 },
-    { from: 12, to: 13, state: "dead", tries: 1, mark: 3 },
-    { from: 13, to: 14, state: "waiting", tries: 1, mark: 50 },
-    { from: 14, to: 15, state: "waiting", tries: 0, mark: 0 },
+    { from: 10, to: 11, state: "waiting", attempts: 0, mark: 0 },
+    { from: 11, to: 12, state: "finished", attempts: 0, mark: 0 },
+    { from: 12, to: 13, state: "dead", attempts: 1, mark: 3 },
+    { from: 13, to: 14, state: "waiting", attempts: 1, mark: 50 },
+    { from: 14, to: 15, state: "waiting", attempts: 0, mark: 0 },
   ]);
   assertEquals([copy.next, copy.count("finished"), copy.count("dead")], [15, 1, 1]);
   table.apply(change("release", 10, 15, { delivery: 7 }), { index: 11, timeMs: 5 });
   assertEquals(copy.store(), table.store());
 });
 
-Deno.test("whatever happens to jobs, the table is what each of them by itself would be", () => {
+Deno.test("after any changes, the table matches a model that tracks each job separately", () => {
   const random = new Prng(3);
   const ofDelivery: ChangeKind[] = ["retry", "release", "reject"];
   const kinds: ChangeKind[] = ["take", "take", "finish", "lose", ...ofDelivery, "defer", "revive"];
@@ -100,7 +104,7 @@ Deno.test("whatever happens to jobs, the table is what each of them by itself wo
       const made = { kind, from, to: from + 1 + random.below(6), delivery, untilMs };
       assertEquals(decodeChanges(encodeChanges([made, made])), [made, made]);
       table.apply(made, { index, timeMs: index * 2 });
-      while (jobs.length < made.to) jobs.push({ state: "waiting", tries: 0, mark: 0 });
+      while (jobs.length < made.to) jobs.push({ state: "waiting", attempts: 0, mark: 0 });
       for (let at = from; at < made.to; at += 1) {
         jobs[at] = changed(jobs[at], made, index, index * 2);
       }

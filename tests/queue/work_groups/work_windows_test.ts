@@ -1,21 +1,21 @@
-/** What befalls the home of a work group, its topics and its dead letters. */
+/** These tests check failures of a work group's coordinator, its topics and its dead letters. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { encodeChanges } from "../../../lib/queue/groups/changes.ts";
-import { later } from "../../../lib/queue/groups/work_rules.ts";
-import { UNCHANGED_SETTINGS, type WantedSettings } from "../../../lib/queue/protocol/work.ts";
+import { encodeChanges } from "../../../lib/queue/coordinator/work_groups/changes.ts";
+import { roundedDueTime } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
+import { type SettingsUpdate, UNCHANGED_SETTINGS } from "../../../lib/queue/protocol/work.ts";
 import { ask, filled, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 async function refusal(work: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => work, TrilogError)).code;
 }
 
-Deno.test("a leader's own sleep ends no lease", async () => {
+Deno.test("a stall of the leader expires no lease", async () => {
   const world = filled(2, { leaseMs: 2_000 });
-  await ask(world, "orphaned", { ...TAKE, room: 1 });
+  await ask(world, "orphaned", { ...TAKE, maxJobs: 1 });
   world.newLeader();
-  await ask(world, "known", { ...TAKE, room: 1 });
+  await ask(world, "known", { ...TAKE, maxJobs: 1 });
   world.process.pause();
   await world.run(60_000);
   world.process.resume();
@@ -25,7 +25,7 @@ Deno.test("a leader's own sleep ends no lease", async () => {
   assertEquals(world.table().count("waiting"), 2, "their silence counts from then on");
 });
 
-Deno.test("a leader that is cut off renews no lease, and what it decided is void in another term", async () => {
+Deno.test("a leader that is cut off renews no lease, and its decisions are ignored in another term", async () => {
   const world = filled(1);
   const [job] = await ask(world, "a", TAKE);
   world.isCutOff = true;
@@ -34,31 +34,31 @@ Deno.test("a leader that is cut off renews no lease, and what it decided is void
   assertEquals(await refusal(ask(world, "a", { results: [unknown] })), "not_leader");
   world.newLeader();
   const lapse = { kind: "retry", from: 0, to: 1, delivery: job.delivery, untilMs: 0 } as const;
-  const lanes = [{ lane: job.lane, changes: encodeChanges([lapse]) }];
-  assertEquals(world.apply({ kind: "work", lanes }, world.term - 1), false);
+  const sharePartitions = [{ sharePartition: job.sharePartition, changes: encodeChanges([lapse]) }];
+  assertEquals(world.apply({ kind: "work", sharePartitions }, world.term - 1), false);
   assertEquals(world.table().count("taken"), 1);
 });
 
-Deno.test("jobs of an answer that never came are put back, and that is no try", async () => {
+Deno.test("jobs in a lost response are released without counting an attempt", async () => {
   const world = filled(2);
   const [kept] = await ask(world, "a", TAKE);
-  const again = await ask(world, "a", { ...TAKE, turn: 2, held: [kept] });
+  const again = await ask(world, "a", { ...TAKE, sequence: 2, held: [kept] });
   assertEquals(again.map(({ offset, attempt }) => [offset, attempt]), [[1, 1]]);
 });
 
-Deno.test("what retention has taken is counted as lost, though no message follows", async () => {
+Deno.test("jobs that retention has deleted count as lost, even if no message follows", async () => {
   const world = filled(20, { backoffMs: 100 });
-  const [failed, out] = await ask(world, "a", { ...TAKE, room: 2 });
+  const [failed, out] = await ask(world, "a", { ...TAKE, maxJobs: 2 });
   world.startOffset = 20;
   world.newLeader();
   const results = [resultOf(failed, "retry")];
-  assertEquals(await ask(world, "a", { ...TAKE, turn: 2, results }), []);
+  assertEquals(await ask(world, "a", { ...TAKE, sequence: 2, results }), []);
   assertEquals(world.table().lost, 19);
   await ask(world, "a", { results: [resultOf(out, "done")] });
   assertEquals([world.table().first, world.table().count("finished")], [20, 1]);
 });
 
-Deno.test("offsets that a recovery has left out are passed, and are no jobs", async () => {
+Deno.test("offsets that a recovery has skipped are passed and do not count as jobs", async () => {
   const world = filled(2);
   world.topic[0][1] = { ...world.topic[0][1], offset: 1_000_000 };
   const jobs = await ask(world, "a", TAKE);
@@ -67,65 +67,65 @@ Deno.test("offsets that a recovery has left out are passed, and are no jobs", as
   assertEquals([table.first, table.count("finished"), table.lost], [1_000_001, 2, 0]);
 });
 
-Deno.test("a job that waits for another try is over when a compaction has taken its message", async () => {
+Deno.test("a job that waits for a retry ends when compaction has removed its message", async () => {
   const world = filled(1, { backoffMs: 100 });
   const [job] = await ask(world, "a", TAKE);
   world.topic[0][0] = { ...world.topic[0][0], offset: 50 };
-  await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(job, "retry")] });
+  await ask(world, "a", { ...TAKE, sequence: 2, results: [resultOf(job, "retry")] });
   const table = world.table();
   assertEquals([table.first, table.count("finished"), table.lost], [1, 0, 0]);
 });
 
-Deno.test("a topic that is made again is begun anew; words about the old one are void", async () => {
+Deno.test("a recreated topic starts afresh, and outcomes for the old one are ignored", async () => {
   const world = filled(1);
   const [old] = await ask(world, "a", TAKE);
-  world.apply({ kind: "forget", groupIds: ["p/1/0"] });
+  world.apply({ kind: "forget", raftGroupIds: ["p/1/0"] });
   await world.run(6_000);
   const [job] = await ask(world, "b", TAKE);
   await ask(world, "a", { results: [resultOf(old, "done")] });
   assertEquals([job.offset, job.attempt, world.table().count("taken")], [0, 1, 1]);
 });
 
-Deno.test("a dead letter whose end is not noted is copied again by the next leader, without workers", async () => {
+Deno.test("a dead letter whose completion is not recorded is copied again by the next leader, without workers", async () => {
   const world = filled(1, { deadLetters: "dead" });
   const [job] = await ask(world, "a", TAKE);
   await ask(world, "a", { results: [resultOf(job, "reject")] });
-  world.fault = () => world.buried.length > 0 ? "lost" : "none";
+  world.fault = () => world.deadLetterOffsets.length > 0 ? "lost" : "none";
   await world.run(1_000);
-  assertEquals([world.buried, world.table().count("dead")], [[0], 1]);
+  assertEquals([world.deadLetterOffsets, world.table().count("dead")], [[0], 1]);
   world.fault = () => "none";
   world.newLeader();
   await world.run(1_000);
-  assertEquals([world.buried, world.table().count("dead")], [[0, 0], 0]);
+  assertEquals([world.deadLetterOffsets, world.table().count("dead")], [[0, 0], 0]);
 });
 
 Deno.test("a dead letter goes to the same partition again, although its topic has grown", async () => {
   const world = filled(6, { deadLetters: "dead" }, 2);
   const jobs = await ask(world, "a", TAKE);
   await ask(world, "a", { results: [resultOf(jobs[3], "reject")] });
-  world.fault = () => world.buried.length > 0 ? "lost" : "none";
+  world.fault = () => world.deadLetterOffsets.length > 0 ? "lost" : "none";
   await world.run(1_000);
   world.topic.push([]);
   world.machine.restore(world.machine.snapshot());
   world.fault = () => "none";
   world.newLeader();
   await world.run(1_000);
-  assertEquals([world.buried, world.buriedIn], [[3, 3], [1, 1]]);
+  assertEquals([world.deadLetterOffsets, world.deadLetterPartitions], [[3, 3], [1, 1]]);
   await ask(world, "a", { results: [resultOf(jobs[5], "reject")] });
   await world.run(1_000);
-  assertEquals(world.buriedIn, [1, 1, 2], "later ones use the new partition");
+  assertEquals(world.deadLetterPartitions, [1, 1, 2], "later ones use the new partition");
 });
 
-Deno.test("no dead letter leaves before the log has its partition", async () => {
+Deno.test("no dead letter is sent before the log has recorded its partition", async () => {
   const world = filled(1, { deadLetters: "dead" });
   const [job] = await ask(world, "a", TAKE);
   await ask(world, "a", { results: [resultOf(job, "reject")] });
   world.fault = () => "lost";
   await world.run(1_000);
-  assertEquals([world.buried, world.table().count("dead")], [[], 1]);
+  assertEquals([world.deadLetterOffsets, world.table().count("dead")], [[], 1]);
 });
 
-Deno.test("a dead job that cannot be copied stays, and holds up no other, of any group", async () => {
+Deno.test("a dead job that cannot be copied stays, and blocks no other job of any group", async () => {
   const world = filled(6, { deadLetters: "dead" });
   world.refuses = (group, offset) => group === "a" || offset === 1;
   for (const group of ["a", "g"]) {
@@ -133,14 +133,14 @@ Deno.test("a dead job that cannot be copied stays, and holds up no other, of any
     await ask(world, group, { group, results: jobs.map((job) => resultOf(job, "reject")) });
   }
   await world.run(20_000);
-  assertEquals(world.buried, [0, 2, 3, 4, 5]);
+  assertEquals(world.deadLetterOffsets, [0, 2, 3, 4, 5]);
   assertEquals(["a", "g"].map((group) => world.table(group).count("dead")), [6, 1]);
   assert(world.warnings.length <= 10, "each says so every five seconds");
 });
 
-Deno.test("a group is not made with dead letters that cannot be, or under a consumer group's name", async () => {
+Deno.test("a group is not created with an invalid dead-letter topic, or under a consumer group's name", async () => {
   const world = filled(1);
-  const making = (wanted: Partial<WantedSettings>) =>
+  const making = (wanted: Partial<SettingsUpdate>) =>
     refusal(ask(world, "a", { ...TAKE, settings: { ...UNCHANGED_SETTINGS, ...wanted } }));
   assertEquals(await making({ deadLetters: "missing" }), "no_such_topic");
   assertEquals(await making({ deadLetters: "jobs" }), "invalid_argument");
@@ -149,11 +149,11 @@ Deno.test("a group is not made with dead letters that cannot be, or under a cons
   assertEquals(world.machine.list(), []);
 });
 
-Deno.test("the worker that came last has set the group; two that come together lose nothing", async () => {
+Deno.test("the last worker's settings apply, and two workers that start together lose no setting", async () => {
   const world = new WorkWorld();
-  const call = (worker: string, turn: number, wanted: Partial<WantedSettings>) => {
+  const call = (worker: string, sequence: number, wanted: Partial<SettingsUpdate>) => {
     const settings = { ...UNCHANGED_SETTINGS, ...wanted };
-    return world.call(worker, { turn, room: 1, settings });
+    return world.call(worker, { sequence, maxJobs: 1, settings });
   };
   await world.settle(Promise.all([call("a", 1, { retries: 5, ordered: true }), call("b", 1, {})]));
   await world.settle(call("c", 1, { retries: 7 }));
@@ -167,7 +167,7 @@ Deno.test("a group is not deleted while a worker has jobs, or waits for some", a
   const world = filled(1);
   const [job] = await ask(world, "a", TAKE);
   assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
-  const waits = world.call("a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] });
+  const waits = world.call("a", { ...TAKE, sequence: 2, results: [resultOf(job, "done")] });
   await world.run(100);
   assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
   await world.settle(waits);
@@ -177,8 +177,8 @@ Deno.test("a group is not deleted while a worker has jobs, or waits for some", a
 
 Deno.test("a full table takes no new job and says why, until some are finished", async () => {
   const world = new WorkWorld();
-  await ask(world, "a", { turn: 1 });
-  const [{ number: lane }] = world.machine.group("g")!.lanes.values();
+  await ask(world, "a", { sequence: 1 });
+  const [{ number: sharePartition }] = world.machine.group("g")!.sharePartitions.values();
   const table = world.table();
   for (let from = 0; from < 1_000_000; from += 1) {
     const change = { kind: "defer", from, to: from + 1, delivery: 0 } as const;
@@ -186,46 +186,46 @@ Deno.test("a full table takes no new job and says why, until some are finished",
   }
   world.topic[0].length = table.next;
   world.produce(0);
-  assertEquals(await ask(world, "a", { ...TAKE, turn: 2 }), []);
-  assertEquals(world.warnings.map((text) => text.slice(0, 38)), [
-    "no new jobs: it keeps a million ranges",
+  assertEquals(await ask(world, "a", { ...TAKE, sequence: 2 }), []);
+  assertEquals(world.warnings.map((text) => text.slice(0, 58)), [
+    "Cannot deliver new jobs: the group tracks a million ranges",
   ]);
   const changes = encodeChanges([{ kind: "finish", from: 0, to: 9, delivery: 0, untilMs: 0 }]);
-  world.apply({ kind: "work", lanes: [{ lane, changes }] });
-  assertEquals((await ask(world, "a", { ...TAKE, turn: 3 })).length, 1);
+  world.apply({ kind: "work", sharePartitions: [{ sharePartition, changes }] });
+  assertEquals((await ask(world, "a", { ...TAKE, sequence: 3 })).length, 1);
 });
 
-Deno.test("jobs that are put off share ranges, and are a second late at most", async () => {
+Deno.test("delayed jobs share ranges, and are at most a second late", async () => {
   const world = new WorkWorld();
   for (let at = 0; at < 500; at += 1) {
     world.produce(0, null, { "trilog-not-before": String(3_600_000 + at) });
   }
   await ask(world, "a", { ...TAKE, maxWaitMs: 5_000 });
   assertEquals([world.table().count("waiting"), [...world.table().list()].length], [500, 2]);
-  for (const pauseMs of [0, 7, 1_000, 86_400_000]) {
-    const lateMs = later(123, pauseMs) - 123 - pauseMs;
-    assert(lateMs >= 0 && lateMs <= Math.min(1_024, pauseMs / 8), `${pauseMs}: ${lateMs}`);
+  for (const delayMs of [0, 7, 1_000, 86_400_000]) {
+    const lateMs = roundedDueTime(123, delayMs) - 123 - delayMs;
+    assert(lateMs >= 0 && lateMs <= Math.min(1_024, delayMs / 8), `${delayMs}: ${lateMs}`);
   }
 });
 
-Deno.test("jobs of a key that lie together are read once, not for each turn", async () => {
+Deno.test("adjacent jobs of a key are read once, not once per job", async () => {
   const world = new WorkWorld({ ordered: true });
   for (let at = 0; at < 7; at += 1) world.produce(0, "k");
   let jobs = await ask(world, "a", TAKE);
   const { reads } = world;
-  for (let turn = 2; turn <= 7; turn += 1) {
-    jobs = await ask(world, "a", { ...TAKE, turn, results: [resultOf(jobs[0], "done")] });
-    assertEquals(jobs.map(({ offset }) => offset), [turn - 1]);
+  for (let sequence = 2; sequence <= 7; sequence += 1) {
+    jobs = await ask(world, "a", { ...TAKE, sequence, results: [resultOf(jobs[0], "done")] });
+    assertEquals(jobs.map(({ offset }) => offset), [sequence - 1]);
   }
   assertEquals(world.reads - reads, 1);
 });
 
-Deno.test("a message that its producer has put off holds up none of its key, under any leader", async () => {
+Deno.test("a message that its producer has delayed blocks no job of its key, under any leader", async () => {
   const world = new WorkWorld({ ordered: true });
   world.produce(0, "k", { "trilog-not-before": "3600000" });
   for (const _ of [1, 2]) world.produce(0, "k");
   const [job] = await ask(world, "a", TAKE);
   world.newLeader();
-  const [next] = await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] });
+  const [next] = await ask(world, "a", { ...TAKE, sequence: 2, results: [resultOf(job, "done")] });
   assertEquals([job.offset, next?.offset], [1, 2]);
 });

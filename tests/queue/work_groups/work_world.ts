@@ -1,4 +1,7 @@
-/** A home of groups with one leader after the other, and a topic that it reads: on virtual time. */
+/**
+ * This module simulates a coordinator partition with successive leaders, and a topic that it reads,
+ * on virtual time.
+ */
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -6,12 +9,12 @@ import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
-import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
-import { Coordinator } from "../../../lib/queue/groups/coordinator.ts";
-import type { Part } from "../../../lib/queue/groups/lane_supply.ts";
-import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
-import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
-import type { WorkTable } from "../../../lib/queue/groups/work_table.ts";
+import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
+import { WorkGroupCoordinator } from "../../../lib/queue/coordinator/work_groups/coordinator.ts";
+import type { FetchedRecords } from "../../../lib/queue/coordinator/work_groups/ready_jobs.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
+import type { WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
 import type {
   Outcome,
   WorkJob,
@@ -19,14 +22,14 @@ import type {
   WorkResult,
   WorkSettings,
 } from "../../../lib/queue/protocol/work.ts";
-import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
+import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../virtual_time.ts";
 
-/** A worker's first request, for all jobs that there are. */
-export const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
-/** The longest chain of awaits, with room to spare. */
+/** A worker's first request, for all available jobs. */
+export const TAKE = { sequence: 1, maxJobs: 1_000, maxWaitMs: 1_000 };
+/** An upper bound for the longest chain of awaits. */
 const MICROTASK_TURNS = 40;
 
 export class WorkWorld extends VirtualTime {
@@ -35,32 +38,32 @@ export class WorkWorld extends VirtualTime {
   readonly machine = new GroupMachine();
   readonly topic: BatchRecord[][] = [];
   startOffset = 0;
-  /** Entries so far. */
+  /** The number of entries so far. */
   index = 0;
   term = 1;
   /** The feature level of the entries. */
   level: number = THIRD_LEVEL;
-  /** The number in the ids of the topic's partitions; a topic that is created again has another. */
+  /** The number in the ids of the topic's partitions. A recreated topic has a different one. */
   topicNumber = 1;
-  leader: Coordinator;
-  /** What the next proposal meets: it is carried out, lost, or carried out without an answer. */
+  leader: WorkGroupCoordinator;
+  /** Decides whether the next proposal succeeds, is lost, or is applied without a response. */
   fault: () => "none" | "lost" | "unanswered" = () => "none";
 
-  /** Time until an entry is committed. */
+  /** The time until an entry is committed. */
   entryMs = 1;
-  /** The leader reaches no majority, and does not know it yet. */
+  /** Whether the leader cannot reach a majority and has not noticed that yet. */
   isCutOff = false;
-  /** Offsets of the dead letters, as they came. */
-  readonly buried: number[] = [];
-  /** Their partitions. */
-  readonly buriedIn: number[] = [];
-  /** Whether a dead letter is refused. */
+  /** The offsets of the dead letters, in order of arrival. */
+  readonly deadLetterOffsets: number[] = [];
+  /** The partitions of the dead letters. */
+  readonly deadLetterPartitions: number[] = [];
+  /** Returns whether a dead letter is refused. */
   refuses: (group: string, offset: number) => boolean = () => false;
-  /** Reads so far that found messages. */
+  /** The number of reads so far that found messages. */
   reads = 0;
   readonly warnings: string[] = [];
-  /** Reads that fail from now on. */
-  unread = 0;
+  /** The number of next reads that fail. */
+  failingReads = 0;
 
   constructor(readonly settings: Partial<WorkSettings> = {}, partitions = 1) {
     super(60_000, new Scheduler(MICROTASK_TURNS));
@@ -68,45 +71,45 @@ export class WorkWorld extends VirtualTime {
     this.leader = this.elect();
   }
 
-  /** The leader dies, or is deposed; the next one knows what the log says. */
+  /** Replaces the leader with one that knows only the replicated state. */
   newLeader(): void {
     this.leader.stop();
     this.term += 1;
     this.leader = this.elect();
   }
 
-  private elect(): Coordinator {
+  private elect(): WorkGroupCoordinator {
     const { term, clock, machine } = this;
     const isOver = () => term !== this.term;
-    const stampMs = () => Math.round(clock.monotonicMs());
-    return new Coordinator({
+    const logTimeMs = () => Math.round(clock.monotonicMs());
+    return new WorkGroupCoordinator({
       clock,
       logger: Object.create(silentLogger, {
         warn: { value: (text: string) => this.warnings.push(text) },
       }),
       machine,
-      home: 0,
+      coordinatorPartition: 0,
       term,
       isOver,
       barrier: () =>
         this.isCutOff
           ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))
           : Promise.resolve(),
-      stampMs,
+      logTimeMs,
       propose: async (command) => {
         const fault = this.fault();
         await sleep(clock, this.entryMs);
         const failed = new TrilogError("outcome_unknown", "Cannot say what became of it");
         if (isOver() || fault === "lost") throw failed;
         const index = this.index += 1;
-        const answer = machine.apply(command, {
+        const response = machine.apply(command, {
           index,
           term,
-          timeMs: stampMs(),
+          timeMs: logTimeMs(),
           level: this.level,
         });
         if (fault === "unanswered") throw failed;
-        return { index, answer };
+        return { index, response };
       },
       messages: {
         partitions: (topic) =>
@@ -116,29 +119,29 @@ export class WorkWorld extends VirtualTime {
               this.topic.map((_, partition) => ({
                 topic,
                 partition,
-                groupId: `p/${this.topicNumber}/${partition}`,
+                raftGroupId: `p/${this.topicNumber}/${partition}`,
               })),
             ),
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
-        bury: ({ partition }, { group }, { offset }) => {
+        sendDeadLetter: ({ partition }, { group }, { offset }) => {
           if (this.refuses(group, offset)) {
             return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));
           }
-          this.buried.push(offset);
-          this.buriedIn.push(partition);
+          this.deadLetterOffsets.push(offset);
+          this.deadLetterPartitions.push(partition);
           return Promise.resolve();
         },
       },
     });
   }
 
-  private async read(partition: number, offset: number): Promise<Part> {
+  private async read(partition: number, offset: number): Promise<FetchedRecords> {
     const records = this.topic[partition];
     if (offset < records.length) this.reads += 1;
-    if (this.unread > 0) {
-      this.unread -= 1;
+    if (this.failingReads > 0) {
+      this.failingReads -= 1;
       throw new TrilogError("unavailable", "Cannot read: test");
     }
     const kept = () => records.slice(Math.max(offset, this.startOffset));
@@ -168,58 +171,62 @@ export class WorkWorld extends VirtualTime {
 
   request(worker: string, more: Partial<WorkRequest> = {}): WorkRequest {
     return {
-      groupId: "home",
+      raftGroupId: "home",
       epoch: 1,
       group: "g",
       worker,
       client: "test",
       topics: ["jobs"],
-      places: null,
+      partitionRefs: null,
       fromEnd: false,
-      settings: { ...USUAL_SETTINGS, ...this.settings },
+      settings: { ...DEFAULT_WORK_SETTINGS, ...this.settings },
       results: [],
-      turn: 0,
-      room: 0,
-      roomBytes: 1_000_000,
+      sequence: 0,
+      maxJobs: 0,
+      maxBytes: 1_000_000,
       held: null,
       maxWaitMs: 0,
       ...more,
     };
   }
 
-  /** A worker's request to the present leader. */
+  /** Sends a worker's request to the current leader. */
   call(worker: string, more: Partial<WorkRequest> = {}) {
     return this.leader.work(this.request(worker, more), "host");
   }
 
-  /** An entry that the test makes; `term`: that of the leader who has decided it. */
-  apply(command: HomeCommand, term = this.term) {
+  /** Applies an entry directly. `term` is the term of the leader that decided it. */
+  apply(command: CoordinatorCommand, term = this.term) {
     const context = { index: this.index += 1, term: this.term, timeMs: 0, level: this.level };
     return this.machine.apply(encodeCommand(command, term), context);
   }
 
-  /** The jobs of a group in the first partition. */
+  /** Returns the table of a group's jobs in the first partition. */
   table(group = "g"): WorkTable {
-    return this.machine.group(group)!.lanes.get("p/1/0")!.table;
+    return this.machine.group(group)!.sharePartitions.get("p/1/0")!.table;
   }
 
   override runTo(atMs: number, isDone?: () => boolean): Promise<boolean> {
-    // What a test has just begun gets an event of its own, or time would pass without it.
+    // Schedule an event for work that a test has just started. Otherwise time would advance before
+    // that work runs.
     this.scheduler.after(0, "test", () => {});
     return super.runTo(atMs, isDone);
   }
 }
 
-export function resultOf({ lane, offset, delivery }: WorkJob, outcome: Outcome): WorkResult {
-  return { lane, offset, delivery, outcome, pauseMs: null };
+export function resultOf(
+  { sharePartition, offset, delivery }: WorkJob,
+  outcome: Outcome,
+): WorkResult {
+  return { sharePartition, offset, delivery, outcome, delayMs: null };
 }
 
-/** Asks once, and runs until the answer is there. */
+/** Sends one request, advances time until it is answered, and returns its jobs. */
 export async function ask(world: WorkWorld, ...request: Parameters<WorkWorld["request"]>) {
   return (await world.settle(world.call(...request))).jobs;
 }
 
-/** A world with so many jobs in its first partition. */
+/** Returns a world with the given number of jobs in its first partition. */
 export function filled(jobs: number, settings: Partial<WorkSettings> = {}, partitions = 1) {
   const world = new WorkWorld(settings, partitions);
   for (let at = 0; at < jobs; at += 1) world.produce(0);

@@ -1,4 +1,4 @@
-/** Workers of the client library, at a home on virtual time. */
+/** These tests check the client library's workers against a coordinator on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -7,7 +7,7 @@ import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_opt
 import { UNCHANGED_SETTINGS, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { filled, WorkWorld } from "./work_world.ts";
 
-function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
+function startWorker(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
   const access = {
     clock: world.clock,
     newRequestId: () => name,
@@ -17,9 +17,9 @@ function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}
   return new Worker(access, ["jobs"], { group: "g", ...options });
 }
 
-Deno.test("a worker that was stopped keeps the lease of the job that it has begun, then it is gone", async () => {
+Deno.test("a stopped worker keeps the lease of the job that it has started, and then leaves", async () => {
   const world = filled(1);
-  const worker = hire(world, "a", { leaseMs: 1_000 });
+  const worker = startWorker(world, "a", { leaseMs: 1_000 });
   const job = await world.settle(worker.next());
   await world.settle(worker.stop());
   await world.run(20_000);
@@ -29,9 +29,9 @@ Deno.test("a worker that was stopped keeps the lease of the job that it has begu
   assertEquals([world.table().first, world.leader.workersOf("g")], [1, []]);
 });
 
-Deno.test("a worker whose jobs take long fetches none ahead", async () => {
+Deno.test("a worker whose jobs take long does not prefetch", async () => {
   const world = filled(9);
-  const worker = hire(world, "a");
+  const worker = startWorker(world, "a");
   for (let at = 0; at < 5; at += 1) {
     const job = await world.settle(worker.next());
     await world.run(500);
@@ -40,25 +40,25 @@ Deno.test("a worker whose jobs take long fetches none ahead", async () => {
   }
 });
 
-Deno.test("jobs that were fetched ahead go to others when one takes long, and that is no try", async () => {
+Deno.test("prefetched jobs go to other workers when one job takes long, without counting an attempt", async () => {
   const world = filled(100);
-  const worker = hire(world, "a");
+  const worker = startWorker(world, "a");
   for (let at = 0; at < 20; at += 1) void (await world.settle(worker.next()))!.done();
   await world.settle(worker.next());
   await world.run(100);
   assert(world.table().count("taken") > 1);
   await world.run(2_000);
   assertEquals(world.table().count("taken"), 1);
-  const other = hire(world, "b");
+  const other = startWorker(world, "b");
   let job = await world.settle(other.next());
-  // New ones may come first, while the home reads the others again.
+  // New jobs may arrive first, while the coordinator reads the released ones again.
   if (job?.offset !== 21) job = await world.settle(other.next());
   assertEquals([job?.offset, job?.attempt], [21, 1]);
 });
 
 Deno.test("a batch is full from the first on, however long it takes", async () => {
   const world = filled(7);
-  const worker = hire(world, "a");
+  const worker = startWorker(world, "a");
   for (const size of [3, 3, 1]) {
     const jobs = await world.settle(worker.nextBatch(3));
     assertEquals(jobs.length, size);
@@ -70,23 +70,23 @@ Deno.test("a batch is full from the first on, however long it takes", async () =
 Deno.test("a running job stays with its worker when another worker shortens the lease", async () => {
   for (const failsOver of [false, true]) {
     const world = filled(1);
-    const job = await world.settle(hire(world, "a", { leaseMs: 60_000 }).next());
+    const job = await world.settle(startWorker(world, "a", { leaseMs: 60_000 }).next());
     await world.run(3_000);
-    void hire(world, "b", { leaseMs: 1_000 }).next();
+    void startWorker(world, "b", { leaseMs: 1_000 }).next();
     await world.run(500);
     if (failsOver) world.newLeader();
     await world.run(90_000);
-    assertEquals(world.table().at(0)?.tries, 1);
+    assertEquals(world.table().at(0)?.attempts, 1);
     await world.settle(job!.done());
   }
 });
 
 Deno.test("a worker repeats a renewal whose response was lost: it may have named a shorter lease", async () => {
   const world = filled(1);
-  await world.settle(hire(world, "a", { leaseMs: 60_000 }).next());
+  await world.settle(startWorker(world, "a", { leaseMs: 60_000 }).next());
   await world.run(1_000);
   await world.settle(
-    world.call("b", { turn: 1, settings: { ...UNCHANGED_SETTINGS, leaseMs: 1_000 } }),
+    world.call("b", { sequence: 1, settings: { ...UNCHANGED_SETTINGS, leaseMs: 1_000 } }),
   );
   const work = world.leader.work.bind(world.leader);
   world.leader.work = async (...request) => {

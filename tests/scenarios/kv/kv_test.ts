@@ -1,7 +1,10 @@
-/** The key-value rows on virtual time, three seeds each; `deno task scenarios` runs more. */
+/**
+ * These tests run the key-value scenarios in virtual time with three seeds each. `deno task
+ * scenarios` runs more seeds.
+ */
 
-import { play } from "../world.ts";
-import { kvScenarios } from "./kv_scenarios.ts";
+import { play } from "../../../lib/course/scenarios/world.ts";
+import { kvScenarios } from "../../../lib/course/scenarios/kv/kv_scenarios.ts";
 
 for (const scenario of kvScenarios) {
   Deno.test(scenario.name, async () => {

@@ -1,19 +1,19 @@
-/** `history ACCOUNT` */
+/** This module declares the `history ACCOUNT` query. */
 
 import { type Decoded, list, nullable, record, text, whole } from "../../../base/codec.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import { groupedNumber } from "../../../tools/cli/units.ts";
-import { Answer, question } from "../../replicated_app/command.ts";
-import { figure } from "../../replicated_app/variants.ts";
+import { groupedNumber } from "../../../base/units.ts";
+import { query, ResponseForm } from "../../replicated_app/command.ts";
+import { anyNumber } from "../../replicated_app/variants.ts";
 import { formatCents } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { movement } from "../history.ts";
 import { accountName, refuse } from "../refusals.ts";
 
-/** A `HistoryRecord` with the other account of a transfer by name. */
+/** A `HistoryRecord` in which the other account of a transfer is given by name. */
 const historyEntry = record({
   index: whole,
-  timeMs: figure,
+  timeMs: anyNumber,
   movement,
   cents: whole,
   balanceCents: whole,
@@ -21,16 +21,16 @@ const historyEntry = record({
 });
 type HistoryEntry = Readonly<Decoded<typeof historyEntry>>;
 
-export const historyAnswer = new Answer(4, { account: text, entries: list(historyEntry) }, {
+export const historyResponse = new ResponseForm(4, { account: text, entries: list(historyEntry) }, {
   lines: ({ entries }) => entries.map(lineOf),
   json: ({ account, entries }) => ({ account, entries: entries.map(jsonOf) }),
 });
 
-export const history = question({
+export const history = query({
   number: 3,
   fields: { account: text },
   usage: "history ACCOUNT",
-  summary: `the last ${groupedNumber(limits.historyEntries)} movements of the account`,
+  summary: `show the account's last ${groupedNumber(limits.historyEntries)} transactions`,
   read: ({ args: [account] }) => ({ account: accountName(account) }),
   text: ({ account }) => `read the history of ${account}`,
   apply(bank: Bank, { account }) {
@@ -40,9 +40,9 @@ export const history = question({
     const entries = found.history.list().map((entry) => {
       return { ...entry, other: entry.other === 0 ? null : bank.nameOf(entry.other) };
     });
-    return historyAnswer.encode({ account, entries });
+    return historyResponse.encode({ account, entries });
   },
-  answer: historyAnswer,
+  response: historyResponse,
 });
 
 const MOVEMENT_TEXT = {
@@ -69,7 +69,10 @@ function jsonOf({ index, timeMs, movement, other, cents, balanceCents }: History
   };
 }
 
-/** RFC 3339 in UTC, with milliseconds; a stamp from outside the calendar stays a number. */
+/**
+ * Formats a time as RFC 3339 in UTC with milliseconds. A timestamp outside the range of `Date` is
+ * printed as a number.
+ */
 function isoTime(timeMs: number): string {
   const time = new Date(timeMs);
   return Number.isNaN(time.getTime()) ? String(timeMs) : time.toISOString();

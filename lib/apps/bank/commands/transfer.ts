@@ -1,17 +1,17 @@
-/** `transfer FROM TO AMOUNT` */
+/** This module declares the `transfer FROM TO AMOUNT` command. */
 
 import { text, whole } from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { Answer, change } from "../../replicated_app/command.ts";
-import { figure } from "../../replicated_app/variants.ts";
+import { change, ResponseForm } from "../../replicated_app/command.ts";
+import { anyNumber } from "../../replicated_app/variants.ts";
 import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
-import { accountName, faultOf, refuse } from "../refusals.ts";
+import { accountName, refuse, validationRefusal } from "../refusals.ts";
 
 const balances = { from: text, to: text, fromCents: whole, toCents: whole };
 
-export const transferred = new Answer(2, balances, {
+export const transferred = new ResponseForm(2, balances, {
   lines: ({ from, to, fromCents, toCents }) => [
     `${from} ${formatCents(fromCents)}, ${to} ${formatCents(toCents)}`,
   ],
@@ -22,17 +22,17 @@ export const transferred = new Answer(2, balances, {
 
 export const transfer = change({
   number: 3,
-  fields: { from: text, to: text, cents: figure },
+  fields: { from: text, to: text, cents: anyNumber },
   usage: "transfer FROM TO AMOUNT",
-  summary: "move money between two accounts, all of it or nothing",
+  summary: "move money between two accounts atomically",
   read({ args }) {
     const [from, to] = [accountName(args[0]), accountName(args[1])];
     if (from !== to) return { from, to, cents: parseAmount(args[2]) };
-    const state = `Cannot transfer from ${from} to ${to}: they are the same account`;
-    throw new TrilogError("same_account", state);
+    const message = `Cannot transfer from ${from} to ${to}: they are the same account`;
+    throw new TrilogError("same_account", message);
   },
   text: ({ from, to, cents }) => `transfer ${formatCents(cents)} from ${from} to ${to}`,
-  fault: ({ from, to, cents }) => faultOf(cents, from, to),
+  validate: ({ from, to, cents }) => validationRefusal(cents, from, to),
   apply(bank: Bank, { from, to, cents }, context) {
     const source = bank.account(from);
     if (source === undefined) return refuse("no_such_account", from);
@@ -44,12 +44,13 @@ export const transfer = change({
     if (target.balanceCents > limits.balanceCents - cents) {
       return refuse("balance_limit", to, target.balanceCents);
     }
-    if (!bank.hasRoom(source, target)) return refuse("storage_full", from);
+    if (!bank.hasCapacity(source, target)) return refuse("storage_full", from);
     bank.move(source, "transfer_out", cents, context, target.number);
     bank.move(target, "transfer_in", cents, context, source.number);
     const [fromCents, toCents] = [source.balanceCents, target.balanceCents];
-    // The answer is remembered: with the accounts' own names it keeps no copies of them alive.
+    // The response is cached for deduplication. It refers to the name strings of the accounts, so
+    // that the cache holds no copies of the names.
     return transferred.encode({ from: source.name, to: target.name, fromCents, toCents });
   },
-  answer: transferred,
+  response: transferred,
 });

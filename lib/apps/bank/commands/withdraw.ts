@@ -1,4 +1,4 @@
-/** `withdraw ACCOUNT AMOUNT` */
+/** This module declares the `withdraw ACCOUNT AMOUNT` command. */
 
 import { change } from "../../replicated_app/command.ts";
 import { formatCents } from "../amounts.ts";
@@ -11,14 +11,14 @@ export const withdraw = change({
   ...accountAndAmount,
   number: 2,
   usage: "withdraw ACCOUNT AMOUNT",
-  summary: "take money out",
+  summary: "withdraw money",
   text: ({ account, cents }) => `withdraw ${formatCents(cents)} from ${account}`,
   apply(bank: Bank, { account: name, cents }, context) {
     const account = bank.account(name);
     if (account === undefined) return refuse("no_such_account", name);
     const { balanceCents } = account;
     if (balanceCents < cents) return refuse("insufficient_funds", name, balanceCents);
-    if (!bank.hasRoom(account)) return refuse("storage_full", name);
+    if (!bank.hasCapacity(account)) return refuse("storage_full", name);
     bank.move(account, "withdraw", cents, context);
     return balanceOf(account);
   },

@@ -1,24 +1,24 @@
-/** `get KEY` */
+/** This module declares the `get KEY` query. */
 
 import { binary, type Decoded, nullable, record, whole } from "../../../base/codec.ts";
-import { Answer, question } from "../../replicated_app/command.ts";
+import { query, ResponseForm } from "../../replicated_app/command.ts";
 import { keyFrom, refuse } from "../refusals.ts";
-import { bytesOf, keyOf } from "../kept.ts";
-import type { Held, Store } from "../store.ts";
+import { bytesOf, keyOf } from "../stored_bytes.ts";
+import type { Store, StoredEntry } from "../store.ts";
 import { bytesJson, keyText } from "../texts.ts";
 
 export const keyValue = record({
   key: binary,
   value: binary,
-  /** Revision of the change that set it. */
+  /** The revision of the change that set the value. */
   revision: whole,
-  /** Milliseconds since 1970, or null. */
+  /** The expiry time in milliseconds since 1970, or null if the key does not expire. */
   expiresAtMs: nullable(whole),
 });
 export type KeyValue = Readonly<Decoded<typeof keyValue>>;
 
-/** What clients get of a key. */
-export function keyValueOf(key: Uint8Array, { value, revision, expiry }: Held): KeyValue {
+/** Converts a stored entry to the form that clients receive. */
+export function keyValueOf(key: Uint8Array, { value, revision, expiry }: StoredEntry): KeyValue {
   return { key, value: bytesOf(value), revision, expiresAtMs: expiry?.atMs ?? null };
 }
 
@@ -32,12 +32,12 @@ export function entryJson(entry: KeyValue, base64: boolean): Record<string, unkn
   };
 }
 
-export const valueAnswer = new Answer(3, { entry: keyValue }, {
+export const valueResponse = new ResponseForm(3, { entry: keyValue }, {
   lines: ({ entry: { value } }, _, base64: boolean) => base64 ? [value.toBase64()] : value,
   json: ({ entry }, _, base64: boolean) => entryJson(entry, base64),
 });
 
-export const get = question({
+export const get = query({
   number: 1,
   fields: { key: binary },
   usage: "get KEY",
@@ -46,10 +46,10 @@ export const get = question({
   read: ({ args }, base64: boolean) => ({ key: keyFrom(args[0], base64) }),
   text: ({ key }) => `get ${keyText(key)}`,
   apply(store: Store, { key }) {
-    const held = store.entries.get(keyOf(key));
-    return held === undefined
+    const entry = store.entries.get(keyOf(key));
+    return entry === undefined
       ? refuse("no_such_key")
-      : valueAnswer.encode({ entry: keyValueOf(key, held) });
+      : valueResponse.encode({ entry: keyValueOf(key, entry) });
   },
-  answer: valueAnswer,
+  response: valueResponse,
 });

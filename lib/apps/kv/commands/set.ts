@@ -1,34 +1,34 @@
-/** `set KEY VALUE` */
+/** This module declares the `set KEY VALUE` command. */
 
 import { binary, nullable, whole } from "../../../base/codec.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
-import { Answer, change } from "../../replicated_app/command.ts";
-import { counted } from "../../../tools/cli/units.ts";
-import { checkSize, faultOf, keyFrom, refuse, timeToLive } from "../refusals.ts";
-import { keyOf } from "../kept.ts";
+import { change, ResponseForm } from "../../replicated_app/command.ts";
+import { counted } from "../../../base/units.ts";
+import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";
+import { keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";
 import { bytesFrom, bytesJson, keyText } from "../texts.ts";
 
-/** `revision` is that of the change. */
-export const setAnswer = new Answer(1, { revision: whole }, {
+/** `revision` is the revision of this change. */
+export const setResponse = new ResponseForm(1, { revision: whole }, {
   lines: () => ["ok"],
   json: ({ revision }, { key }: { readonly key: Uint8Array }, base64: boolean) => {
     return { ...bytesJson("key", key, base64), revision };
   },
 });
 
-interface Setting {
+interface SetCommand {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Time to live; null: the key does not expire. */
+  /** The time to live, or null if the key does not expire. */
   readonly ttlMs: number | null;
 }
 
-export function setValue(store: Store, setting: Setting, { timeMs }: ApplyContext): Packable {
-  const { key, value, ttlMs } = setting;
+export function setValue(store: Store, command: SetCommand, { timeMs }: ApplyContext): Packable {
+  const { key, value, ttlMs } = command;
   const revision = store.set(keyOf(key), value, ttlMs === null ? null : timeMs + ttlMs);
-  return revision === null ? refuse("storage_full") : setAnswer.encode({ revision });
+  return revision === null ? refuse("storage_full") : setResponse.encode({ revision });
 }
 
 export const set = change({
@@ -40,12 +40,12 @@ export const set = change({
   read(typed, base64: boolean) {
     const key = keyFrom(typed.args[0], base64);
     const value = bytesFrom(typed.args[1], base64);
-    checkSize("set", key, "a value has", value.length);
+    checkSize("set", key, "a value can have", value.length);
     return { key, value, ttlMs: timeToLive("set", typed) };
   },
   text: ({ key }) => `set ${keyText(key)}`,
   logged: ({ key, value }) => `set ${keyText(key)} to ${counted(value.length, "byte")}`,
-  fault: ({ key, value, ttlMs }) => faultOf(key, value.length, ttlMs),
+  validate: ({ key, value, ttlMs }) => validationRefusal(key, value.length, ttlMs),
   apply: setValue,
-  answer: setAnswer,
+  response: setResponse,
 });

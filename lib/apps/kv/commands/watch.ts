@@ -1,10 +1,13 @@
-/** `watch [PREFIX]`, and the questions that follow changes: `revision` and `changes`. */
+/**
+ * This module declares the `watch [PREFIX]` command and the two queries that implement it,
+ * `revision` and `changes`.
+ */
 
 import { binary, type Decoded, list, nullable, record, whole, word } from "../../../base/codec.ts";
-import { type Typed, wrongUsage } from "../../replicated_app/command.ts";
+import { type ParsedArgs, usageError } from "../../replicated_app/command.ts";
 import { Form } from "../../replicated_app/variants.ts";
 import { refuse } from "../refusals.ts";
-import { bytesOf, keyOf } from "../kept.ts";
+import { bytesOf, keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";
 import { bytesFrom, bytesJson, keyText, lineText, wordText } from "../texts.ts";
 import { PAGE_BYTES, PAGE_ENTRY_BYTES } from "./list.ts";
@@ -13,55 +16,58 @@ const watchedChange = record({
   revision: whole,
   kind: word("set", "delete", "expire"),
   key: binary,
-  /** Null where the key is gone. */
+  /** The new value, or null if the key was deleted or expired. */
   value: nullable(binary),
 });
 export type WatchedChange = Readonly<Decoded<typeof watchedChange>>;
 
-export const revisionAnswer = new Form(5, { revision: whole });
-/** `upTo`: the revision up to which the changes are all that there were. */
-export const changesAnswer = new Form(6, { changes: list(watchedChange), upTo: whole });
+export const revisionResponse = new Form(5, { revision: whole });
+/** `upTo` is the revision up to which the list of changes is complete. */
+export const changesResponse = new Form(6, { changes: list(watchedChange), upTo: whole });
 
-/** Typed only: the client asks for changes again and again. */
+/** This command exists only in the terminal. The client implements it by polling for changes. */
 export const watch = {
   kind: "other",
   usage: "watch [PREFIX]",
   summary: "follow changes (--after REVISION, --max COUNT)",
   flags: ["--after", "--max"],
-  read: (typed: Typed, base64: boolean) => ({
+  read: (typed: ParsedArgs, base64: boolean) => ({
     prefix: bytesFrom(typed.args[0] ?? "", base64),
-    /** Revision after which to begin; null: what comes from now on. */
+    /** The revision after which to start, or null to start with the next change. */
     after: countOf(typed, "--after"),
-    /** End after so many changes; null: never. */
+    /** The number of changes after which to stop, or null for no limit. */
     max: countOf(typed, "--max"),
   }),
   text: ({ prefix }: { readonly prefix: Uint8Array }) => `watch ${keyText(prefix)}`,
 } as const;
 
-function countOf({ flags }: Typed, name: string): number | null {
+function countOf({ flags }: ParsedArgs, name: string): number | null {
   const text = flags.get(name);
   if (text === undefined) return null;
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw wrongUsage("watch", `${name} needs a whole number`);
+  throw usageError("watch", `${name} needs a whole number`);
 }
 
-/** How many changes there were. */
+/**
+ * The query for the current revision, which is the number of changes so far. The kind "question"
+ * marks a read-only query.
+ */
 export const revision = {
   kind: "question",
   form: new Form(3, {}),
-  apply: (store: Store) => revisionAnswer.encode({ revision: store.revision }),
+  apply: (store: Store) => revisionResponse.encode({ revision: store.revision }),
 } as const;
 
-/** Changes after a revision of keys that begin with `prefix`. */
+/** The query for changes after a revision to keys that start with `prefix`. */
 export const changes = {
   kind: "question",
   form: new Form(4, { prefix: binary, after: whole }),
-  apply(store: Store, question: { readonly prefix: Uint8Array; readonly after: number }) {
-    const found = store.changes.after(question.after, store.revision);
+  apply(store: Store, query: { readonly prefix: Uint8Array; readonly after: number }) {
+    const found = store.changes.after(query.after, store.revision);
     if (found === null) return refuse("changes_forgotten");
-    const prefix = keyOf(question.prefix);
+    const prefix = keyOf(query.prefix);
     const changes: WatchedChange[] = [];
-    let upTo = question.after;
+    let upTo = query.after;
     let bytes = 0;
     for (const change of found) {
       if (change.key.startsWith(prefix)) {
@@ -72,16 +78,21 @@ export const changes = {
       }
       upTo = change.revision;
     }
-    return changesAnswer.encode({ changes, upTo });
+    return changesResponse.encode({ changes, upTo });
   },
 } as const;
 
-/** A change as a line of text or JSON, without its newline. */
+/** Formats a change as a line of text or JSON, without a newline. */
 export function formatChange(change: WatchedChange, json: boolean, base64: boolean): string {
   const { revision, kind, key, value } = change;
   if (json) {
-    const shown = value === null ? {} : bytesJson("value", value, base64);
-    return JSON.stringify({ revision, type: kind, ...bytesJson("key", key, base64), ...shown });
+    const valueField = value === null ? {} : bytesJson("value", value, base64);
+    return JSON.stringify({
+      revision,
+      type: kind,
+      ...bytesJson("key", key, base64),
+      ...valueField,
+    });
   }
   const words = [String(revision), kind, wordText(key, base64)];
   if (value !== null) words.push(lineText(value, base64));

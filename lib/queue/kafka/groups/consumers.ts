@@ -1,7 +1,9 @@
 /**
- * Consumers that leave it to the servers to divide partitions (KIP-848). To their group's coordinator they
- * are members like those of trilog's own clients: a partition moves once its owner has released it, and a
- * commit counts under the generation in which the partition was granted.
+ * This module handles ConsumerGroupHeartbeat and ConsumerGroupDescribe, the consumer protocol in
+ * which the server assigns partitions (KIP-848). The group coordinator treats these consumers like
+ * members that use trilog's own client, so their groups have the protocol type "trilog". A
+ * partition moves to another member only after its current owner has released it. A commit is
+ * checked against the generation in which the partition was granted (assigned) to the member.
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
@@ -24,21 +26,33 @@ import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { NamePattern } from "../name_pattern.ts";
-import { forParts, Stretch } from "../parts.ts";
-import { groupErrorOf, type GroupsHost, mayConsume, REQUEST_MS, topicsIn, viewOf } from "./host.ts";
+import { mapInSlices, TimeSlice } from "../time_slicing.ts";
+import {
+  groupErrorOf,
+  type GroupsHost,
+  mayConsume,
+  readGroupView,
+  REQUEST_TIMEOUT_MS,
+  topicsIn,
+} from "./host.ts";
 
 type Heartbeat = KafkaRequest<"ConsumerGroupHeartbeat">;
-type Answer = KafkaResponse<"ConsumerGroupHeartbeat">;
+type HeartbeatResponse = KafkaResponse<"ConsumerGroupHeartbeat">;
 
-/** Epochs with a meaning: a member joins, leaves, or will come back under its instance. */
-const JOINS = 0;
-const LEAVES = -1;
-const PAUSES = -2;
-/** Kafka's default for these groups, which their members cannot change. */
-const SESSION_MS = 45_000;
-const HEARTBEAT_MS = 2_000;
-/** Members that a broker remembers; of another one it does not know what it was told last. */
-const MOST_MEMBERS = 10_000;
+/**
+ * The special member epochs with which a member joins, leaves, or leaves temporarily as a static
+ * member.
+ */
+const JOIN_EPOCH = 0;
+const LEAVE_EPOCH = -1;
+const STATIC_LEAVE_EPOCH = -2;
+/** Kafka's default session timeout for these groups. Members cannot change it. */
+const SESSION_TIMEOUT_MS = 45_000;
+const HEARTBEAT_INTERVAL_MS = 2_000;
+/**
+ * The maximum number of members for which a broker caches the subscription and the last response.
+ */
+const MAX_CACHED_MEMBERS = 10_000;
 
 const ASSIGNORS: Readonly<Record<string, AssignmentStrategy>> = {
   uniform: "round_robin",
@@ -47,301 +61,409 @@ const ASSIGNORS: Readonly<Record<string, AssignmentStrategy>> = {
 
 interface Subscription {
   readonly names: readonly string[];
-  /** Empty: none. */
+  /** The regular expression for topic names. It is empty if there is none. */
   readonly pattern: string;
 }
 
-/** What a member has said of its topics, and with which it is in its group. */
-interface Subscribed extends Subscription {
-  readonly joined: string;
+/**
+ * A member's subscription. `joinedTopics` lists, separated by commas, the topics that the member
+ * named when it joined its group.
+ */
+interface JoinedSubscription extends Subscription {
+  readonly joinedTopics: string;
 }
 
 /** The last response that this broker sent to a member. It may not have arrived. */
 interface LastResponse {
   readonly assigned: string;
   readonly epoch: number;
-  /** The epoch in the request. The member keeps it if the response is lost, and never has a lower one. */
+  /**
+   * The member epoch in the request that was answered. If the response is lost, the member keeps
+   * this epoch, so its next request cannot have a lower epoch.
+   */
   readonly previousEpoch: number;
 }
 
-/** The members that came to this broker, with the assignment that each was told last. */
+/** Tracks the members that send heartbeats to this broker, and the last assignment sent to each. */
 export class ConsumerMembers {
-  private readonly told = new RecentMap<string, LastResponse>(MOST_MEMBERS);
-  /** Null: it was asked to say all again. */
-  private readonly subscribed = new RecentMap<string, Subscribed | null>(MOST_MEMBERS);
-  private readonly subscriptions: Subscriptions;
+  private readonly lastResponses = new RecentMap<string, LastResponse>(MAX_CACHED_MEMBERS);
+  /**
+   * The subscription of each member. It is null if the member was asked to resend its full state.
+   */
+  private readonly memberSubscriptions = new RecentMap<string, JoinedSubscription | null>(
+    MAX_CACHED_MEMBERS,
+  );
+  private readonly subscriptionResolver: SubscriptionResolver;
 
   constructor(private readonly host: GroupsHost) {
-    this.subscriptions = new Subscriptions(host);
+    this.subscriptionResolver = new SubscriptionResolver(host);
   }
 
-  /** Whether a member has sent heartbeats of this kind here. */
+  /** Returns whether a member has sent a ConsumerGroupHeartbeat to this broker. */
   has(group: string, member: string): boolean {
-    return this.told.get(`${member} ${group}`) !== undefined;
+    return this.lastResponses.get(`${member} ${group}`) !== undefined;
   }
 
   readonly heartbeat: Handler<"ConsumerGroupHeartbeat"> = async (request, context) => {
-    const memberId = request.memberId === "" && request.memberEpoch === JOINS
+    const memberId = request.memberId === "" && request.memberEpoch === JOIN_EPOCH
       ? this.host.newRequestId()
       : request.memberId;
-    const beat = { ...request, memberId };
-    const refusal = refusalOf(beat);
+    const heartbeatRequest = { ...request, memberId };
+    const refusal = validateHeartbeat(heartbeatRequest);
     if (refusal !== null) return refusal;
     try {
-      return await this.take(beat, context);
+      return await this.handleHeartbeat(heartbeatRequest, context);
     } catch (thrown) {
-      return answerTo(beat, codeOf(thrown), toTrilogError(thrown).message);
+      return responseTo(heartbeatRequest, codeOf(thrown), toTrilogError(thrown).message);
     }
   };
 
-  /** What a member may consume, by `TOPIC/PARTITION`; rejects where it is none. */
+  /**
+   * Returns the partitions assigned to a member, keyed by `TOPIC/PARTITION`. Rejects if the group
+   * has no such member.
+   */
   async grants(
     group: string,
     member: string,
     { peer }: RequestContext,
   ): Promise<ReadonlyMap<string, AssignedPartition>> {
-    const question = { ...QUESTION, group, member };
-    const { partitions } = await peer.groups.request(groupHeartbeatMethod, question, REQUEST_MS);
-    return new Map(partitions.map((one) => [`${one.topic}/${one.partition}`, one]));
+    const query = { ...ASSIGNMENT_QUERY, group, member };
+    const { partitions } = await peer.groups.request(
+      groupHeartbeatMethod,
+      query,
+      REQUEST_TIMEOUT_MS,
+    );
+    return new Map(partitions.map((entry) => [`${entry.topic}/${entry.partition}`, entry]));
   }
 
-  private async take(beat: Heartbeat, context: RequestContext): Promise<Answer> {
-    const { groupId: group, memberId: member, memberEpoch } = beat;
-    if (memberEpoch < JOINS) return await this.leave(beat, context);
-    const refusal = await this.subscribe(beat, context);
+  private async handleHeartbeat(
+    heartbeatRequest: Heartbeat,
+    context: RequestContext,
+  ): Promise<HeartbeatResponse> {
+    const { groupId: group, memberId: member, memberEpoch } = heartbeatRequest;
+    if (memberEpoch < JOIN_EPOCH) return await this.leave(heartbeatRequest, context);
+    const refusal = await this.subscribe(heartbeatRequest, context);
     if (refusal !== null) return refusal;
     const key = `${member} ${group}`;
     const { groups } = context.peer;
-    const current = await groups.request(groupHeartbeatMethod, questionOf(beat), REQUEST_MS);
-    const known = memberEpoch === JOINS ? undefined : this.told.get(key);
-    if (memberEpoch > current.generation || memberEpoch < (known?.previousEpoch ?? 0)) {
-      const message = `Member epoch ${memberEpoch} is not that of ${member}; it has to join again.`;
-      return answerTo(beat, kafkaError.fencedMemberEpoch, message);
+    const current = await groups.request(
+      groupHeartbeatMethod,
+      assignmentQueryOf(heartbeatRequest),
+      REQUEST_TIMEOUT_MS,
+    );
+    const previous = memberEpoch === JOIN_EPOCH ? undefined : this.lastResponses.get(key);
+    if (memberEpoch > current.generation || memberEpoch < (previous?.previousEpoch ?? 0)) {
+      const message =
+        `Member epoch ${memberEpoch} is not the current epoch of ${member}. The member must ` +
+        "rejoin the group.";
+      return responseTo(heartbeatRequest, kafkaError.fencedMemberEpoch, message);
     }
-    const { generation: epoch, partitions } = await this.release(beat, current, context);
-    const ids = await this.host.topicIds.idsOf(topicsIn(partitions));
-    const own = partitions.filter(({ topic, revoked }) => !revoked && ids.has(topic));
-    const topicPartitions = [...Map.groupBy(own, ({ topic }) => topic)].map(([topic, places]) => ({
-      topicId: ids.get(topic)!,
-      partitions: places.map(({ partition }) => partition).sort((left, right) => left - right),
+    const { generation: epoch, partitions } = await this.release(
+      heartbeatRequest,
+      current,
+      context,
+    );
+    const topicIdsByName = await this.host.topicIds.idsOf(topicsIn(partitions));
+    const owned = partitions.filter(({ topic, revoked }) => !revoked && topicIdsByName.has(topic));
+    const topicPartitions = [...Map.groupBy(owned, ({ topic }) => topic)].map((
+      [topic, entries],
+    ) => ({
+      topicId: topicIdsByName.get(topic)!,
+      partitions: entries.map(({ partition }) => partition).sort((left, right) => left - right),
     }));
     const assigned = JSON.stringify(topicPartitions);
-    this.told.set(key, { assigned, epoch, previousEpoch: memberEpoch });
-    // With another epoch the member has missed the last response, or has been at another broker since.
-    const hasIt = known?.assigned === assigned && known.epoch === memberEpoch;
-    const assignment = hasIt && !isFullRequest(beat) ? null : { topicPartitions };
-    return { ...answerTo(beat, kafkaError.none), memberEpoch: epoch, assignment };
+    this.lastResponses.set(key, { assigned, epoch, previousEpoch: memberEpoch });
+    // If the epochs differ, the member has missed the last response or has since used another
+    // broker, so the assignment must be sent again.
+    const hasAssignment = previous?.assigned === assigned && previous.epoch === memberEpoch;
+    const assignment = hasAssignment && !isFullRequest(heartbeatRequest)
+      ? null
+      : { topicPartitions };
+    return { ...responseTo(heartbeatRequest, kafkaError.none), memberEpoch: epoch, assignment };
   }
 
-  /** Releases the revoked partitions that the member does not own; returns its assignment afterwards. */
+  /**
+   * Releases the revoked partitions that the member no longer owns, and returns the resulting
+   * assignment.
+   */
   private async release(
-    beat: Heartbeat,
+    heartbeatRequest: Heartbeat,
     current: GroupAssignment,
     { peer }: RequestContext,
   ): Promise<GroupAssignment> {
-    const reported = beat.topicPartitions && new Set(
-      beat.topicPartitions.flatMap(({ topicId, partitions }) =>
+    const reported = heartbeatRequest.topicPartitions && new Set(
+      heartbeatRequest.topicPartitions.flatMap(({ topicId, partitions }) =>
         partitions.map((partition) => `${topicId}/${partition}`)
       ),
     );
     for (let assigned = current;;) {
       const revoked = assigned.partitions.filter(({ revoked }) => revoked);
       if (revoked.length === 0) return assigned;
-      const ids = await this.host.topicIds.idsOf(topicsIn(revoked));
-      // A member never reports giving up a partition that was revoked before it heard of the grant.
+      const topicIdsByName = await this.host.topicIds.idsOf(topicsIn(revoked));
+      // A heartbeat that lists no partitions releases only the partitions that were granted after
+      // the member's epoch. The member never received the assignment of those partitions, so it
+      // will never report releasing them.
       const released = revoked.filter(({ topic, partition, generation }) =>
         reported === null
-          ? generation > beat.memberEpoch
-          : !reported.has(`${ids.get(topic)}/${partition}`)
+          ? generation > heartbeatRequest.memberEpoch
+          : !reported.has(`${topicIdsByName.get(topic)}/${partition}`)
       );
       if (released.length === 0) return assigned;
-      const release = { ...questionOf(beat), released };
-      const next = await peer.groups.request(groupHeartbeatMethod, release, REQUEST_MS);
+      const release = { ...assignmentQueryOf(heartbeatRequest), released };
+      const next = await peer.groups.request(groupHeartbeatMethod, release, REQUEST_TIMEOUT_MS);
       if (next.generation === assigned.generation) return next;
       assigned = next;
     }
   }
 
-  /** A member leaves the group, or a static member stops and releases its instance id. */
-  private async leave(beat: Heartbeat, { peer: { groups } }: RequestContext): Promise<Answer> {
-    const { groupId: group, memberId: member, memberEpoch } = beat;
-    this.told.delete(`${member} ${group}`);
-    // This request also refuses a static member that another one has replaced.
-    const suspension = { ...questionOf(beat), generation: 0, suspends: this.storesSuspensions };
-    if (beat.instanceId !== null) {
-      await groups.request(groupHeartbeatMethod, suspension, REQUEST_MS);
+  /**
+   * Handles a member that leaves the group, or a static member that stops and releases its instance
+   * id.
+   */
+  private async leave(
+    heartbeatRequest: Heartbeat,
+    { peer: { groups } }: RequestContext,
+  ): Promise<HeartbeatResponse> {
+    const { groupId: group, memberId: member, memberEpoch } = heartbeatRequest;
+    this.lastResponses.delete(`${member} ${group}`);
+    // For a static member, the broker first sends the coordinator a heartbeat that marks the member
+    // as stopped. The coordinator refuses this heartbeat if another member has taken over the
+    // instance id.
+    const suspension = {
+      ...assignmentQueryOf(heartbeatRequest),
+      generation: 0,
+      suspends: this.storesSuspensions,
+    };
+    if (heartbeatRequest.instanceId !== null) {
+      await groups.request(groupHeartbeatMethod, suspension, REQUEST_TIMEOUT_MS);
     }
-    if (memberEpoch === LEAVES) {
-      this.subscribed.delete(`${member} ${group}`);
-      await groups.request(leaveGroupMethod, { group, member }, REQUEST_MS);
+    if (memberEpoch === LEAVE_EPOCH) {
+      this.memberSubscriptions.delete(`${member} ${group}`);
+      await groups.request(leaveGroupMethod, { group, member }, REQUEST_TIMEOUT_MS);
     }
-    return answerTo(beat, kafkaError.none);
+    return responseTo(heartbeatRequest, kafkaError.none);
   }
 
-  /** Below level 3 no coordinator knows whether a static member has stopped, so a newcomer replaces it. */
+  /**
+   * Whether coordinators record that a static member has stopped. Below feature level 3 they do
+   * not, so a new member with the same instance id always replaces the existing member.
+   */
   private get storesSuspensions(): boolean {
     return (this.host.level?.() ?? THIRD_LEVEL) >= THIRD_LEVEL;
   }
 
-  /** Null where the group knows what the member subscribes to now. */
-  private async subscribe(beat: Heartbeat, context: RequestContext): Promise<Answer | null> {
-    const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = beat;
-    const key = `${beat.memberId} ${beat.groupId}`;
-    const joins = beat.memberEpoch === JOINS;
-    const known = joins ? null : this.subscribed.get(key);
-    if (names === null && pattern === null && !known) {
-      if (joins) return answerTo(beat, kafkaError.invalidRequest);
-      if (known === null) return null;
-      await context.peer.groups.request(groupHeartbeatMethod, questionOf(beat), REQUEST_MS);
-      // It may have told another broker of a pattern. After this error clients say all again.
-      this.subscribed.set(key, null);
-      return answerTo(beat, kafkaError.notCoordinator);
+  /**
+   * Updates the member's subscription in its group. Returns an error response, or null on success.
+   */
+  private async subscribe(
+    heartbeatRequest: Heartbeat,
+    context: RequestContext,
+  ): Promise<HeartbeatResponse | null> {
+    const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = heartbeatRequest;
+    const key = `${heartbeatRequest.memberId} ${heartbeatRequest.groupId}`;
+    const isJoining = heartbeatRequest.memberEpoch === JOIN_EPOCH;
+    const previous = isJoining ? null : this.memberSubscriptions.get(key);
+    if (names === null && pattern === null && !previous) {
+      if (isJoining) return responseTo(heartbeatRequest, kafkaError.invalidRequest);
+      if (previous === null) return null;
+      await context.peer.groups.request(
+        groupHeartbeatMethod,
+        assignmentQueryOf(heartbeatRequest),
+        REQUEST_TIMEOUT_MS,
+      );
+      // This broker does not have the member's subscription, which may include a pattern that the
+      // member sent to another broker. After NOT_COORDINATOR, clients resend their full state.
+      this.memberSubscriptions.set(key, null);
+      return responseTo(heartbeatRequest, kafkaError.notCoordinator);
     }
-    const wanted = { names: names ?? known?.names ?? [], pattern: pattern ?? known?.pattern ?? "" };
-    const topics = await this.subscriptions.topicsOf(wanted, context);
-    const joined = topics.join();
-    const refusal = joined === known?.joined ? null : await this.join(beat, topics, context);
-    if (refusal === null) this.subscribed.set(key, { ...wanted, joined });
+    const requested = {
+      names: names ?? previous?.names ?? [],
+      pattern: pattern ?? previous?.pattern ?? "",
+    };
+    const topics = await this.subscriptionResolver.topicsOf(requested, context);
+    const joinedTopics = topics.join();
+    const refusal = joinedTopics === previous?.joinedTopics
+      ? null
+      : await this.join(heartbeatRequest, topics, context);
+    if (refusal === null) this.memberSubscriptions.set(key, { ...requested, joinedTopics });
     return refusal;
   }
 
-  /** Null where the member is in the group with these topics, or has lost its place. */
+  /**
+   * Joins the group with these topics. Returns an error response, or null if the member has joined.
+   * Also returns null, without joining, if the member was removed from the group; the heartbeat
+   * that follows reports the removal.
+   */
   private async join(
-    beat: Heartbeat,
+    heartbeatRequest: Heartbeat,
     topics: readonly string[],
     context: RequestContext,
-  ): Promise<Answer | null> {
-    const { groupId: group, memberId: member } = beat;
-    if (!mayConsume(context, topics)) return answerTo(beat, kafkaError.topicAuthorizationFailed);
-    const view = await viewOf(this.host, group);
-    if (view === null) return answerTo(beat, kafkaError.coordinatorLoadInProgress);
+  ): Promise<HeartbeatResponse | null> {
+    const { groupId: group, memberId: member } = heartbeatRequest;
+    if (!mayConsume(context, topics)) {
+      return responseTo(heartbeatRequest, kafkaError.topicAuthorizationFailed);
+    }
+    const view = await readGroupView(this.host, group);
+    if (view === null) return responseTo(heartbeatRequest, kafkaError.coordinatorLoadInProgress);
     const isClassic = view.members.length > 0 && view.protocolType !== "trilog";
     if (isClassic) {
-      const message = `Members of group ${group} divide the partitions among themselves.`;
-      return answerTo(beat, kafkaError.groupIdNotFound, message);
+      const message = `Group ${group} uses the classic protocol, in which the members assign the ` +
+        "partitions.";
+      return responseTo(heartbeatRequest, kafkaError.groupIdNotFound, message);
     }
-    const others = view.members.filter(({ id }) => id !== member);
-    // One that was expelled must hear of it: others may have what it takes for its own.
-    if (beat.memberEpoch !== JOINS && others.length === view.members.length) return null;
-    const wanted = ASSIGNORS[beat.serverAssignor ?? "uniform"];
-    // All members of a group have the same, as in Kafka, where most decide.
-    const strategy = others.length > 0 ? view.protocol as AssignmentStrategy : wanted;
-    const instance = beat.instanceId ?? view.members.find(({ id }) => id === member)?.instance ??
+    const otherMembers = view.members.filter(({ id }) => id !== member);
+    // A member that was removed must not rejoin silently, because other members may now own its
+    // partitions.
+    if (
+      heartbeatRequest.memberEpoch !== JOIN_EPOCH && otherMembers.length === view.members.length
+    ) {
+      return null;
+    }
+    const requested = ASSIGNORS[heartbeatRequest.serverAssignor ?? "uniform"];
+    // All members of a group use the same strategy, so a new member adopts the strategy of the
+    // existing members. Kafka also uses one strategy per group, but selects the strategy that most
+    // members request.
+    const strategy = otherMembers.length > 0 ? view.protocol as AssignmentStrategy : requested;
+    const instance = heartbeatRequest.instanceId ??
+      view.members.find(({ id }) => id === member)?.instance ??
       null;
     const request = {
       group,
       member,
       client: (context.clientId ?? "").replace(/[^!-~]/g, "_").slice(0, 249),
       topics,
-      // Topics may be made later.
+      // A member that is marked as `returning` may subscribe to topics that do not exist yet.
       returning: true,
       strategy,
-      sessionTimeoutMs: SESSION_MS,
+      sessionTimeoutMs: SESSION_TIMEOUT_MS,
       instance,
       exclusive: instance !== null && this.storesSuspensions,
     };
     try {
-      await context.peer.groups.request(joinGroupMethod, request, REQUEST_MS);
+      await context.peer.groups.request(joinGroupMethod, request, REQUEST_TIMEOUT_MS);
       return null;
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);
       if (code !== "fenced") throw thrown;
-      return answerTo(beat, kafkaError.unreleasedInstanceId, message);
+      return responseTo(heartbeatRequest, kafkaError.unreleasedInstanceId, message);
     }
   }
 }
 
-/** A heartbeat that releases nothing, and is answered at once. */
-const QUESTION = {
+/** The fields of a heartbeat that releases no partitions and is answered immediately. */
+const ASSIGNMENT_QUERY = {
   generation: 0,
   released: [],
   maxWaitMs: 0,
   instance: null,
 } as const;
 
-function questionOf(beat: Heartbeat) {
-  const { groupId: group, memberId: member, instanceId: instance, memberEpoch: generation } = beat;
-  return { ...QUESTION, group, member, instance, generation };
+function assignmentQueryOf(heartbeatRequest: Heartbeat) {
+  const { groupId: group, memberId: member, instanceId: instance, memberEpoch: generation } =
+    heartbeatRequest;
+  return { ...ASSIGNMENT_QUERY, group, member, instance, generation };
 }
 
-/** A member sends all fields when it joins and after any error, and then needs its whole assignment. */
-function isFullRequest(beat: Heartbeat): boolean {
-  const hasSubscription = beat.subscribedTopicNames !== null || beat.subscribedTopicRegex !== null;
-  return hasSubscription && beat.rebalanceTimeoutMs !== -1 && beat.topicPartitions !== null;
+/**
+ * Returns whether a heartbeat contains all fields. A member sends such a heartbeat when it joins
+ * and after any error, and then needs its full assignment.
+ */
+function isFullRequest(heartbeatRequest: Heartbeat): boolean {
+  const hasSubscription = heartbeatRequest.subscribedTopicNames !== null ||
+    heartbeatRequest.subscribedTopicRegex !== null;
+  return hasSubscription && heartbeatRequest.rebalanceTimeoutMs !== -1 &&
+    heartbeatRequest.topicPartitions !== null;
 }
 
-function refusalOf(beat: Heartbeat): Answer | null {
-  if (!isValidName(beat.groupId)) return answerTo(beat, kafkaError.invalidGroupId);
-  if (!Object.hasOwn(ASSIGNORS, beat.serverAssignor ?? "uniform")) {
-    return answerTo(beat, kafkaError.unsupportedAssignor, "The assignors are uniform and range.");
+function validateHeartbeat(heartbeatRequest: Heartbeat): HeartbeatResponse | null {
+  if (!isValidName(heartbeatRequest.groupId)) {
+    return responseTo(heartbeatRequest, kafkaError.invalidGroupId);
   }
-  const isMember = /^[!-~]{1,249}$/.test(beat.memberId) && beat.memberEpoch >= PAUSES;
-  const isPlace = beat.instanceId === null
-    ? beat.memberEpoch !== PAUSES
-    : isValidName(beat.instanceId);
-  return isMember && isPlace ? null : answerTo(beat, kafkaError.invalidRequest);
+  if (!Object.hasOwn(ASSIGNORS, heartbeatRequest.serverAssignor ?? "uniform")) {
+    return responseTo(
+      heartbeatRequest,
+      kafkaError.unsupportedAssignor,
+      "The supported assignors are uniform and range.",
+    );
+  }
+  const isValidMember = /^[!-~]{1,249}$/.test(heartbeatRequest.memberId) &&
+    heartbeatRequest.memberEpoch >= STATIC_LEAVE_EPOCH;
+  const isValidInstance = heartbeatRequest.instanceId === null
+    ? heartbeatRequest.memberEpoch !== STATIC_LEAVE_EPOCH
+    : isValidName(heartbeatRequest.instanceId);
+  return isValidMember && isValidInstance
+    ? null
+    : responseTo(heartbeatRequest, kafkaError.invalidRequest);
 }
 
-function answerTo(
+function responseTo(
   { memberId, memberEpoch }: Heartbeat,
   errorCode: KafkaErrorCode,
   errorMessage: string | null = null,
-): Answer {
-  const heartbeatIntervalMs = HEARTBEAT_MS;
+): HeartbeatResponse {
+  const heartbeatIntervalMs = HEARTBEAT_INTERVAL_MS;
   return { errorCode, errorMessage, memberId, memberEpoch, heartbeatIntervalMs, assignment: null };
 }
 
 function codeOf(
   thrown: unknown,
-  noGroup: KafkaErrorCode = kafkaError.unknownMemberId,
+  missingGroupCode: KafkaErrorCode = kafkaError.unknownMemberId,
 ): KafkaErrorCode {
   return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, {
-    // A member that is none any more joins again.
+    // This code makes a member that was removed join again.
     no_such_member: kafkaError.unknownMemberId,
-    no_such_group: noGroup,
+    no_such_group: missingGroupCode,
     fenced: kafkaError.fencedInstanceId,
     too_many_groups: kafkaError.groupMaxSizeReached,
   });
 }
 
-/** For groups whose members divide partitions among themselves, clients ask DescribeGroups. */
+/**
+ * Returns the handler of ConsumerGroupDescribe. For classic groups, clients use DescribeGroups
+ * instead.
+ */
 export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"ConsumerGroupDescribe"> {
-  const describe = async (groupId: string, context: RequestContext): Promise<Described> => {
+  const describe = async (groupId: string, context: RequestContext): Promise<DescribedGroup> => {
     const group = storedGroupName(groupId);
-    if (group === null) return undescribed(groupId, kafkaError.invalidGroupId);
+    if (group === null) return groupWithError(groupId, kafkaError.invalidGroupId);
     try {
-      const found = await host.groups.request(describeGroupMethod, { group }, REQUEST_MS);
-      const visible = visibleDescription(found, (topic) => mayConsume(context, [topic]));
-      if (visible === null) return undescribed(groupId, kafkaError.groupAuthorizationFailed);
-      const isOther = found.members.length === 0 || found.group.strategy === "kafka";
-      if (isOther) return undescribed(groupId, kafkaError.groupIdNotFound);
+      const description = await host.groups.request(
+        describeGroupMethod,
+        { group },
+        REQUEST_TIMEOUT_MS,
+      );
+      const visible = visibleDescription(description, (topic) => mayConsume(context, [topic]));
+      if (visible === null) return groupWithError(groupId, kafkaError.groupAuthorizationFailed);
+      const isEmptyOrClassic = description.members.length === 0 ||
+        description.group.strategy === "kafka";
+      if (isEmptyOrClassic) return groupWithError(groupId, kafkaError.groupIdNotFound);
       return await describedGroup(host, groupId, visible);
     } catch (thrown) {
-      return undescribed(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
+      return groupWithError(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
     }
   };
   return async ({ groupIds }, context) => ({
-    groups: await forParts(host.clock, [...new Set(groupIds)], (id) => describe(id, context)),
+    groups: await mapInSlices(host.clock, [...new Set(groupIds)], (id) => describe(id, context)),
   });
 }
-type Described = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];
+type DescribedGroup = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];
 
-function undescribed(groupId: string, errorCode: KafkaErrorCode): Described {
-  const nothing = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "" };
-  return { errorCode, groupId, ...nothing, members: [] };
+function groupWithError(groupId: string, errorCode: KafkaErrorCode): DescribedGroup {
+  const emptyFields = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "" };
+  return { errorCode, groupId, ...emptyFields, members: [] };
 }
 
 async function describedGroup(
   { topicIds }: GroupsHost,
   groupId: string,
   { group, members, partitions }: GroupDescription,
-): Promise<Described> {
-  const ids = await topicIds.idsOf(topicsIn(partitions));
-  const assignment = (isMeant: (one: GroupDescription["partitions"][number]) => boolean) => ({
-    topicPartitions: [...Map.groupBy(partitions.filter(isMeant), ({ topic }) => topic)]
-      .flatMap(([topicName, places]) => {
-        const topicId = ids.get(topicName);
-        const numbers = places.map(({ partition }) => partition);
+): Promise<DescribedGroup> {
+  const topicIdsByName = await topicIds.idsOf(topicsIn(partitions));
+  const assignment = (include: (entry: GroupDescription["partitions"][number]) => boolean) => ({
+    topicPartitions: [...Map.groupBy(partitions.filter(include), ({ topic }) => topic)]
+      .flatMap(([topicName, entries]) => {
+        const topicId = topicIdsByName.get(topicName);
+        const numbers = entries.map(({ partition }) => partition);
         return topicId === undefined ? [] : [{ topicId, topicName, partitions: numbers }];
       }),
   });
@@ -365,29 +487,34 @@ async function describedGroup(
   };
 }
 
-/** New topics are noticed after this time. */
-const LIST_MS = 1_000;
-const MOST_PATTERNS = 100;
+/** How long the list of topics is cached. A pattern matches a new topic after at most this time. */
+const TOPIC_LIST_TTL_MS = 1_000;
+const MAX_CACHED_PATTERNS = 100;
 
-interface Matching {
+interface CachedPattern {
   readonly pattern: NamePattern;
-  /** Of the topics that were there at the last look. */
-  verdicts: ReadonlyMap<string, boolean>;
+  /** Whether the pattern matched, for each topic that existed at the last check. */
+  matchResults: ReadonlyMap<string, boolean>;
 }
 
 /**
- * What consumers of KIP-848 subscribe to: names, and a pattern. The home of a group knows names only, so
- * the broker that gets a member's heartbeats keeps its pattern, and matches it.
+ * Resolves the subscriptions of KIP-848 consumers, which consist of topic names and a pattern. The
+ * group coordinator stores only topic names. The broker that receives a member's heartbeats
+ * therefore keeps the pattern and matches it against the topic names.
  */
-class Subscriptions {
-  private readonly patterns = new RecentMap<string, Matching>(MOST_PATTERNS);
-  /** One list serves all members. */
-  private list: { readonly untilMs: number; readonly names: Promise<readonly string[]> } | null =
-    null;
+class SubscriptionResolver {
+  private readonly patterns = new RecentMap<string, CachedPattern>(MAX_CACHED_PATTERNS);
+  /** The cached names of all topics, which all members share. */
+  private cachedTopicNames:
+    | { readonly untilMs: number; readonly names: Promise<readonly string[]> }
+    | null = null;
 
   constructor(private readonly host: Pick<GroupsHost, "clock" | "topicIds">) {}
 
-  /** Sorted. A pattern passes over topics that the client may not consume, as in Kafka. */
+  /**
+   * Returns the subscribed topics, sorted. As in Kafka, a pattern skips topics that the client may
+   * not consume.
+   */
   async topicsOf({ names, pattern }: Subscription, { peer }: RequestContext): Promise<string[]> {
     const matched = pattern === "" ? [] : await this.matched(pattern);
     const allowed = matched.filter((name) => peer.allows("consume", name));
@@ -395,25 +522,31 @@ class Subscriptions {
   }
 
   private async matched(text: string): Promise<string[]> {
-    const matching = this.patterns.get(text) ??
-      { pattern: new NamePattern(text), verdicts: new Map<string, boolean>() };
-    this.patterns.set(text, matching);
+    const cachedPattern = this.patterns.get(text) ??
+      { pattern: new NamePattern(text), matchResults: new Map<string, boolean>() };
+    this.patterns.set(text, cachedPattern);
     const names = await this.allNames();
-    const stretch = new Stretch(this.host.clock);
-    const verdicts = new Map<string, boolean>();
+    const timeSlice = new TimeSlice(this.host.clock);
+    const matchResults = new Map<string, boolean>();
     for (const name of names) {
-      if (stretch.leftMs <= 0) await stretch.pause();
-      verdicts.set(name, matching.verdicts.get(name) ?? matching.pattern.matches(name));
+      if (timeSlice.remainingMs <= 0) await timeSlice.yieldTurn();
+      matchResults.set(
+        name,
+        cachedPattern.matchResults.get(name) ?? cachedPattern.pattern.matches(name),
+      );
     }
-    matching.verdicts = verdicts;
-    return names.filter((name) => verdicts.get(name));
+    cachedPattern.matchResults = matchResults;
+    return names.filter((name) => matchResults.get(name));
   }
 
   private allNames(): Promise<readonly string[]> {
     const nowMs = this.host.clock.monotonicMs();
-    if (this.list === null || nowMs >= this.list.untilMs) {
-      this.list = { untilMs: nowMs + LIST_MS, names: this.host.topicIds.allNames() };
+    if (this.cachedTopicNames === null || nowMs >= this.cachedTopicNames.untilMs) {
+      this.cachedTopicNames = {
+        untilMs: nowMs + TOPIC_LIST_TTL_MS,
+        names: this.host.topicIds.allNames(),
+      };
     }
-    return this.list.names;
+    return this.cachedTopicNames.names;
   }
 }

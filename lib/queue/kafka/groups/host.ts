@@ -1,14 +1,21 @@
-/** What the handlers of groups and transactions need of their broker, and what they share. */
+/**
+ * This module defines what the handlers of groups and transactions need from their broker, and
+ * contains the helper functions that they share.
+ */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
-import { askerOf, delegatedPartitions } from "../../access/delegation.ts";
+import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
-import { askHome, type HomesAccess, isWithoutHomes } from "../../client/homes.ts";
 import {
-  type Asker,
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+  isCoordinatorTopicMissing,
+} from "../../client/coordinators.ts";
+import {
   kafkaGroupsMethod,
   type KafkaGroupView,
   type Method,
+  type Requester,
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
@@ -23,105 +30,161 @@ export interface CoordinatorNode {
   readonly port: number;
 }
 
-/** One that lives, as far as the managers know. */
-export interface LivingNode extends CoordinatorNode {
-  /** It is this broker, or there is a connection with it: it was not killed a moment ago. */
+/** A broker that the managers consider alive. */
+export interface LiveNode extends CoordinatorNode {
+  /**
+   * Whether the node is this broker or has an open connection to this broker. A broker that was
+   * just killed has no open connection, although the managers still consider it alive.
+   */
   readonly isConnected: boolean;
 }
 
 export interface GroupsHost
   extends Pick<KafkaHost, "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level"> {
   readonly topicIds: TopicIds;
-  /** This broker and all that live, with addresses for `origin`; rejects while they are not known. */
+  /**
+   * Returns this broker and all live brokers, with the addresses that are advertised to clients
+   * from `origin`. Rejects while the brokers are not known.
+   */
   nodes(
     origin?: ClientOrigin,
-  ): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LivingNode[] }>;
+  ): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LiveNode[] }>;
 }
 
-/** The way to the homes of groups. */
-export function homesOf({ queue, managers }: Pick<GroupsHost, "queue" | "managers">): HomesAccess {
-  return { partitionRequest: (...given) => queue.partitionRequest(...given), managers };
+/**
+ * Returns an interface that sends requests to the coordinator partitions with the broker's own
+ * permissions.
+ */
+export function coordinatorAccess(
+  { queue, managers }: Pick<GroupsHost, "queue" | "managers">,
+): CoordinatorAccess {
+  return { partitionRequest: (...args) => queue.partitionRequest(...args), managers };
 }
 
-/** The way to the homes of groups for a client's own request: they check the client's permissions. */
-export function homesFor(
+/**
+ * Returns an interface that sends requests to the coordinator partitions on behalf of a client. The
+ * coordinators check that client's permissions.
+ */
+export function coordinatorAccessFor(
   { queue, managers }: Pick<GroupsHost, "queue" | "managers">,
   { login, host }: KafkaPeer,
-): HomesAccess {
+): CoordinatorAccess {
   return { ...delegatedPartitions(queue, login.principal!, host), managers };
 }
 
-/** Time for a request to managers or brokers before the client is to ask again, in milliseconds. */
-export const REQUEST_MS = 5_000;
+/**
+ * The timeout of a request to a manager or another broker, in milliseconds. If it expires, the
+ * Kafka client must retry.
+ */
+export const REQUEST_TIMEOUT_MS = 5_000;
 
-/** Asks a home on behalf of a client: it judges by that one's rights. */
-export function askFor<Request extends PartitionRequest & { readonly asker: Asker | null }, Answer>(
+/**
+ * Sends a request to a coordinator partition on behalf of a client. The request's field `asker`
+ * identifies the client, so that the coordinator can check its permissions.
+ */
+export function requestOnBehalfOf<
+  Request extends PartitionRequest & { readonly asker: Requester | null },
+  Reply,
+>(
   host: GroupsHost,
   peer: KafkaPeer,
-  home: number,
-  method: Method<Request, Answer>,
+  coordinatorPartition: number,
+  method: Method<Request, Reply>,
   request: Omit<Request, keyof PartitionRequest | "asker">,
-  deadlineMs: number = REQUEST_MS,
-): Promise<Answer> {
-  const asker = askerOf(peer.login.principal!, peer.host);
-  const full = { ...request, asker } as unknown as Omit<Request, keyof PartitionRequest>;
-  return askHome(homesOf(host), home, method, full, { deadlineMs });
+  deadlineMs: number = REQUEST_TIMEOUT_MS,
+): Promise<Reply> {
+  const asker = requesterOf(peer.login.principal!, peer.host);
+  const requestWithRequester = { ...request, asker } as unknown as Omit<
+    Request,
+    keyof PartitionRequest
+  >;
+  return callCoordinatorPartition(
+    coordinatorAccess(host),
+    coordinatorPartition,
+    method,
+    requestWithRequester,
+    {
+      deadlineMs,
+    },
+  );
 }
 
-/** The answer of a group's coordinator; null where none came in time: the client is to ask again. */
-export async function askCoordinator<Request, Answer>(
+/**
+ * Sends a request to a group's coordinator. Returns null after a temporary error, in which case the
+ * client must retry.
+ */
+export async function requestCoordinator<Request, Reply>(
   host: GroupsHost,
-  method: Method<Request, Answer>,
+  method: Method<Request, Reply>,
   request: Request,
-  heldMs?: number,
-): Promise<Answer | null> {
+  longPollMs?: number,
+): Promise<Reply | null> {
   try {
-    return await host.groups.request(method, request, REQUEST_MS + (heldMs ?? 0), heldMs);
+    return await host.groups.request(
+      method,
+      request,
+      REQUEST_TIMEOUT_MS + (longPollMs ?? 0),
+      longPollMs,
+    );
   } catch (thrown) {
     if (isTemporary(thrown)) return null;
     throw thrown;
   }
 }
 
-/** Whether a failure may be over when the client asks again. */
+/** Returns whether a retry may succeed after this error. */
 export function isTemporary(thrown: unknown): boolean {
   return toTrilogError(thrown).retryable;
 }
 
-/** `kafkaErrorOf` for an api with codes of its `own`; `later` is that for what is temporary. */
+/**
+ * Returns the Kafka error code for a thrown value, like `kafkaErrorOf`. `specificCodes` contains the codes
+ * that are specific to the API, and `temporaryCode` is the code for temporary errors.
+ */
 export function groupErrorOf(
   thrown: unknown,
-  later: KafkaErrorCode,
-  own: Partial<Record<ErrorCode, KafkaErrorCode>> = {},
+  temporaryCode: KafkaErrorCode,
+  specificCodes: Partial<Record<ErrorCode, KafkaErrorCode>> = {},
 ): KafkaErrorCode {
   const { code, retryable } = toTrilogError(thrown);
-  return own[code] ?? (retryable ? later : kafkaErrorOf(thrown));
+  return specificCodes[code] ?? (retryable ? temporaryCode : kafkaErrorOf(thrown));
 }
 
-export async function viewOf(host: GroupsHost, group: string): Promise<KafkaGroupView | null> {
-  const answer = await askCoordinator(host, kafkaGroupsMethod, { groups: [group] });
-  return answer?.groups[0] ?? null;
+export async function readGroupView(
+  host: GroupsHost,
+  group: string,
+): Promise<KafkaGroupView | null> {
+  const response = await requestCoordinator(host, kafkaGroupsMethod, { groups: [group] });
+  return response?.groups[0] ?? null;
 }
 
 /**
- * Whether the client may consume all these topics. There are no rights for groups: what a group is
- * to its own clients follows from those for its topics.
+ * Returns whether the client may consume all these topics. Groups have no permissions of their own,
+ * so access to a group follows from the permissions for its topics.
  */
 export function mayConsume({ peer }: RequestContext, topics: readonly string[]): boolean {
   return topics.every((topic) => peer.allows("consume", topic));
 }
 
-/** Why a transaction does not go on. `knowsFenced`: the client's version has the code for that. */
-export function transactionErrorOf(thrown: unknown, knowsFenced: boolean): KafkaErrorCode {
-  if (isWithoutHomes(thrown)) return kafkaError.transactionalIdAuthorizationFailed;
+/**
+ * Returns the Kafka error code for a failed transactional request. `supportsProducerFenced` is true if the
+ * request's version supports PRODUCER_FENCED.
+ */
+export function transactionErrorOf(
+  thrown: unknown,
+  supportsProducerFenced: boolean,
+): KafkaErrorCode {
+  if (isCoordinatorTopicMissing(thrown)) return kafkaError.transactionalIdAuthorizationFailed;
   return groupErrorOf(thrown, kafkaError.concurrentTransactions, {
-    producer_fenced: knowsFenced ? kafkaError.producerFenced : kafkaError.invalidProducerEpoch,
+    producer_fenced: supportsProducerFenced
+      ? kafkaError.producerFenced
+      : kafkaError.invalidProducerEpoch,
     no_such_producer: kafkaError.invalidProducerIdMapping,
     not_authorized: kafkaError.transactionalIdAuthorizationFailed,
   });
 }
 
-/** The topics of these partitions, each once. */
-export function topicsIn(places: readonly { readonly topic: string }[]): string[] {
-  return [...new Set(places.map(({ topic }) => topic))];
+/** Returns the distinct topics of these partitions. */
+export function topicsIn(partitions: readonly { readonly topic: string }[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))];
 }

@@ -1,4 +1,7 @@
-/** Members of consumer groups: what they ask for goes to the leading manager. */
+/**
+ * This module handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup, the membership requests of
+ * classic consumer groups. The broker forwards them to the group's coordinator.
+ */
 
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
@@ -18,20 +21,26 @@ import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import type { MembersHost, NamedMember } from "./rights.ts";
-import { askCoordinator, type GroupsHost, mayConsume } from "./host.ts";
+import type { MembersHost, NamedMember } from "./permissions.ts";
+import { type GroupsHost, mayConsume, requestCoordinator } from "./host.ts";
 
-/** A manager holds a join back for this long; then it is repeated, as a sign that the client lives. */
-const LONGEST_HOLD_MS = 2_000;
-/** Session timeouts that Kafka allows by default. */
-const SHORTEST_SESSION_MS = 6_000;
-const LONGEST_SESSION_MS = 30 * 60_000;
-/** Member ids that were given out and not used yet. */
-const MOST_ISSUED = 10_000;
-/** Ways to divide partitions that a member may offer; clients have a handful. */
-const MOST_PROTOCOLS = 64;
-/** From this version on a client joins with an id that it was given before. */
-const ID_REQUIRED_FROM = 4;
+/**
+ * The longest time for which the coordinator delays its response to a join. The broker then sends
+ * the join again, which shows the coordinator that the client is still alive.
+ */
+const MAX_LONG_POLL_MS = 2_000;
+/** The range of session timeouts that Kafka allows by default. */
+const MIN_SESSION_TIMEOUT_MS = 6_000;
+const MAX_SESSION_TIMEOUT_MS = 30 * 60_000;
+/** The maximum number of member ids that have been issued but not yet used. */
+const MAX_ISSUED_MEMBER_IDS = 10_000;
+/**
+ * The maximum number of assignment protocols that a member may offer. Real clients offer only a
+ * few.
+ */
+const MAX_PROTOCOLS = 64;
+/** The first version of JoinGroup in which a client must first obtain a member id (KIP-394). */
+const MEMBER_ID_REQUIRED_MIN_VERSION = 4;
 
 const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
   none: kafkaError.none,
@@ -43,51 +52,55 @@ const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
   group_full: kafkaError.groupMaxSizeReached,
 };
 
-/** The error code of what the coordinator said; undefined: it said nothing. */
+/**
+ * Returns the error code for the coordinator's response. `refusal` is undefined if the coordinator
+ * did not respond.
+ */
 function codeOf(refusal: KafkaGroupRefusal | undefined): KafkaErrorCode {
   return refusal === undefined ? kafkaError.coordinatorNotAvailable : codes[refusal];
 }
 
-/** The error code for a join that no group could take. */
-function faultOfJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
+/** Returns the error code for a JoinGroup request that is invalid for any group, or `none`. */
+function validateJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
   if (!isValidName(groupId)) return kafkaError.invalidGroupId;
-  if (sessionTimeoutMs < SHORTEST_SESSION_MS || sessionTimeoutMs > LONGEST_SESSION_MS) {
+  if (sessionTimeoutMs < MIN_SESSION_TIMEOUT_MS || sessionTimeoutMs > MAX_SESSION_TIMEOUT_MS) {
     return kafkaError.invalidSessionTimeout;
   }
-  if (protocols.length > MOST_PROTOCOLS) return kafkaError.inconsistentGroupProtocol;
-  // The managers would refuse it, and there may be a million topics in it.
-  const saidBytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
-  if (saidBytes > limits.kafkaGroupBytes) return kafkaError.groupMaxSizeReached;
+  if (protocols.length > MAX_PROTOCOLS) return kafkaError.inconsistentGroupProtocol;
+  // Check the size before parsing. The coordinator would refuse oversized metadata anyway, and such
+  // metadata may list a million topics.
+  const metadataBytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
+  if (metadataBytes > limits.kafkaGroupBytes) return kafkaError.groupMaxSizeReached;
   return kafkaError.none;
 }
 
 export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
-  const { rights } = host;
-  const issued = new RecentMap<string, true>(MOST_ISSUED);
+  const { permissions } = host;
+  const issuedMemberIds = new RecentMap<string, true>(MAX_ISSUED_MEMBER_IDS);
   return async (request, context) => {
     const { version, clientId, peer } = context;
     const { groupId, sessionTimeoutMs, rebalanceTimeoutMs, groupInstanceId } = request;
     const refuse = (errorCode: number, memberId = request.memberId) => {
       return { errorCode, protocolName: "", leader: "", memberId, members: [] };
     };
-    const fault = faultOfJoin(request);
-    if (fault !== kafkaError.none) return refuse(fault);
+    const validationError = validateJoin(request);
+    if (validationError !== kafkaError.none) return refuse(validationError);
     const topics = request.protocols.flatMap(({ metadata }) =>
       subscribedTopics(request.protocolType, metadata)
     );
-    const named = { id: request.memberId, instance: groupInstanceId };
-    const refusal = await rights.joinRefusal(context, groupId, named, topics);
+    const identity = { id: request.memberId, instance: groupInstanceId };
+    const refusal = await permissions.joinAccessError(context, groupId, identity, topics);
     if (refusal !== kafkaError.none) return refuse(refusal);
-    const hasNone = request.memberId === "";
-    const member = hasNone ? newMemberId(clientId, host.newRequestId()) : request.memberId;
-    if (hasNone && version >= ID_REQUIRED_FROM && groupInstanceId === null) {
-      issued.set(member, true);
+    const hasNoMemberId = request.memberId === "";
+    const member = hasNoMemberId ? newMemberId(clientId, host.newRequestId()) : request.memberId;
+    if (hasNoMemberId && version >= MEMBER_ID_REQUIRED_MIN_VERSION && groupInstanceId === null) {
+      issuedMemberIds.set(member, true);
       return refuse(kafkaError.memberIdRequired, member);
     }
     const join: JoinKafkaGroupRequest = {
       group: groupId,
       member,
-      isNew: hasNone || issued.get(member) === true,
+      isNew: hasNoMemberId || issuedMemberIds.get(member) === true,
       instance: groupInstanceId,
       client: clientId ?? "",
       host: peer.host,
@@ -95,30 +108,31 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
       protocolType: request.protocolType,
       protocols: request.protocols,
-      maxWaitMs: Math.min(LONGEST_HOLD_MS, Math.floor(sessionTimeoutMs / 3)),
+      maxWaitMs: Math.min(MAX_LONG_POLL_MS, Math.floor(sessionTimeoutMs / 3)),
     };
-    const answer = await untilAnswered(host, peer.signal, joinKafkaGroupMethod, join);
-    if (answer === null || answer.pending) {
-      // A client that asks again gets another id: this one must not be waited for.
+    const response = await pollUntilComplete(host, peer.signal, joinKafkaGroupMethod, join);
+    if (response === null || response.pending) {
+      // The client gets a new member id when it retries. The current id is removed from the group,
+      // so that the rebalance does not wait for it.
       if (join.isNew) void leave(host, groupId, [{ id: member, instance: null }]).catch(() => {});
       return refuse(kafkaError.coordinatorNotAvailable);
     }
-    if (answer.refusal !== "none") return refuse(codeOf(answer.refusal));
-    issued.delete(member);
-    // The join may have waited for minutes.
+    if (response.refusal !== "none") return refuse(codeOf(response.refusal));
+    issuedMemberIds.delete(member);
+    // The join may have waited for minutes, so the login and the permissions are checked again.
     requireLogin(peer);
     if (!mayConsume(context, topicsOrAny(topics))) {
       return refuse(kafkaError.groupAuthorizationFailed);
     }
-    rights.speaksFor(peer, groupId, { id: member, instance: groupInstanceId });
+    permissions.rememberMember(peer, groupId, { id: member, instance: groupInstanceId });
     return {
       errorCode: kafkaError.none,
-      generationId: answer.generation,
+      generationId: response.generation,
       protocolType: request.protocolType,
-      protocolName: answer.protocol,
-      leader: answer.leader,
+      protocolName: response.protocol,
+      leader: response.leader,
       memberId: member,
-      members: answer.members
+      members: response.members
         .map(({ id, instance, metadata }) => ({
           memberId: id,
           groupInstanceId: instance,
@@ -128,94 +142,112 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
   };
 }
 
-/** How a request names the member that it is from. */
-type Naming = KafkaRequest<"Heartbeat">;
+/** The fields with which a request identifies its member. */
+type MemberIdentity = KafkaRequest<"Heartbeat">;
 
-/** Has `ask` ask the coordinator for a member, where the client may speak for that one. */
-async function asMember<Answer extends { readonly refusal: KafkaGroupRefusal }>(
-  { rights }: MembersHost,
-  { groupId: group, generationId, memberId: member, groupInstanceId: instance }: Naming,
+/**
+ * Calls `send` to send a member's request to the coordinator, if the client may act as that member.
+ */
+async function asMember<Reply extends { readonly refusal: KafkaGroupRefusal }>(
+  { permissions }: MembersHost,
+  { groupId: group, generationId, memberId: member, groupInstanceId: instance }: MemberIdentity,
   context: RequestContext,
-  ask: (named: Omit<KafkaHeartbeatRequest, "commits">) => Promise<Answer | null>,
-): Promise<{ readonly errorCode: KafkaErrorCode; readonly answer: Answer | null }> {
-  if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId, answer: null };
-  const errorCode = await rights.refusal(context, group, [{ id: member, instance }]);
-  if (errorCode !== kafkaError.none) return { errorCode, answer: null };
-  // A member that lost its generation names -1 until it has joined again. 0 is no group's, so the
-  // coordinator tells a member that is late from one that is unknown, which would give up its identity.
-  const answer = await ask({ group, generation: Math.max(0, generationId), member, instance });
-  if (answer?.refusal === "none") rights.speaksFor(context.peer, group, { id: member, instance });
-  return { errorCode: codeOf(answer?.refusal), answer };
+  send: (identity: Omit<KafkaHeartbeatRequest, "commits">) => Promise<Reply | null>,
+): Promise<{ readonly errorCode: KafkaErrorCode; readonly response: Reply | null }> {
+  if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId, response: null };
+  const errorCode = await permissions.accessError(context, group, [{ id: member, instance }]);
+  if (errorCode !== kafkaError.none) return { errorCode, response: null };
+  // A member that has lost its generation sends -1 until it has rejoined. The broker forwards that
+  // as generation 0, which no group has, so the coordinator reports a stale generation. If the
+  // coordinator reported an unknown member instead, the client would discard its member id.
+  const response = await send({ group, generation: Math.max(0, generationId), member, instance });
+  if (response?.refusal === "none") {
+    permissions.rememberMember(context.peer, group, { id: member, instance });
+  }
+  return { errorCode: codeOf(response?.refusal), response };
 }
 
 export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
   return async (request, context) => {
-    const { errorCode, answer } = await asMember(host, request, context, async (named) => {
+    const { errorCode, response } = await asMember(host, request, context, async (identity) => {
       const assignments = request.assignments
         .map(({ memberId: member, assignment }) => ({ member, assignment }));
-      const sync = { ...named, assignments, maxWaitMs: LONGEST_HOLD_MS };
-      const answer = await untilAnswered(host, context.peer.signal, syncKafkaGroupMethod, sync);
-      return answer?.pending ? null : answer;
+      const sync = { ...identity, assignments, maxWaitMs: MAX_LONG_POLL_MS };
+      const response = await pollUntilComplete(
+        host,
+        context.peer.signal,
+        syncKafkaGroupMethod,
+        sync,
+      );
+      return response?.pending ? null : response;
     });
-    if (answer === null) return { errorCode, assignment: EMPTY_BYTES };
+    if (response === null) return { errorCode, assignment: EMPTY_BYTES };
     const { protocolType, protocolName } = request;
-    return { errorCode, protocolType, protocolName, assignment: answer.assignment };
+    return { errorCode, protocolType, protocolName, assignment: response.assignment };
   };
 }
 
-/** A member's sign of life. `commits`: it asks whether it may commit offsets. */
+/**
+ * Forwards a member's heartbeat. If `commits` is true, the coordinator also checks that the member
+ * may commit offsets.
+ */
 export function heartbeat(
   host: MembersHost,
-  request: Naming,
+  request: MemberIdentity,
   context: RequestContext,
   commits: boolean,
 ) {
-  return asMember(host, request, context, (named) => {
-    return askCoordinator(host, kafkaHeartbeatMethod, { ...named, commits });
+  return asMember(host, request, context, (identity) => {
+    return requestCoordinator(host, kafkaHeartbeatMethod, { ...identity, commits });
   });
 }
 
 export function leaveGroupHandler(host: MembersHost): Handler<"LeaveGroup"> {
   return async ({ groupId, memberId, members }, context) => {
-    const isOne = context.version < 3;
-    const leaving = isOne ? [{ memberId, groupInstanceId: null }] : members;
-    // Each is looked for among the members of the group.
-    const isPossible = isValidName(groupId) && leaving.length <= limits.groupMembers;
-    if (!isPossible) return { errorCode: kafkaError.unknownMemberId, members: [] };
-    const named = leaving.map((one) => ({ id: one.memberId, instance: one.groupInstanceId }));
-    const refusal = await host.rights.refusal(context, groupId, named);
+    const isSingleMember = context.version < 3;
+    const leaving = isSingleMember ? [{ memberId, groupInstanceId: null }] : members;
+    // The list is limited because each entry is searched for among the group's members.
+    const isValid = isValidName(groupId) && leaving.length <= limits.groupMembers;
+    if (!isValid) return { errorCode: kafkaError.unknownMemberId, members: [] };
+    const identity = leaving.map((entry) => ({
+      id: entry.memberId,
+      instance: entry.groupInstanceId,
+    }));
+    const refusal = await host.permissions.accessError(context, groupId, identity);
     if (refusal !== kafkaError.none) return { errorCode: refusal, members: [] };
-    const answer = await leave(host, groupId, named);
-    if (answer === null) return { errorCode: kafkaError.coordinatorNotAvailable, members: [] };
-    const errorCodes = answer.refusals.map(codeOf);
+    const response = await leave(host, groupId, identity);
+    if (response === null) return { errorCode: kafkaError.coordinatorNotAvailable, members: [] };
+    const errorCodes = response.refusals.map(codeOf);
     return {
-      errorCode: isOne ? errorCodes[0] : kafkaError.none,
-      members: leaving.map((member, at) => ({ ...member, errorCode: errorCodes[at] })),
+      errorCode: isSingleMember ? errorCodes[0] : kafkaError.none,
+      members: leaving.map((member, index) => ({ ...member, errorCode: errorCodes[index] })),
     };
   };
 }
 
-/** Repeats a request that waits for other members, while the client is there. */
-async function untilAnswered<
+/** Repeats a request that waits for other members, until it completes or the client disconnects. */
+async function pollUntilComplete<
   Request extends { maxWaitMs: number },
-  Answer extends { pending: boolean },
+  Reply extends { pending: boolean },
 >(
   host: GroupsHost,
   signal: AbortSignal,
-  method: Method<Request, Answer>,
+  method: Method<Request, Reply>,
   request: Request,
-): Promise<Answer | null> {
+): Promise<Reply | null> {
   for (;;) {
-    const answer = await askCoordinator(host, method, request, 2 * request.maxWaitMs + 1_000);
-    if (answer === null || !answer.pending || signal.aborted) return answer;
+    const response = await requestCoordinator(host, method, request, 2 * request.maxWaitMs + 1_000);
+    if (response === null || !response.pending || signal.aborted) return response;
   }
 }
 
 function leave(host: GroupsHost, group: string, members: readonly NamedMember[]) {
-  return askCoordinator(host, leaveKafkaGroupMethod, { group, members });
+  return requestCoordinator(host, leaveKafkaGroupMethod, { group, members });
 }
 
-/** As Kafka makes them: what the client calls itself, and something that is never made again. */
+/**
+ * Returns a new member id in Kafka's format, which is the client id followed by a unique suffix.
+ */
 function newMemberId(clientId: string | null, unique: string): string {
   const readable = (clientId ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100);
   return `${readable}-${unique}`;

@@ -1,95 +1,108 @@
-/** The apis of consumer groups; `../DESIGN.md` says how they work together. */
+/**
+ * This module registers the handlers of all consumer group APIs, and implements FindCoordinator,
+ * DescribeGroups, ListGroups and DeleteGroups. `../DESIGN.md` explains how they work together.
+ */
 
 import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
-import { shownGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
 import { grantTicketInAdvance } from "../coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
-import { forParts } from "../parts.ts";
+import { mapInSlices } from "../time_slicing.ts";
 import {
-  askCoordinator,
   groupErrorOf,
   type GroupsHost,
-  type LivingNode,
-  REQUEST_MS,
+  type LiveNode,
+  REQUEST_TIMEOUT_MS,
+  requestCoordinator,
 } from "./host.ts";
 import { consumerGroupDescribeHandler, ConsumerMembers } from "./consumers.ts";
-import { offsetFetchHandler } from "./fetched_offsets.ts";
+import { offsetFetchHandler } from "./offset_fetch.ts";
 import { heartbeat, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from "./members.ts";
-import { MemberRights, visibleView } from "./rights.ts";
+import { MemberPermissions, visibleView } from "./permissions.ts";
 import { offsetCommitHandler, offsetDeleteHandler } from "./offsets.ts";
 import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
 
 export function groupHandlers(broker: GroupsHost): Handlers {
   const consumers = new ConsumerMembers(broker);
-  const host = { ...broker, rights: new MemberRights(broker), consumers };
+  const host = { ...broker, permissions: new MemberPermissions(broker), consumers };
   return {
     FindCoordinator: findCoordinatorHandler(host),
-    JoinGroup: underStoredName(joinGroupHandler(host)),
-    SyncGroup: underStoredName(syncGroupHandler(host)),
-    Heartbeat: underStoredName((request, context) => heartbeat(host, request, context, false)),
-    LeaveGroup: underStoredName(leaveGroupHandler(host)),
-    ConsumerGroupHeartbeat: underStoredName(consumers.heartbeat),
+    JoinGroup: withStoredGroupName(joinGroupHandler(host)),
+    SyncGroup: withStoredGroupName(syncGroupHandler(host)),
+    Heartbeat: withStoredGroupName((request, context) => heartbeat(host, request, context, false)),
+    LeaveGroup: withStoredGroupName(leaveGroupHandler(host)),
+    ConsumerGroupHeartbeat: withStoredGroupName(consumers.heartbeat),
     ConsumerGroupDescribe: consumerGroupDescribeHandler(host),
-    OffsetCommit: underStoredName(offsetCommitHandler(host)),
-    TxnOffsetCommit: underStoredName(transactionalOffsetsHandler(host)),
+    OffsetCommit: withStoredGroupName(offsetCommitHandler(host)),
+    TxnOffsetCommit: withStoredGroupName(transactionalOffsetsHandler(host)),
     OffsetFetch: offsetFetchHandler(host),
-    OffsetDelete: underStoredName(offsetDeleteHandler(host)),
+    OffsetDelete: withStoredGroupName(offsetDeleteHandler(host)),
     DescribeGroups: describeGroupsHandler(host),
     ListGroups: listGroupsHandler(host),
     DeleteGroups: deleteGroupsHandler(host),
   };
 }
 
-/** Has a handler work with the name under which the managers keep the group; "" where there is none. */
-function underStoredName<Request extends { readonly groupId: string }, Response>(
+/**
+ * Wraps a handler so that the handler receives the name under which the group is stored. The name
+ * is empty if the group id cannot be stored.
+ */
+function withStoredGroupName<Request extends { readonly groupId: string }, Response>(
   handler: (request: Request, context: RequestContext) => Response,
 ): (request: Request, context: RequestContext) => Response {
   return (request, context) =>
     handler({ ...request, groupId: storedGroupName(request.groupId) ?? "" }, context);
 }
 
-/** The broker that lists a group. */
-export function listedBy(group: string, alive: readonly LivingNode[]): LivingNode {
+/** Returns the broker that includes a group in its ListGroups response. */
+export function listingBroker(group: string, alive: readonly LiveNode[]): LiveNode {
   const nodes = [...alive].sort((left, right) => left.nodeId - right.nodeId);
   return nodes[partitionOfKey(utf8(group), nodes.length)];
 }
 
-/** From this version on a client asks for several groups at once. */
-const SEVERAL_FROM = 4;
+/** The first version of FindCoordinator that can request several keys at once (KIP-699). */
+const MULTI_KEY_MIN_VERSION = 4;
 /** The key type of a transactional id. */
 const TRANSACTION_KEY = 1;
 
 /**
- * Every broker coordinates every group. A client is sent to the one that lists the group; where that may
- * be dead, the one that is asked names itself.
+ * Returns the handler of FindCoordinator. Any broker can act as the coordinator of any group. The
+ * client is directed to the broker that reports the group in ListGroups (see `listingBroker`). If
+ * that broker may be dead, this broker returns itself.
  */
 function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
-  const coordinators = async (keys: readonly string[], { origin }: KafkaPeer, isSelf = false) => {
+  const coordinators = async (
+    keys: readonly string[],
+    { origin }: KafkaPeer,
+    preferSelf = false,
+  ) => {
     try {
       const { self, alive } = await host.nodes(origin);
       return keys.map((key) => {
-        const listing = alive.length > 0 ? listedBy(storedGroupName(key) ?? "", alive) : null;
+        const listing = alive.length > 0 ? listingBroker(storedGroupName(key) ?? "", alive) : null;
         return {
           key,
           errorCode: kafkaError.none,
-          ...(listing?.isConnected && !isSelf ? listing : self),
+          ...(listing?.isConnected && !preferSelf ? listing : self),
         };
       });
     } catch (thrown) {
       const errorMessage = toTrilogError(thrown).message;
-      const nowhere = { nodeId: -1, host: "", port: -1 };
+      const noNode = { nodeId: -1, host: "", port: -1 };
       const errorCode = kafkaError.coordinatorNotAvailable;
-      return keys.map((key) => ({ key, errorCode, errorMessage, ...nowhere }));
+      return keys.map((key) => ({ key, errorCode, errorMessage, ...noNode }));
     }
   };
   return async ({ key, keyType, coordinatorKeys }, context) => {
     const { version, peer } = context;
-    if (version >= SEVERAL_FROM) return { coordinators: await coordinators(coordinatorKeys, peer) };
+    if (version >= MULTI_KEY_MIN_VERSION) {
+      return { coordinators: await coordinators(coordinatorKeys, peer) };
+    }
     const holdsTicket = keyType === TRANSACTION_KEY &&
       await grantTicketInAdvance(host, context, key);
     return (await coordinators([key], peer, holdsTicket))[0];
@@ -104,28 +117,33 @@ const STATES: Readonly<Record<KafkaGroupView["state"], string>> = {
   stable: "Stable",
 };
 
-/** From this version on a group that does not exist is an error, and no group without members. */
-const MISSING_FROM = 6;
+/**
+ * The first version of DescribeGroups that reports a missing group as an error instead of as a
+ * group without members.
+ */
+const GROUP_NOT_FOUND_MIN_VERSION = 6;
 
 function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
-  return async ({ groups: named }, context) => {
-    // What its members say may take a quarter of a megabyte, so each group is described once.
-    const groups = [...new Set(named)];
-    const isPossible = groups.length <= limits.groups;
+  return async ({ groups: requested }, context) => {
+    // Duplicates are removed, because the metadata of one group's members can take 256 KiB.
+    const groups = [...new Set(requested)];
+    const isWithinLimit = groups.length <= limits.groups;
     const stored = { groups: groups.map((group) => storedGroupName(group) ?? group) };
-    const answer = isPossible ? await askCoordinator(host, kafkaGroupsMethod, stored) : null;
+    const response = isWithinLimit
+      ? await requestCoordinator(host, kafkaGroupsMethod, stored)
+      : null;
     return {
-      groups: groups.map((groupId, at) => {
-        const found = answer?.groups[at];
-        const view = (found && visibleView(context, found)) ?? undefined;
-        const failure = found === undefined
+      groups: groups.map((groupId, index) => {
+        const fullView = response?.groups[index];
+        const view = (fullView && visibleView(context, fullView)) ?? undefined;
+        const failure = fullView === undefined
           ? kafkaError.coordinatorNotAvailable
           : kafkaError.groupAuthorizationFailed;
-        const isMissing = context.version >= MISSING_FROM && view?.state === "dead";
+        const isMissing = context.version >= GROUP_NOT_FOUND_MIN_VERSION && view?.state === "dead";
         const errorCode = isMissing ? kafkaError.groupIdNotFound : kafkaError.none;
         return {
           errorCode: view === undefined ? failure : errorCode,
-          errorMessage: isMissing ? "There is no such group." : null,
+          errorMessage: isMissing ? "The group does not exist." : null,
           groupId,
           groupState: view === undefined ? "" : STATES[view.state],
           protocolType: view?.protocolType ?? "",
@@ -144,43 +162,45 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
   };
 }
 
-/** From this version on a client tells groups whose members divide partitions from the others. */
-const TYPES_FROM = 5;
+/** The first version of ListGroups that distinguishes classic groups from other group types. */
+const GROUP_TYPE_MIN_VERSION = 5;
 
 /**
- * Clients ask all brokers and put the answers together, some without looking for doubles: each
- * broker lists its share.
+ * Returns the handler of ListGroups. Clients query all brokers and merge the responses, some
+ * without removing duplicates. Each group is therefore listed by exactly one broker.
  */
 function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
   return async ({ statesFilter, typesFilter }, { version }) => {
     const nodes = await host.nodes().catch(() => null);
-    const answer = await askCoordinator(host, kafkaGroupsMethod, { groups: null });
-    if (answer === null || nodes === null) {
+    const response = await requestCoordinator(host, kafkaGroupsMethod, { groups: null });
+    if (response === null || nodes === null) {
       return { errorCode: kafkaError.coordinatorNotAvailable, groups: [] };
     }
     const { self, alive } = nodes;
-    const isOurs = ({ name }: KafkaGroupView) => listedBy(name, alive)?.nodeId === self.nodeId;
-    const groups = answer.groups.filter(isOurs).map(({ name, protocolType, state }) => {
-      const isOwn = protocolType === "trilog" && version >= TYPES_FROM;
+    const isListedHere = ({ name }: KafkaGroupView) =>
+      listingBroker(name, alive)?.nodeId === self.nodeId;
+    const groups = response.groups.filter(isListedHere).map(({ name, protocolType, state }) => {
+      const isServerAssigned = protocolType === "trilog" && version >= GROUP_TYPE_MIN_VERSION;
       return {
-        groupId: shownGroupName(name),
-        protocolType: isOwn ? "consumer" : protocolType,
+        groupId: displayGroupName(name),
+        protocolType: isServerAssigned ? "consumer" : protocolType,
         groupState: STATES[state],
-        groupType: isOwn ? "consumer" : "classic",
+        groupType: isServerAssigned ? "consumer" : "classic",
       };
     });
     return {
       errorCode: kafkaError.none,
       groups: groups.filter(({ groupState, groupType }) =>
-        passes(statesFilter, groupState) && passes(typesFilter, groupType)
+        matchesFilter(statesFilter, groupState) && matchesFilter(typesFilter, groupType)
       ),
     };
   };
 }
 
-/** Whether a filter of `ListGroups` lets a value through. */
-export function passes(filter: readonly string[], value: string): boolean {
-  return filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
+/** Returns whether a value matches a filter of `ListGroups`. An empty filter matches everything. */
+export function matchesFilter(filter: readonly string[], value: string): boolean {
+  return filter.length === 0 ||
+    filter.some((accepted) => accepted.toLowerCase() === value.toLowerCase());
 }
 
 function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {
@@ -189,7 +209,7 @@ function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {
     if (group === null) return kafkaError.invalidGroupId;
     try {
       const request = { requestId: host.newRequestId(), group };
-      await peer.managers.request(deleteGroupMethod, request, REQUEST_MS);
+      await peer.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
       return kafkaError.none;
     } catch (thrown) {
       return groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, {
@@ -200,7 +220,7 @@ function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {
     }
   };
   return async ({ groupsNames }, context) => ({
-    results: await forParts(host.clock, groupsNames, async (groupId) => ({
+    results: await mapInSlices(host.clock, groupsNames, async (groupId) => ({
       groupId,
       errorCode: await remove(context, groupId),
     })),

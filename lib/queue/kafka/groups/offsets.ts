@@ -1,50 +1,58 @@
-/** Committed offsets of consumer groups. */
+/**
+ * This module handles OffsetCommit and OffsetDelete, which change the committed offsets of consumer
+ * groups.
+ */
 
 import { utf8 } from "../../../base/bytes.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
 import {
-  HOMES_SINCE,
-  keepOffsetMethod,
+  COORDINATOR_LEVEL,
   type RequestOf,
   reserveGenerationMethod,
+  storeOffsetMethod,
 } from "../../protocol/mod.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { forParts, Stretch } from "../parts.ts";
-import { underNames } from "../topic_ids.ts";
+import { mapInSlices, TimeSlice } from "../time_slicing.ts";
+import { withTopicNames } from "../topic_ids.ts";
 import {
   groupErrorOf,
   type GroupsHost,
   isTemporary,
   mayConsume,
-  REQUEST_MS,
-  viewOf,
+  readGroupView,
+  REQUEST_TIMEOUT_MS,
 } from "./host.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { heartbeat } from "./members.ts";
-import type { MembersHost } from "./rights.ts";
+import type { MembersHost } from "./permissions.ts";
 
-/** Committed by clients that reset a group to the beginning. */
+/** The special offset that clients commit to reset a group to the beginning. */
 const EARLIEST = -2;
-/** Time for a partition where another one of the same request was not answered in time. */
-const LATER_MS = 250;
+/** The timeout for the remaining partitions of a request after one partition has timed out. */
+const SHORT_TIMEOUT_MS = 250;
 
-/** From this version on topics are named by their ids, in commits as in questions. */
-export const IDS_FROM = 10;
+/** The first version of OffsetCommit and OffsetFetch that identifies topics by id. */
+export const TOPIC_IDS_MIN_VERSION = 10;
 export type Partitions = Pick<GroupsHost["queue"], "partitionRequest">;
 type Commit = KafkaRequest<"OffsetCommit">;
-/** How a commit names the member that it is from. */
+/** The fields with which a commit identifies its member. */
 type Committer = Pick<Commit, "groupId" | "generationId" | "memberId" | "groupInstanceId">;
 
-/** Under which generation offsets are kept, or why they are not. */
-type Standing =
+/**
+ * The generation under which offsets are committed, or the error code if the commit is refused.
+ * `born` distinguishes the group from a deleted group of the same name.
+ */
+type CommitGeneration =
   | { readonly generation: number; readonly born: number; readonly member?: string }
   | { readonly errorCode: KafkaErrorCode };
-/** The same, by topic and partition where that differs. */
-export type Standings = Standing | ((topic: string, partition: number) => Standing);
+/** One {@link CommitGeneration} for all partitions, or a function that returns it for each partition. */
+export type CommitGenerations =
+  | CommitGeneration
+  | ((topic: string, partition: number) => CommitGeneration);
 
 export interface CommitsHost extends MembersHost {
   readonly consumers: ConsumerMembers;
@@ -53,62 +61,76 @@ export interface CommitsHost extends MembersHost {
 export function offsetCommitHandler(host: CommitsHost): Handler<"OffsetCommit"> {
   return async (request, context) => {
     const { groupId, topics } = request;
-    const common = await standingsOf(host, request, context);
-    const queue = forRequest(host.queue);
-    const stretch = new Stretch(host.clock);
+    const memberGenerations = await commitGenerationsOf(host, request, context);
+    const queue = withFailFastTimeout(host.queue);
+    const timeSlice = new TimeSlice(host.clock);
     const commit = (topics: Commit["topics"]) =>
-      forParts(stretch, topics, async ({ name, partitions }) => {
-        const standing: Standings = !mayConsume(context, [name])
+      mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
+        const commitGeneration: CommitGenerations = !mayConsume(context, [name])
           ? { errorCode: kafkaError.topicAuthorizationFailed }
-          : common ?? await reserve(host, groupId, name);
+          : memberGenerations ?? await reserveGeneration(host, groupId, name);
         return {
           name,
-          partitions: await forParts(stretch, partitions, async (partition) => {
+          partitions: await mapInSlices(timeSlice, partitions, async (partition) => {
             const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
             const isOffset = committedOffset >= 0 || committedOffset === EARLIEST;
             const offset = isOffset ? committedOffset : null;
-            const kept = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
-            const own = typeof standing === "function" ? standing(name, partitionIndex) : standing;
+            const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
+            const partitionGeneration = typeof commitGeneration === "function"
+              ? commitGeneration(name, partitionIndex)
+              : commitGeneration;
             const errorCode = utf8(metadata ?? "").length > limits.offsetMetadataBytes
               ? kafkaError.offsetMetadataTooLarge
-              : await keep(queue, groupId, own, name, partitionIndex, kept);
+              : await storeOffset(
+                queue,
+                groupId,
+                partitionGeneration,
+                name,
+                partitionIndex,
+                toStore,
+              );
             return { partitionIndex, errorCode };
           }),
         };
       });
-    if (context.version < IDS_FROM) return { topics: await commit(topics) };
+    if (context.version < TOPIC_IDS_MIN_VERSION) return { topics: await commit(topics) };
     const refuse = ({ name, partitions }: Commit["topics"][number]) => ({
       name,
       partitions: partitions.map(({ partitionIndex }) => {
         return { partitionIndex, errorCode: kafkaError.unknownTopicId };
       }),
     });
-    return { topics: await underNames(host.topicIds, topics, commit, refuse) };
+    return { topics: await withTopicNames(host.topicIds, topics, commit, refuse) };
   };
 }
 
-/** Null where the client names none, or brokers of an earlier release may be asked to keep it. */
+/**
+ * Returns the leader epoch to store with an offset. It is null if the client sent none, or if a
+ * broker of an earlier release may have to store the offset.
+ */
 export function leaderEpochOf(
   { level }: GroupsHost,
   { committedLeaderEpoch }: { readonly committedLeaderEpoch: number },
 ): number | null {
-  const isKept = (level?.() ?? HOMES_SINCE) >= HOMES_SINCE;
-  return isKept && committedLeaderEpoch >= 0 ? committedLeaderEpoch : null;
+  const canStore = (level?.() ?? COORDINATOR_LEVEL) >= COORDINATOR_LEVEL;
+  return canStore && committedLeaderEpoch >= 0 ? committedLeaderEpoch : null;
 }
 
 /**
- * The partitions for one request. Those without a leader take all their time, and only a few are asked at
- * once: after the first of them the others get little. The member's heartbeats wait behind the request.
+ * Wraps `queue` for the duration of one client request. After the first temporary error, the
+ * remaining partitions get a short timeout. Otherwise, the request could take so long that the
+ * member's session expires: each partition without a leader uses up its whole timeout, only a few
+ * partitions are contacted at once, and the member's heartbeats are queued behind the request.
  */
-export function forRequest(queue: Partitions): Partitions {
-  let longestMs = REQUEST_MS;
+export function withFailFastTimeout(queue: Partitions): Partitions {
+  let maxTimeoutMs = REQUEST_TIMEOUT_MS;
   return {
     async partitionRequest(topic, partition, method, request, bounds) {
-      const shorter = { ...bounds, deadlineMs: Math.min(bounds.deadlineMs, longestMs) };
+      const shortenedBounds = { ...bounds, deadlineMs: Math.min(bounds.deadlineMs, maxTimeoutMs) };
       try {
-        return await queue.partitionRequest(topic, partition, method, request, shorter);
+        return await queue.partitionRequest(topic, partition, method, request, shortenedBounds);
       } catch (thrown) {
-        if (isTemporary(thrown)) longestMs = LATER_MS;
+        if (isTemporary(thrown)) maxTimeoutMs = SHORT_TIMEOUT_MS;
         throw thrown;
       }
     },
@@ -116,29 +138,30 @@ export function forRequest(queue: Partitions): Partitions {
 }
 
 /**
- * A commit is a heartbeat of the member, too. Null: it is no member's, and stands for itself. So does one
- * without a generation where the group has no such member.
+ * Determines the generation under which a member may commit. The commit also counts as a heartbeat.
+ * Returns null for a commit from a consumer that has not joined the group. Such a commit has no
+ * generation, and its member id is empty or unknown to the group.
  */
-export async function standingsOf(
+export async function commitGenerationsOf(
   host: CommitsHost,
   request: Committer,
   context: RequestContext,
-): Promise<Standings | null> {
+): Promise<CommitGenerations | null> {
   const { groupId, generationId, memberId } = request;
   if (!host.consumers.has(groupId, memberId)) {
     if (memberId === "" && generationId < 0) return null;
-    const { errorCode, answer } = await heartbeat(host, request, context, true);
-    if (answer?.refusal === "none") return { generation: generationId, born: answer.born };
-    if (answer?.refusal !== "unknown_member") return { errorCode };
+    const { errorCode, response } = await heartbeat(host, request, context, true);
+    if (response?.refusal === "none") return { generation: generationId, born: response.born };
+    if (response?.refusal !== "unknown_member") return { errorCode };
     if (generationId < 0) return null;
-    // It may be a consumer of KIP-848 that sends its heartbeats to another broker.
+    // The member may be a KIP-848 consumer that sends its heartbeats to another broker.
   }
   try {
     const grants = await host.consumers.grants(groupId, memberId, context);
     return (topic, partition) => {
       const grant = grants.get(`${topic}/${partition}`);
-      // An epoch from before the grant names an earlier assignment, and another member may have owned
-      // the partition since (KIP-1251).
+      // A member epoch from before the partition was assigned to the member refers to an earlier
+      // assignment, and another member may have owned the partition since then (KIP-1251).
       const isStale = grant === undefined || generationId < grant.generation;
       if (isStale) return { errorCode: kafkaError.staleMemberEpoch };
       return { generation: grant.generation, born: grant.born, member: memberId };
@@ -149,78 +172,95 @@ export async function standingsOf(
   }
 }
 
-/** A consumer without a group's protocol commits while the group has no members. */
-export async function reserve(host: GroupsHost, group: string, topic: string): Promise<Standing> {
+/**
+ * Reserves a generation for a consumer that commits without joining the group. This is allowed only
+ * while the group has no members.
+ */
+export async function reserveGeneration(
+  host: GroupsHost,
+  group: string,
+  topic: string,
+): Promise<CommitGeneration> {
   if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId };
   try {
     const request = { requestId: host.newRequestId(), group, topic };
-    return await host.managers.request(reserveGenerationMethod, request, REQUEST_MS);
+    return await host.managers.request(reserveGenerationMethod, request, REQUEST_TIMEOUT_MS);
   } catch (thrown) {
-    const own = { group_not_empty: kafkaError.unknownMemberId };
-    return { errorCode: groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, own) };
+    const specificCodes = { group_not_empty: kafkaError.unknownMemberId };
+    return { errorCode: groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, specificCodes) };
   }
 }
 
-async function keep(
+async function storeOffset(
   queue: Partitions,
   group: string,
-  standing: Standing,
+  commitGeneration: CommitGeneration,
   topic: string,
   partition: number,
-  kept: Pick<RequestOf<typeof keepOffsetMethod>, "offset" | "metadata" | "leaderEpoch">,
+  toStore: Pick<RequestOf<typeof storeOffsetMethod>, "offset" | "metadata" | "leaderEpoch">,
 ): Promise<KafkaErrorCode> {
-  if ("errorCode" in standing) return standing.errorCode;
-  const { generation, born, member = "" } = standing;
+  if ("errorCode" in commitGeneration) return commitGeneration.errorCode;
+  const { generation, born, member = "" } = commitGeneration;
   try {
-    let { offset } = kept;
+    let { offset } = toStore;
     if (offset === EARLIEST) {
-      const bounds = () => ({ deadlineMs: REQUEST_MS });
+      const bounds = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
       offset = await new PartitionReads(queue, { topic, partition }, bounds).offset("earliest");
     }
-    const request = { group, generation, born, ...kept, offset, member };
-    const bounds = { deadlineMs: REQUEST_MS, group };
-    await queue.partitionRequest(topic, partition, keepOffsetMethod, request, bounds);
+    const request = { group, generation, born, ...toStore, offset, member };
+    const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, group };
+    await queue.partitionRequest(topic, partition, storeOffsetMethod, request, bounds);
     return kafkaError.none;
   } catch (thrown) {
     return partitionError(thrown);
   }
 }
 
-/** Clients repeat what fails while the coordinator loads; other temporary codes end some of them. */
+/**
+ * Returns the error code for one partition. Temporary errors become COORDINATOR_LOAD_IN_PROGRESS,
+ * which all clients retry. Some clients treat the other temporary codes as fatal.
+ */
 export function partitionError(thrown: unknown): KafkaErrorCode {
-  const own = { fenced: kafkaError.illegalGeneration };
-  return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, own);
+  const specificCodes = { fenced: kafkaError.illegalGeneration };
+  return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, specificCodes);
 }
 
 export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
   return async ({ groupId, topics }, context) => {
-    const view = isValidName(groupId) ? await viewOf(host, groupId) : undefined;
+    const view = isValidName(groupId) ? await readGroupView(host, groupId) : undefined;
     if (view === undefined) return { errorCode: kafkaError.invalidGroupId, topics: [] };
     if (view === null) return { errorCode: kafkaError.coordinatorNotAvailable, topics: [] };
     if (view.state === "dead") return { errorCode: kafkaError.groupIdNotFound, topics: [] };
     if (view.protocolType === "trilog") return { errorCode: kafkaError.nonEmptyGroup, topics: [] };
     const { members, protocolType, generation, born } = view;
-    const consumed = new Set(
+    const subscribedTopicNames = new Set(
       members.flatMap(({ metadata }) => subscribedTopics(protocolType, metadata)),
     );
-    const standingFor = async (topic: string): Promise<Standing> => {
+    const commitGenerationFor = async (topic: string): Promise<CommitGeneration> => {
       if (!mayConsume(context, [topic])) return { errorCode: kafkaError.topicAuthorizationFailed };
-      if (members.length === 0) return await reserve(host, groupId, topic);
-      if (consumed.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
+      if (members.length === 0) return await reserveGeneration(host, groupId, topic);
+      if (subscribedTopicNames.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
       return { generation, born };
     };
-    const queue = forRequest(host.queue);
-    const stretch = new Stretch(host.clock);
+    const queue = withFailFastTimeout(host.queue);
+    const timeSlice = new TimeSlice(host.clock);
     return {
       errorCode: kafkaError.none,
-      topics: await forParts(stretch, topics, async ({ name, partitions }) => {
-        const standing = await standingFor(name);
-        const nothing = { offset: null, metadata: null, leaderEpoch: null };
+      topics: await mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
+        const commitGeneration = await commitGenerationFor(name);
+        const noOffset = { offset: null, metadata: null, leaderEpoch: null };
         return {
           name,
-          partitions: await forParts(stretch, partitions, async ({ partitionIndex }) => ({
+          partitions: await mapInSlices(timeSlice, partitions, async ({ partitionIndex }) => ({
             partitionIndex,
-            errorCode: await keep(queue, groupId, standing, name, partitionIndex, nothing),
+            errorCode: await storeOffset(
+              queue,
+              groupId,
+              commitGeneration,
+              name,
+              partitionIndex,
+              noOffset,
+            ),
           })),
         };
       }),

@@ -1,133 +1,183 @@
-/** Offsets that count when a transaction of the client is committed. */
+/**
+ * This module handles TxnOffsetCommit. The offsets take effect when the client's transaction
+ * commits. Each offset carries the group's generation and the group's `born` value, which
+ * distinguishes the group from a deleted group of the same name.
+ */
 
 import { utf8 } from "../../../base/bytes.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import { homeOf } from "../../client/homes.ts";
-import { keepOffsetsMethod, type TransactionalOffset } from "../../protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../client/coordinators.ts";
+import { type TransactionalOffset, transactionOffsetsMethod } from "../../protocol/mod.ts";
 import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { askFor, type GroupsHost, mayConsume, transactionErrorOf, viewOf } from "./host.ts";
 import {
+  type GroupsHost,
+  mayConsume,
+  readGroupView,
+  requestOnBehalfOf,
+  transactionErrorOf,
+} from "./host.ts";
+import {
+  type CommitGenerations,
+  commitGenerationsOf,
   type CommitsHost,
   leaderEpochOf,
   partitionError,
-  reserve,
-  type Standings,
-  standingsOf,
+  reserveGeneration,
 } from "./offsets.ts";
 
 type Request = KafkaRequest<"TxnOffsetCommit">;
 type Topic = Request["topics"][number];
 
-/** A partition of a request: why it is refused, or what its group's home is to keep. */
-interface Asked {
+/**
+ * A partition of the request, with either an error code or the offset that the group's coordinator
+ * must store.
+ */
+interface PartitionCommit {
   readonly partitionIndex: number;
   readonly offset: TransactionalOffset | null;
   errorCode: KafkaErrorCode;
 }
 
-/** From this version on clients say which member they are, and know when they are fenced. */
-const MEMBERS_FROM = 3;
+/**
+ * The first version of TxnOffsetCommit that identifies the member (KIP-447). Clients that send this
+ * version also understand PRODUCER_FENCED.
+ */
+const MEMBER_ID_MIN_VERSION = 3;
 
 export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffsetCommit"> {
   return async (request, context) => {
-    const common = await standingsOf(host, request, context);
+    const memberGenerations = await commitGenerationsOf(host, request, context);
     const topics = await Promise.all(request.topics.map(async (topic) => ({
       name: topic.name,
-      partitions: await askedOf(host, request.groupId, topic, common, context),
+      partitions: await prepareCommits(host, request.groupId, topic, memberGenerations, context),
     })));
-    const memberId = common !== null && usesTickets(host) ? request.memberId : null;
-    await keep(host, request, memberId, topics.flatMap(({ partitions }) => partitions), context);
+    const memberId = memberGenerations !== null && usesTickets(host) ? request.memberId : null;
+    await storeOffsets(
+      host,
+      request,
+      memberId,
+      topics.flatMap(({ partitions }) => partitions),
+      context,
+    );
     return { topics };
   };
 }
 
-async function askedOf(
+async function prepareCommits(
   host: GroupsHost,
   group: string,
   { name: topic, partitions }: Topic,
-  common: Standings | null,
+  memberGenerations: CommitGenerations | null,
   context: RequestContext,
-): Promise<Asked[]> {
+): Promise<PartitionCommit[]> {
   const refuse = (errorCode: KafkaErrorCode) =>
     partitions.map(({ partitionIndex }) => ({ partitionIndex, offset: null, errorCode }));
   if (!mayConsume(context, [topic])) return refuse(kafkaError.topicAuthorizationFailed);
   try {
-    const standings = common ?? await standingOfAny(host, group, topic);
-    const places = (await host.queue.topic(topic)).partitions;
+    const generations = memberGenerations ?? await generationWithoutMember(host, group, topic);
+    const topicPartitions = (await host.queue.topic(topic)).partitions;
     return partitions.map((partition) => {
       const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
-      const own = typeof standings === "function" ? standings(topic, partitionIndex) : standings;
-      const groupId = places[partitionIndex]?.groupId;
+      const commitGeneration = typeof generations === "function"
+        ? generations(topic, partitionIndex)
+        : generations;
+      const raftGroupId = topicPartitions[partitionIndex]?.raftGroupId;
       const refused = (errorCode: KafkaErrorCode) => ({ partitionIndex, offset: null, errorCode });
       if (utf8(metadata ?? "").length > limits.offsetMetadataBytes) {
         return refused(kafkaError.offsetMetadataTooLarge);
       }
-      if (groupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
-      if ("errorCode" in own) return refused(forProducers(own.errorCode));
-      const { generation, born, member = "" } = own;
-      const place = { topic, partition: partitionIndex, groupId };
+      if (raftGroupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
+      if ("errorCode" in commitGeneration) {
+        return refused(errorCodeForProducers(commitGeneration.errorCode));
+      }
+      const { generation, born, member = "" } = commitGeneration;
+      const partitionRef = { topic, partition: partitionIndex, raftGroupId };
       const offset = committedOffset < 0 ? null : committedOffset;
-      const kept = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
+      const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
       const errorCode = kafkaError.none;
-      return { partitionIndex, offset: { place, born, generation, member, ...kept }, errorCode };
+      return {
+        partitionIndex,
+        offset: { partitionRef, born, generation, member, ...toStore },
+        errorCode,
+      };
     });
   } catch (thrown) {
     return refuse(partitionError(thrown));
   }
 }
 
-/** Producers do not know the code for a stale member epoch, so Kafka answers them with this one. */
-function forProducers(errorCode: KafkaErrorCode): KafkaErrorCode {
+/**
+ * Replaces STALE_MEMBER_EPOCH, which producers do not understand, with ILLEGAL_GENERATION, as Kafka
+ * does.
+ */
+function errorCodeForProducers(errorCode: KafkaErrorCode): KafkaErrorCode {
   return errorCode === kafkaError.staleMemberEpoch ? kafkaError.illegalGeneration : errorCode;
 }
 
-/** Earlier clients do not say from which member of the group offsets are. */
-async function standingOfAny(host: GroupsHost, group: string, topic: string): Promise<Standings> {
-  const view = isValidName(group) ? await viewOf(host, group) : null;
-  if (view === null || view.members.length === 0) return await reserve(host, group, topic);
+/**
+ * Returns the generation for a commit from an older client, which does not identify the group
+ * member.
+ */
+async function generationWithoutMember(
+  host: GroupsHost,
+  group: string,
+  topic: string,
+): Promise<CommitGenerations> {
+  const view = isValidName(group) ? await readGroupView(host, group) : null;
+  if (view === null || view.members.length === 0) {
+    return await reserveGeneration(host, group, topic);
+  }
   return { generation: view.generation, born: view.born };
 }
 
-/** Has the group's home keep what is not refused. */
-async function keep(
+/**
+ * Sends the offsets that were not refused to the group's coordinator, and records the coordinator's
+ * errors in `commits`.
+ */
+async function storeOffsets(
   host: GroupsHost,
   { groupId: group, producerId, producerEpoch }: Request,
   memberId: string | null,
-  asked: readonly Asked[],
+  commits: readonly PartitionCommit[],
   context: RequestContext,
 ): Promise<void> {
-  const kept = asked.filter(({ offset }) => offset !== null);
-  if (kept.length === 0) return;
-  const offsets = kept.map(({ offset }) => offset!);
+  const toStore = commits.filter(({ offset }) => offset !== null);
+  if (toStore.length === 0) return;
+  const offsets = toStore.map(({ offset }) => offset!);
   const request = { producerId, producerEpoch, group, offsets, memberId };
-  const home = homeOf(group);
-  // A retry may list the same offsets in another order.
+  const coordinatorPartition = coordinatorPartitionOf(group);
+  // For the ticket check (see `../tickets.ts`), the operation is identified by the sum of the
+  // offsets, because a retry may list the offsets in another order.
   const operation = `${offsets.reduce((sum, { offset }) => sum + (offset ?? 0), 0)} ${group}`;
   const forward = (ticket: string | null) =>
-    askFor(host, context.peer, home, keepOffsetsMethod, { ...request, ticket });
+    requestOnBehalfOf(host, context.peer, coordinatorPartition, transactionOffsetsMethod, {
+      ...request,
+      ticket,
+    });
   try {
-    const subject = `offsets ${home} ${producerId}`;
-    const answer = await withTicket(host, context, subject, operation, forward);
-    for (const [at, wire] of answer.errors.entries()) {
-      if (wire === null) continue;
-      kept[at].errorCode = partitionError(errorFromWire(wire as unknown as WireError));
+    const subject = `offsets ${coordinatorPartition} ${producerId}`;
+    const response = await withTicket(host, context, subject, operation, forward);
+    for (const [index, wireError] of response.errors.entries()) {
+      if (wireError === null) continue;
+      toStore[index].errorCode = partitionError(errorFromWire(wireError as unknown as WireError));
     }
   } catch (thrown) {
     const errorCode = errorCodeOf(thrown, context.version);
-    for (const one of kept) one.errorCode = errorCode;
+    for (const commit of toStore) commit.errorCode = errorCode;
   }
 }
 
 function errorCodeOf(thrown: unknown, version: number): KafkaErrorCode {
-  // kafkajs, which sends the older versions, retries this request after no other code.
-  if (thrown instanceof TicketRejected && version < MEMBERS_FROM) {
+  // kafkajs sends the older versions of this request, and retries it only if the error code is
+  // UNKNOWN_TOPIC_OR_PARTITION.
+  if (thrown instanceof TicketRejected && version < MEMBER_ID_MIN_VERSION) {
     return kafkaError.unknownTopicOrPartition;
   }
   if (toTrilogError(thrown).code === "fenced") return kafkaError.illegalGeneration;
-  const code = transactionErrorOf(thrown, version >= MEMBERS_FROM);
+  const code = transactionErrorOf(thrown, version >= MEMBER_ID_MIN_VERSION);
   return code === kafkaError.concurrentTransactions ? kafkaError.coordinatorLoadInProgress : code;
 }

@@ -1,8 +1,8 @@
-/** PURE. Apis about the cluster: its versions, its brokers, its topics and their leaders. */
+/** PURE. This module declares the schemas of ApiVersions, Metadata and DescribeCluster. */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { answered, UNKNOWN_OPERATIONS } from "./shared.ts";
+import { responseStatus, UNKNOWN_OPERATIONS } from "./common.ts";
 
 export const ApiVersions = api({
   key: 18,
@@ -12,7 +12,7 @@ export const ApiVersions = api({
   request: {
     clientSoftwareName: t.since(3, t.string, ""),
     clientSoftwareVersion: t.since(3, t.string, ""),
-    /** The cluster and the broker that the client takes this one for. */
+    /** The cluster and the broker that the client meant to connect to. */
     clusterId: t.since(5, t.nullable(t.string), null),
     nodeId: t.since(5, t.int32, -1),
   },
@@ -29,11 +29,11 @@ export const Metadata = api({
   flexibleFrom: 9,
   atLevel1: [0, 8],
   request: {
-    /** Version 0 names all topics by an empty list, later ones by null. */
+    /** To request all topics, version 0 sends an empty list and later versions send null. */
     topics: t.nullable(
       t.array({
         topicId: t.since(10, t.uuid, t.NO_UUID),
-        /** Null: the id counts. */
+        /** The name is null if the topic is identified by its id. */
         name: t.nullable(t.string, 10),
       }),
       1,
@@ -73,7 +73,7 @@ export const Metadata = api({
   },
 });
 
-/** Whether brokers (1) or controllers are asked for. */
+/** Selects the endpoints to describe: 1 for brokers, 2 for controllers. */
 const endpointType = t.since(1, t.int8, 1);
 
 export const DescribeCluster = api({
@@ -87,7 +87,7 @@ export const DescribeCluster = api({
     includeFencedBrokers: t.since(2, t.bool, false),
   },
   response: {
-    ...answered,
+    ...responseStatus,
     endpointType,
     clusterId: t.string,
     controllerId: t.optional(t.int32, -1),

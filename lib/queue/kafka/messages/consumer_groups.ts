@@ -1,4 +1,7 @@
-/** PURE. Apis of consumer groups whose partitions the servers divide (KIP-848). */
+/**
+ * PURE. This module declares the schemas of the consumer group APIs with server-side assignment
+ * (KIP-848).
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
@@ -7,7 +10,7 @@ import {
   groupDescription,
   heartbeatResponse,
   topicPartitions,
-} from "./shared.ts";
+} from "./common.ts";
 
 export const ConsumerGroupHeartbeat = api({
   key: 68,
@@ -17,7 +20,7 @@ export const ConsumerGroupHeartbeat = api({
     groupId: t.string,
     memberId: t.string,
     memberEpoch: t.int32,
-    // Of these null, or -1, says that nothing has changed.
+    // In the following fields, null or -1 means that the value has not changed.
     instanceId: t.nullable(t.string),
     rackId: t.nullable(t.string),
     rebalanceTimeoutMs: t.int32,

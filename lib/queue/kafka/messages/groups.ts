@@ -1,13 +1,16 @@
-/** PURE. Apis of consumer groups: their members, and the offsets that they commit. */
+/**
+ * PURE. This module declares the schemas of the APIs for classic consumer groups and committed
+ * offsets.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { outcome, throttleTimeMs, topicErrors, UNKNOWN_OPERATIONS } from "./shared.ts";
+import { outcome, throttleTimeMs, topicErrors, UNKNOWN_OPERATIONS } from "./common.ts";
 
-/** The name under which a member returns; null where it has none. */
+/** The instance id of a static member (KIP-345), or null for a dynamic member. */
 const groupInstanceId = (from: number) => t.since(from, t.nullable(t.string), null);
 
-/** A member as it names itself; `from`: the version in which it may have a lasting name. */
+/** The fields that identify a member. `from` is the first version that has an instance id. */
 const memberFields = (from: number) => ({
   groupId: t.string,
   generationId: t.int32,
@@ -46,7 +49,7 @@ export const FindCoordinator = api({
   },
 });
 
-/** Why a member joins again, for people. */
+/** A human-readable reason why the member rejoins. */
 const reason = t.since(8, t.nullable(t.string), null);
 
 export const JoinGroup = api({
@@ -81,7 +84,7 @@ export const JoinGroup = api({
   },
 });
 
-/** What a generation divides its partitions by. */
+/** The assignment protocol of the current generation. */
 const protocolInUse = {
   protocolType: t.since(5, t.nullable(t.string), null),
   protocolName: t.since(5, t.nullable(t.string), null),
@@ -152,7 +155,7 @@ export const OffsetCommit = api({
     ...memberFields(7),
     retentionTimeMs: t.within(2, 4, t.int64, -1),
     topics: t.array({
-      ...t.topicNamed(10),
+      ...t.topicNameOrId(10),
       partitions: t.array({
         partitionIndex: t.int32,
         committedOffset: t.int64,
@@ -164,7 +167,7 @@ export const OffsetCommit = api({
   response: {
     throttleTimeMs: t.since(3, t.int32, 0),
     topics: t.array({
-      ...t.topicNamed(10),
+      ...t.topicNameOrId(10),
       partitions: t.array({ partitionIndex: t.int32, errorCode: t.int16 }),
     }),
   },
@@ -185,7 +188,7 @@ export const OffsetFetch = api({
   atLevel1: [1, 5],
   request: {
     groupId: t.within(0, 7, t.string, ""),
-    /** Null names all partitions for which the group has an offset. */
+    /** Null requests all partitions for which the group has an offset. */
     topics: t.within(
       0,
       7,
@@ -198,7 +201,7 @@ export const OffsetFetch = api({
         groupId: t.string,
         memberId: t.since(9, t.nullable(t.string), null),
         memberEpoch: t.since(9, t.int32, -1),
-        topics: t.nullable(t.array({ ...t.topicNamed(10), partitionIndexes: t.array(t.int32) })),
+        topics: t.nullable(t.array({ ...t.topicNameOrId(10), partitionIndexes: t.array(t.int32) })),
       }),
       [],
     ),
@@ -212,7 +215,7 @@ export const OffsetFetch = api({
       8,
       t.array({
         groupId: t.string,
-        topics: t.array({ ...t.topicNamed(10), partitions: fetchedPartitions }),
+        topics: t.array({ ...t.topicNameOrId(10), partitions: fetchedPartitions }),
         errorCode: t.optional(t.int16, 0),
       }),
       [],

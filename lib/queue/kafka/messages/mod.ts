@@ -1,6 +1,6 @@
-/** PURE. Every api that is spoken, under its name in Kafka's protocol guide. */
+/** PURE. This module lists every supported API under its name in Kafka's protocol guide. */
 
-import type { GivenOf, ReadOf } from "../schema.ts";
+import type { InputOf, ReadOf } from "../schema.ts";
 import * as cluster from "./cluster.ts";
 import * as consumerGroups from "./consumer_groups.ts";
 import * as groups from "./groups.ts";
@@ -24,10 +24,10 @@ export const apis = {
 } as const;
 
 export type ApiName = keyof typeof apis;
-/** A request as it was read; a field that its version lacks has its default. */
+/** A decoded request. A field that its version lacks has the default value. */
 export type KafkaRequest<Name extends ApiName> = ReadOf<(typeof apis)[Name]["request"]>;
-/** A request as a client gives it; fields with a default may be left out. */
-export type Asked<Name extends ApiName> = GivenOf<(typeof apis)[Name]["request"]>;
-/** A response as a handler gives it; fields with a default may be left out. */
-export type KafkaResponse<Name extends ApiName> = GivenOf<(typeof apis)[Name]["response"]>;
-export type KafkaResponseRead<Name extends ApiName> = ReadOf<(typeof apis)[Name]["response"]>;
+/** A request to encode. Fields that have a default may be omitted. */
+export type KafkaRequestInput<Name extends ApiName> = InputOf<(typeof apis)[Name]["request"]>;
+/** A response to encode. Fields that have a default may be omitted. */
+export type KafkaResponse<Name extends ApiName> = InputOf<(typeof apis)[Name]["response"]>;
+export type DecodedKafkaResponse<Name extends ApiName> = ReadOf<(typeof apis)[Name]["response"]>;

@@ -1,8 +1,11 @@
-/** PURE. Apis by which operators' tools look at a cluster and have it move partitions. */
+/**
+ * PURE. This module declares the schemas of the APIs with which administration tools inspect a
+ * cluster and move partitions.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { answered, outcome, partitionOutcomes, throttleTimeMs } from "./shared.ts";
+import { outcome, partitionOutcomes, responseStatus, throttleTimeMs } from "./common.ts";
 
 export const DescribeLogDirs = api({
   key: 35,
@@ -39,7 +42,7 @@ export const ListPartitionReassignments = api({
     topics: t.nullable(t.array({ name: t.string, partitionIndexes: t.array(t.int32) })),
   },
   response: {
-    ...answered,
+    ...responseStatus,
     topics: t.array({
       name: t.string,
       partitions: t.array({
@@ -63,7 +66,7 @@ export const AlterPartitionReassignments = api({
       name: t.string,
       partitions: t.array({
         partitionIndex: t.int32,
-        /** Null ends a move. */
+        /** Null cancels a reassignment. */
         replicas: t.nullable(t.array(t.int32)),
       }),
     }),
@@ -207,7 +210,7 @@ export const DescribeClientQuotas = api({
     strict: t.bool,
   },
   response: {
-    ...answered,
+    ...responseStatus,
     entries: t.nullable(t.array({
       entity: quotaEntity,
       values: t.array({ key: t.string, value: t.float64 }),

@@ -1,8 +1,10 @@
-/** PURE. Apis that write, read and find records. */
+/**
+ * PURE. This module declares the schemas of the APIs that write, read, look up and delete records.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { throttleTimeMs } from "./shared.ts";
+import { throttleTimeMs } from "./common.ts";
 
 export const Produce = api({
   key: 0,
@@ -14,13 +16,13 @@ export const Produce = api({
     acks: t.int16,
     timeoutMs: t.int32,
     topicData: t.array({
-      ...t.topicNamed(13),
+      ...t.topicNameOrId(13),
       partitionData: t.array({ index: t.int32, records: t.nullable(t.records) }),
     }),
   },
   response: {
     responses: t.array({
-      ...t.topicNamed(13),
+      ...t.topicNameOrId(13),
       partitionResponses: t.array({
         index: t.int32,
         errorCode: t.int16,
@@ -39,8 +41,11 @@ export const Produce = api({
   },
 });
 
-/** A partition as a client knows it: with the leader epoch, from a version of the api on. */
-const knownPartition = (from: number) => ({
+/**
+ * A partition number with the leader epoch that the client knows. `from` is the first version that
+ * has the epoch.
+ */
+const partitionWithEpoch = (from: number) => ({
   partition: t.int32,
   currentLeaderEpoch: t.since(from, t.int32, -1),
 });
@@ -66,7 +71,7 @@ export const Fetch = api({
     topics: t.array({
       ...fetchedTopic,
       partitions: t.array({
-        ...knownPartition(9),
+        ...partitionWithEpoch(9),
         fetchOffset: t.int64,
         lastFetchedEpoch: t.since(12, t.int32, -1),
         logStartOffset: t.since(5, t.int64, -1),
@@ -147,7 +152,7 @@ export const OffsetForLeaderEpoch = api({
     replicaId: t.since(3, t.int32, -2),
     topics: t.array({
       topic: t.string,
-      partitions: t.array({ ...knownPartition(2), leaderEpoch: t.int32 }),
+      partitions: t.array({ ...partitionWithEpoch(2), leaderEpoch: t.int32 }),
     }),
   },
   response: {
@@ -166,7 +171,7 @@ export const OffsetForLeaderEpoch = api({
 
 export const InitProducerId = api({
   key: 22,
-  // Kafka may still change version 6, which its own clients do not use.
+  // Version 6 is omitted because Kafka may still change it, and Kafka's own clients do not use it.
   versions: [0, 5],
   flexibleFrom: 2,
   atLevel1: [0, 1],

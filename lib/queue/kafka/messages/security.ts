@@ -1,8 +1,10 @@
-/** PURE. Apis about users, their logins, their passwords and their rights. */
+/**
+ * PURE. This module declares the schemas of the APIs for SASL logins, SCRAM credentials and ACLs.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { answered, outcome, throttleTimeMs } from "./shared.ts";
+import { outcome, responseStatus, throttleTimeMs } from "./common.ts";
 
 export const DescribeUserScramCredentials = api({
   key: 50,
@@ -10,7 +12,7 @@ export const DescribeUserScramCredentials = api({
   flexibleFrom: 0,
   request: { users: t.nullable(t.array({ name: t.string })) },
   response: {
-    ...answered,
+    ...responseStatus,
     results: t.array({
       user: t.string,
       ...outcome,
@@ -41,7 +43,7 @@ export const AlterUserScramCredentials = api({
 
 const LITERAL = 3;
 
-/** Which rights are meant: null, and the numbers for "any", mean all. */
+/** A filter for ACLs. A field that is null, or has the code for "any", matches every ACL. */
 const filter = {
   resourceTypeFilter: t.int8,
   resourceNameFilter: t.nullable(t.string),
@@ -65,7 +67,7 @@ export const DescribeAcls = api({
   flexibleFrom: 2,
   request: filter,
   response: {
-    ...answered,
+    ...responseStatus,
     resources: t.array({
       resourceType: t.int8,
       resourceName: t.string,

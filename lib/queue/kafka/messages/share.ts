@@ -1,17 +1,20 @@
-/** PURE. Apis of share groups (KIP-932), whose members take messages one by one. */
+/**
+ * PURE. This module declares the schemas of the share group APIs (KIP-932). Members of a share
+ * group acquire and acknowledge individual messages.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
 import {
-  answered,
   describedAssignment,
   groupDescription,
   heartbeatResponse,
   outcome,
   partitionOutcomes,
+  responseStatus,
   throttleTimeMs,
   topicPartitions,
-} from "./shared.ts";
+} from "./common.ts";
 
 export const ShareGroupHeartbeat = api({
   key: 76,
@@ -67,7 +70,7 @@ export const ShareFetch = api({
     forgottenTopicsData: topicPartitions,
   },
   response: {
-    ...answered,
+    ...responseStatus,
     acquisitionLockTimeoutMs: t.int32,
     responses: t.array({
       topicId: t.uuid,
@@ -101,7 +104,7 @@ export const ShareAcknowledge = api({
     topics,
   },
   response: {
-    ...answered,
+    ...responseStatus,
     acquisitionLockTimeoutMs: t.since(2, t.int32, 0),
     responses: t.array({
       topicId: t.uuid,
@@ -168,7 +171,7 @@ export const AlterShareGroupOffsets = api({
     }),
   },
   response: {
-    ...answered,
+    ...responseStatus,
     responses: t.array({ topicName: t.string, topicId: t.uuid, partitions: partitionOutcomes }),
   },
 });
@@ -179,7 +182,7 @@ export const DeleteShareGroupOffsets = api({
   flexibleFrom: 0,
   request: { groupId: t.string, topics: t.array({ topicName: t.string }) },
   response: {
-    ...answered,
+    ...responseStatus,
     responses: t.array({ topicName: t.string, topicId: t.uuid, ...outcome }),
   },
 });

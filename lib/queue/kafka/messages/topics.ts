@@ -1,14 +1,20 @@
-/** PURE. Apis that create, change and delete topics and their settings. */
+/**
+ * PURE. This module declares the schemas of the APIs that create, describe, alter and delete topics
+ * and their settings.
+ */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { outcome, throttleTimeMs, UNKNOWN_OPERATIONS } from "./shared.ts";
+import { outcome, throttleTimeMs, UNKNOWN_OPERATIONS } from "./common.ts";
 
-/** `topic`: fields beside its name. `validates`: version from which changes may be checked only. */
-const changeRequest = <F extends t.Fields>(topic: F, validates: number) => ({
+/**
+ * Returns the schema of a request that changes topics. `topic` contains the fields after each
+ * topic's name. `validateOnlyFrom` is the first version that has `validateOnly`.
+ */
+const changeRequest = <F extends t.Fields>(topic: F, validateOnlyFrom: number) => ({
   topics: t.array({ name: t.string, ...topic }),
   timeoutMs: t.int32,
-  validateOnly: t.since(validates, t.bool, false),
+  validateOnly: t.since(validateOnlyFrom, t.bool, false),
 });
 
 export const CreateTopics = api({
@@ -73,7 +79,7 @@ export const CreatePartitions = api({
   flexibleFrom: 2,
   atLevel1: [0, 1],
   request: changeRequest({
-    /** Partitions that the topic is to have in all. */
+    /** The total number of partitions that the topic should have. */
     count: t.int32,
     assignments: t.nullable(t.array({ brokerIds: t.array(t.int32) })),
   }, 0),
@@ -91,7 +97,7 @@ export const DescribeTopicPartitions = api({
   versions: [0, 0],
   flexibleFrom: 0,
   request: {
-    /** Empty: all. */
+    /** An empty list requests all topics. */
     topics: t.array({ name: t.string }),
     responsePartitionLimit: t.optional(t.int32, 2_000),
     cursor,
@@ -160,7 +166,10 @@ export const DescribeConfigs = api({
   },
 });
 
-/** `change`: what is asked for each setting. */
+/**
+ * Returns the schema of a request that alters settings. `change` contains the fields for each
+ * setting.
+ */
 const alterRequest = <F extends t.Fields>(change: F) => ({
   resources: t.array({
     resourceType: t.int8,

@@ -1,11 +1,12 @@
 /**
- * PURE. Apis of transactions, in the versions of clients that name all who take part: that is what they do
- * where no feature `transaction.version` is announced.
+ * PURE. This module declares the schemas of the transaction APIs. It covers the versions in which a
+ * client adds each partition and group to its transaction explicitly. Clients use these versions if
+ * the broker does not announce the feature `transaction.version`.
  */
 
 import { api } from "../api.ts";
 import * as t from "../schema.ts";
-import { throttleTimeMs, topicErrors } from "./shared.ts";
+import { throttleTimeMs, topicErrors } from "./common.ts";
 
 const producer = { producerId: t.int64, producerEpoch: t.int16 } as const;
 

@@ -1,6 +1,7 @@
 /**
- * A Kafka cluster elsewhere, seen as its client: its topics, the leaders of their partitions, and
- * the connections to them. Only old versions of the apis are used, which every cluster offers.
+ * This module is a minimal client for an external Kafka cluster, which error messages call the
+ * target cluster. It tracks the cluster's topics and partition leaders, and keeps connections to
+ * its brokers. It uses only old API versions, which every cluster supports.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -9,45 +10,55 @@ import { Retry } from "../../../base/retry.ts";
 import { formatAddress } from "../../../consensus/net/address.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
 import { kafkaError } from "../error_codes.ts";
-import { type ApiName, apis, type Asked, type KafkaResponseRead } from "../messages/mod.ts";
+import {
+  type ApiName,
+  apis,
+  type DecodedKafkaResponse,
+  type KafkaRequestInput,
+} from "../messages/mod.ts";
 import { RemoteConnection } from "./connection.ts";
 import { logIn, type RemoteUser } from "./login.ts";
 
 export interface RemoteClusterOptions {
-  /** Addresses of some brokers. */
+  /** The addresses of the bootstrap brokers. */
   readonly bootstrap: readonly string[];
   readonly clock: Clock;
   readonly sockets: Pick<Sockets, "connect">;
-  /** Whether connections cannot be read on the way. */
+  /** Whether connections are protected against eavesdropping. */
   readonly isPrivate?: boolean;
-  /** Null: the cluster asks for no login. */
+  /** The user to log in as, or null if the cluster requires no login. */
   readonly user: RemoteUser | null;
-  /** Makes texts that were never used before and that cannot be foreseen. */
+  /** Returns a unique and unpredictable string. */
   readonly newNonce: () => string;
-  /** Time for one attempt at a request, in milliseconds. */
-  readonly attemptMs?: number;
+  /** The timeout of one attempt at a request, in milliseconds. */
+  readonly attemptTimeoutMs?: number;
   /** Whether a connection may have several requests in flight. */
   readonly isPipelined?: boolean;
-  /** If given, each connection begins by naming the client's software (KIP-511), as current clients do. */
+  /**
+   * If set, each connection first sends this client software name (KIP-511), as current clients do.
+   */
   readonly softwareName?: string;
 }
 
-const ATTEMPT_MS = 10_000;
-const PAUSE_MS = 250;
+const ATTEMPT_TIMEOUT_MS = 10_000;
+const RETRY_DELAY_MS = 250;
 const METADATA_VERSION = 2;
 const CREATE_TOPICS_VERSION = 2;
 
 export class RemoteCluster {
-  /** What the cluster calls itself; null where it does not say. */
+  /** The cluster id, or null if the cluster does not report one. */
   id: string | null = null;
   private readonly connections = new Map<string, Promise<RemoteConnection>>();
   private brokers = new Map<number, string>();
-  private readonly attemptMs: number;
-  /** The leader's number of each partition, by topic; negative where there is none. */
-  private readonly topics = new Map<string, readonly number[]>();
+  private readonly attemptTimeoutMs: number;
+  /**
+   * The node id of each partition's leader, by topic. The id is negative if the partition has no
+   * leader.
+   */
+  private readonly leadersByTopic = new Map<string, readonly number[]>();
 
   constructor(private readonly options: RemoteClusterOptions) {
-    this.attemptMs = options.attemptMs ?? ATTEMPT_MS;
+    this.attemptTimeoutMs = options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }
 
   close(): void {
@@ -56,109 +67,124 @@ export class RemoteCluster {
     }
   }
 
-  /** How many partitions a topic has; 0 where there is none of that name. */
+  /** Returns the number of partitions of a topic, or 0 if the topic does not exist. */
   partitionCount(topic: string): number {
-    return this.topics.get(topic)?.length ?? 0;
+    return this.leadersByTopic.get(topic)?.length ?? 0;
   }
 
-  /** Learns the brokers and all topics; `named`: those, which some clusters then make. */
-  async refresh(named: readonly string[] | null = null): Promise<void> {
-    const topics = named?.map((name) => ({ name })) ?? null;
-    const metadata = await this.askAny("Metadata", METADATA_VERSION, { topics });
+  /**
+   * Fetches the brokers and the topics in `topicNames`, or all topics if `topicNames` is null. Some
+   * clusters create a missing topic when it is requested by name.
+   */
+  async refresh(topicNames: readonly string[] | null = null): Promise<void> {
+    const leadersByTopic = topicNames?.map((name) => ({ name })) ?? null;
+    const metadata = await this.callAnyBroker("Metadata", METADATA_VERSION, {
+      topics: leadersByTopic,
+    });
     this.id = metadata.clusterId;
     this.brokers = new Map(metadata.brokers.map(({ nodeId, host: hostname, port }) => {
       return [nodeId, formatAddress({ hostname, port })];
     }));
-    if (named === null) this.topics.clear();
+    if (topicNames === null) this.leadersByTopic.clear();
     for (const { name, errorCode, partitions } of metadata.topics) {
       if (errorCode !== kafkaError.none || name === null) continue;
       const leaders: number[] = Array.from({ length: partitions.length }, () => -1);
       for (const { partitionIndex, leaderId } of partitions) {
-        // A number beyond them would make a list that takes minutes to walk.
+        // Ignore an index that is out of range. It would create a huge array that takes minutes to
+        // iterate.
         if (partitionIndex in leaders) leaders[partitionIndex] = leaderId;
       }
-      this.topics.set(name, leaders);
+      this.leadersByTopic.set(name, leaders);
     }
   }
 
   /**
-   * Makes a topic where there is none, and waits until all its partitions have leaders. Rejects
-   * with `invalid_argument` where it has fewer partitions than wanted.
+   * Creates a topic if it does not exist, and waits until all its partitions have leaders. Rejects
+   * with `invalid_argument` if the topic has fewer partitions than required.
    */
-  async ensureTopic(topic: string, partitions: number, patienceMs: number): Promise<void> {
+  async ensureTopic(topic: string, partitions: number, timeoutMs: number): Promise<void> {
     await this.refresh();
     if (this.partitionCount(topic) === 0) await this.createTopic(topic, partitions);
-    const retry = new Retry(this.options.clock, this.options.clock.monotonicMs() + patienceMs);
-    const ending = await retry.run(async () => {
+    const retry = new Retry(this.options.clock, this.options.clock.monotonicMs() + timeoutMs);
+    const result = await retry.run(async () => {
       await this.refresh([topic]);
-      const leaders = this.topics.get(topic) ?? [];
+      const leaders = this.leadersByTopic.get(topic) ?? [];
       if (leaders.length > 0 && leaders.every((leader) => leader >= 0)) return;
-      throw new TrilogError("unavailable", `Cannot write to ${topic}: its partitions do not lead`);
-    }, () => PAUSE_MS);
-    if (ending.kind !== "answered") throw ending.error!;
+      throw new TrilogError(
+        "unavailable",
+        `Cannot write to ${topic}: some of its partitions have no leader`,
+      );
+    }, () => RETRY_DELAY_MS);
+    if (result.kind !== "answered") throw result.error!;
     const count = this.partitionCount(topic);
     if (count >= partitions) return;
     throw new TrilogError(
       "invalid_argument",
-      `Cannot copy ${topic}: the target's topic has ${count} partitions and ${partitions} are needed`,
+      `Cannot copy ${topic}: the topic has ${count} partitions in the target cluster, but ` +
+        `${partitions} partitions are needed`,
     );
   }
 
-  /** Asks the leader of a partition. */
-  async askLeader<Name extends ApiName>(
+  /** Sends a request to the leader of a partition. */
+  async callLeader<Name extends ApiName>(
     topic: string,
     partition: number,
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
-    const address = this.brokers.get(this.topics.get(topic)?.[partition] ?? -1);
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
+    const address = this.brokers.get(this.leadersByTopic.get(topic)?.[partition] ?? -1);
     if (address === undefined) {
-      throw new TrilogError("unavailable", `Cannot write to ${topic}/${partition}: no leader`);
+      throw new TrilogError(
+        "unavailable",
+        `Cannot write to ${topic}/${partition}: the partition has no leader`,
+      );
     }
-    return await this.askAt(address, name, version, request);
+    return await this.callAt(address, name, version, request);
   }
 
-  /** Asks the broker at an address, such as a coordinator. */
-  async askAt<Name extends ApiName>(
+  /** Sends a request to the broker at an address, such as a coordinator. */
+  async callAt<Name extends ApiName>(
     address: string,
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
-    return await (await this.connect(address)).ask(name, version, request);
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
+    return await (await this.connect(address)).call(name, version, request);
   }
 
-  /** Asks any broker that answers. */
-  async askAny<Name extends ApiName>(
+  /** Sends a request to one broker after another until one responds. */
+  async callAnyBroker<Name extends ApiName>(
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
     const addresses = new Set([...this.brokers.values(), ...this.options.bootstrap]);
     let failure: TrilogError | null = null;
     for (const address of addresses) {
       try {
-        return await this.askAt(address, name, version, request);
+        return await this.callAt(address, name, version, request);
       } catch (thrown) {
         failure = toTrilogError(thrown);
       }
     }
-    throw failure ?? new TrilogError("unavailable", "Cannot ask the target: it has no broker");
+    throw failure ??
+      new TrilogError("unavailable", "Cannot reach the target cluster: no broker is known");
   }
 
   private async createTopic(name: string, numPartitions: number): Promise<void> {
-    const { apiKeys } = await this.askAny("ApiVersions", 0, {});
-    // A cluster that does not offer it makes a topic when it is asked for.
+    const { apiKeys } = await this.callAnyBroker("ApiVersions", 0, {});
+    // A cluster without CreateTopics creates a topic when its metadata is requested.
     if (!apiKeys.some(({ apiKey }) => apiKey === apis.CreateTopics.key)) return;
     const settings = { assignments: [], configs: [] };
     for (const replicationFactor of [-1, 3, 1]) {
       const topic = { name, numPartitions, replicationFactor, ...settings };
-      const request = { topics: [topic], timeoutMs: this.attemptMs };
-      const answer = await this.askAny("CreateTopics", CREATE_TOPICS_VERSION, request);
-      const [{ errorCode, errorMessage }] = answer.topics;
+      const request = { topics: [topic], timeoutMs: this.attemptTimeoutMs };
+      const response = await this.callAnyBroker("CreateTopics", CREATE_TOPICS_VERSION, request);
+      const [{ errorCode, errorMessage }] = response.topics;
       if (errorCode === kafkaError.none || errorCode === kafkaError.topicAlreadyExists) return;
-      // Older clusters have no default, and small ones not enough brokers for three replicas.
+      // Older clusters have no default replication factor, and small ones have too few brokers for
+      // three replicas.
       if (errorCode === kafkaError.invalidReplicationFactor && replicationFactor !== 1) continue;
       const reason = errorMessage ?? `error ${errorCode}`;
       throw new TrilogError("invalid_argument", `Cannot create topic ${name}: ${reason}`);
@@ -166,12 +192,13 @@ export class RemoteCluster {
   }
 
   private async connect(address: string): Promise<RemoteConnection> {
-    const before = this.connections.get(address);
-    const known = await before?.catch(() => null);
-    if (known?.isOpen) return known;
-    // Concurrent requests share the new connection, which keeps their order.
-    const present = this.connections.get(address);
-    if (present !== before) return await present!;
+    const previousConnection = this.connections.get(address);
+    const existing = await previousConnection?.catch(() => null);
+    if (existing?.isOpen) return existing;
+    // Another request may have opened a new connection during the wait above. Concurrent requests
+    // share that connection, so that they stay in order.
+    const current = this.connections.get(address);
+    if (current !== previousConnection) return await current!;
     const opening = this.open(address);
     this.connections.set(address, opening);
     return await opening;
@@ -179,15 +206,15 @@ export class RemoteCluster {
 
   private async open(address: string): Promise<RemoteConnection> {
     const { clock, sockets, isPrivate = false, user, newNonce } = this.options;
-    const connection = await RemoteConnection.open(address, sockets, clock, this.attemptMs);
+    const connection = await RemoteConnection.open(address, sockets, clock, this.attemptTimeoutMs);
     connection.isPipelined = this.options.isPipelined ?? false;
     const { softwareName: clientSoftwareName } = this.options;
     if (clientSoftwareName !== undefined) {
-      await connection.ask("ApiVersions", 3, { clientSoftwareName, clientSoftwareVersion: "1" });
+      await connection.call("ApiVersions", 3, { clientSoftwareName, clientSoftwareVersion: "1" });
     }
     if (user === null) return connection;
     try {
-      await logIn({ isPrivate, ask: connection.ask.bind(connection) }, user, newNonce());
+      await logIn({ isPrivate, call: connection.call.bind(connection) }, user, newNonce());
       return connection;
     } catch (thrown) {
       connection.close();

@@ -1,25 +1,31 @@
-/** A connection to a broker of a Kafka cluster elsewhere. Responses arrive in the order of requests. */
+/**
+ * This module implements a client connection to one broker of an external Kafka cluster. Responses
+ * arrive in the order of their requests.
+ */
 
 import type { Clock } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { within } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/retry.ts";
 import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
 import { FrameReader } from "../frame_reader.ts";
 import { readResponse, writeRequest } from "../frames.ts";
-import type { ApiName, Asked, KafkaResponseRead } from "../messages/mod.ts";
+import type { ApiName, DecodedKafkaResponse, KafkaRequestInput } from "../messages/mod.ts";
 
 const CLIENT_ID = "trilog-mirror";
-const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 export class RemoteConnection {
   private readonly reader: FrameReader;
   private correlationId = 0;
-  /** Resolve when the last request is written, and when it is answered. */
+  /**
+   * `written` resolves when the last request has been written, and `answered` resolves when its
+   * response has arrived.
+   */
   private written: Promise<unknown> = Promise.resolve();
   private answered: Promise<unknown> = Promise.resolve();
   /** Whether a request is written before the previous ones are answered. */
   isPipelined = false;
-  /** Whether it can still be used. */
+  /** Whether the connection can still be used. */
   isOpen = true;
 
   private constructor(
@@ -31,7 +37,10 @@ export class RemoteConnection {
     this.reader = new FrameReader(socket, new Uint8Array(0));
   }
 
-  /** Rejects with `unavailable` where no server answers within `timeoutMs`. */
+  /**
+   * Connects to a broker. Rejects with `unavailable` if that fails or takes longer than
+   * `timeoutMs`.
+   */
   static async open(
     address: string,
     sockets: Pick<Sockets, "connect">,
@@ -40,9 +49,10 @@ export class RemoteConnection {
   ): Promise<RemoteConnection> {
     const attempt = new AbortController();
     const connecting = sockets.connect(address, attempt.signal);
-    const late = () => new TrilogError("unavailable", `Cannot connect to ${address}: no answer`);
+    const timeoutError = () =>
+      new TrilogError("unavailable", `Cannot connect to ${address}: the attempt timed out`);
     try {
-      const socket = await within(clock, timeoutMs, connecting, late);
+      const socket = await withTimeout(clock, timeoutMs, connecting, timeoutError);
       return new RemoteConnection(address, socket, clock, timeoutMs);
     } catch (thrown) {
       attempt.abort();
@@ -59,56 +69,64 @@ export class RemoteConnection {
     this.isOpen = false;
   }
 
-  /** The response to a request. Any failure ends the connection, since answers come in order. */
-  ask<Name extends ApiName>(
+  /**
+   * Sends a request and returns its response. Any failure closes the connection, because responses
+   * are matched to requests by their order.
+   */
+  call<Name extends ApiName>(
     name: Name,
     version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name>> {
     const { address, clock, timeoutMs } = this;
-    const message = `Cannot ask ${address}: no answer within ${timeoutMs} ms`;
-    const late = () => new TrilogError("deadline_exceeded", message);
+    const message = `Cannot get a response from ${address}: none arrived within ${timeoutMs} ms`;
+    const timeoutError = () => new TrilogError("deadline_exceeded", message);
     const header = { version, correlationId: ++this.correlationId, clientId: CLIENT_ID };
     const written = (this.isPipelined ? this.written : this.answered)
       .then(() => this.write(writeRequest(name, header, request)));
     this.written = written.catch(() => {});
-    const answer = this.answered.then(async () => {
+    const response = this.answered.then(async () => {
       try {
-        const frame = await within(clock, timeoutMs, written.then(() => this.read()), late);
+        const frame = await withTimeout(
+          clock,
+          timeoutMs,
+          written.then(() => this.read()),
+          timeoutError,
+        );
         return readResponse(name, header, frame);
       } catch (thrown) {
         this.close();
         throw toTrilogError(thrown);
       }
     });
-    this.answered = answer.catch(() => {});
-    return answer;
+    this.answered = response.catch(() => {});
+    return response;
   }
 
   private async write(request: Uint8Array): Promise<void> {
-    if (!this.isOpen) throw this.closed();
+    if (!this.isOpen) throw this.closedError();
     try {
-      for (let rest = request; rest.length > 0;) {
-        rest = rest.subarray(await this.socket.write(rest));
+      for (let unwritten = request; unwritten.length > 0;) {
+        unwritten = unwritten.subarray(await this.socket.write(unwritten));
       }
     } catch (thrown) {
-      throw thrown instanceof TrilogError ? thrown : this.closed();
+      throw thrown instanceof TrilogError ? thrown : this.closedError();
     }
   }
 
   private async read(): Promise<Uint8Array> {
     let frame: Uint8Array | null = null;
     try {
-      if (this.isOpen) frame = await this.reader.next(LARGEST_RESPONSE_BYTES);
+      if (this.isOpen) frame = await this.reader.next(MAX_RESPONSE_BYTES);
     } catch (thrown) {
       if (thrown instanceof TrilogError) throw thrown;
     }
-    if (frame === null) throw this.closed();
+    if (frame === null) throw this.closedError();
     return frame;
   }
 
-  private closed(): TrilogError {
-    const message = `Cannot ask ${this.address}: the connection was closed`;
+  private closedError(): TrilogError {
+    const message = `Cannot get a response from ${this.address}: the connection was closed`;
     return new TrilogError("connection_closed", message);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Sends record batches to a Kafka cluster elsewhere. Batches are numbered where the cluster gives
- * producers an id: then one that is repeated, since its outcome was not known, is stored once.
+ * This module sends record batches to an external Kafka cluster. If the cluster issues producer
+ * ids, the batches carry sequence numbers, so a batch that is retried after an unknown outcome is
+ * stored only once.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -13,12 +14,12 @@ import { kafkaError } from "../error_codes.ts";
 import type { RemoteCluster } from "./cluster.ts";
 
 const PRODUCE_VERSION = 3;
-const PAUSE_MS = 100;
-/** Sequence numbers wrap around. */
-const SEQUENCES = 2 ** 31;
+const RETRY_DELAY_MS = 100;
+/** Sequence numbers wrap around at this value. */
+const SEQUENCE_MODULUS = 2 ** 31;
 
-/** Codes that another attempt, perhaps at another broker, may not meet. */
-const TEMPORARY: readonly number[] = [
+/** The error codes after which a retry, possibly at another broker, may succeed. */
+const RETRIABLE_CODES: readonly number[] = [
   kafkaError.unknownTopicOrPartition,
   kafkaError.leaderNotAvailable,
   kafkaError.notLeaderOrFollower,
@@ -27,8 +28,8 @@ const TEMPORARY: readonly number[] = [
   kafkaError.notEnoughReplicasAfterAppend,
   kafkaError.kafkaStorageError,
 ];
-/** Codes that end a producer's numbering. */
-const UNKNOWN_PRODUCER: readonly number[] = [
+/** The error codes after which the producer needs a new id and new sequence numbers. */
+const PRODUCER_RESET_CODES: readonly number[] = [
   kafkaError.outOfOrderSequenceNumber,
   kafkaError.invalidProducerEpoch,
   kafkaError.unknownProducerId,
@@ -42,19 +43,20 @@ interface Identity {
 export class RemoteProducer {
   private identity: Identity | null = null;
   private readonly sequences = new Map<string, number>();
-  /** Partitions whose last batch failed, and may have been stored under its sequence number. */
-  private readonly inDoubt = new Set<string>();
+  /** The partitions whose last batch failed but may have been stored under its sequence number. */
+  private readonly partitionsInDoubt = new Set<string>();
 
   constructor(
     private readonly cluster: RemoteCluster,
     private readonly clock: Clock,
-    private readonly patienceMs: number,
+    private readonly retryTimeoutMs: number,
   ) {}
 
   /**
-   * Resolves when the batch is on all replicas that are in sync, with the offset of its first
-   * message; below 0 where the cluster does not say. One call for a partition at a time. Rejects with
-   * the refusal, or after the patience with the last failure.
+   * Sends a batch and resolves when all in-sync replicas have stored it. The result is the offset
+   * of the batch's first message, or a negative number if the cluster reports no offset. Only one
+   * call per partition may be in flight. Rejects with a permanent error immediately, or with the
+   * last temporary error after the timeout.
    */
   async send(
     topic: string,
@@ -62,35 +64,37 @@ export class RemoteProducer {
     builder: BatchBuilder,
     compression: Compression,
   ): Promise<number> {
-    const place = `${topic}/${partition}`;
-    // With the same sequence number this batch would be acknowledged as a duplicate, and be lost.
-    if (this.inDoubt.has(place)) this.forgetIdentity();
+    const topicPartition = `${topic}/${partition}`;
+    // The failed batch may have been stored under the sequence number that this batch would use.
+    // The broker would then acknowledge this batch as a duplicate without storing it, so the
+    // producer obtains a new id first.
+    if (this.partitionsInDoubt.has(topicPartition)) this.resetIdentity();
     const { count } = builder;
     const batch = builder.finish({ compression });
-    const retry = new Retry(this.clock, this.clock.monotonicMs() + this.patienceMs);
-    const ending = await retry.run(async () => {
+    const retry = new Retry(this.clock, this.clock.monotonicMs() + this.retryTimeoutMs);
+    const result = await retry.run(async () => {
       const identity = this.identity ??= await this.newIdentity();
-      const baseSequence = this.sequences.get(place) ?? 0;
+      const baseSequence = this.sequences.get(topicPartition) ?? 0;
       if (identity.producerId !== NO_PRODUCER) {
         renumberBatch(batch, identity.producerId, baseSequence, identity.producerEpoch);
       }
       const { code, offset } = await this.produce(topic, partition, batch);
-      if (UNKNOWN_PRODUCER.includes(code)) this.forgetIdentity();
+      if (PRODUCER_RESET_CODES.includes(code)) this.resetIdentity();
       if (code !== kafkaError.none && code !== kafkaError.duplicateSequenceNumber) {
-        throw refused(place, code);
+        throw produceError(topicPartition, code);
       }
-      this.sequences.set(place, (baseSequence + count) % SEQUENCES);
+      this.sequences.set(topicPartition, (baseSequence + count) % SEQUENCE_MODULUS);
       return offset;
-    }, ({ retryable }) => retryable ? PAUSE_MS : null);
-    if (ending.kind === "answered") return ending.answer;
-    this.inDoubt.add(place);
-    throw ending.error!;
+    }, ({ retryable }) => retryable ? RETRY_DELAY_MS : null);
+    if (result.kind === "answered") return result.response;
+    this.partitionsInDoubt.add(topicPartition);
+    throw result.error!;
   }
 
-  private forgetIdentity(): void {
+  private resetIdentity(): void {
     this.identity = null;
     this.sequences.clear();
-    this.inDoubt.clear();
+    this.partitionsInDoubt.clear();
   }
 
   private async produce(
@@ -104,15 +108,15 @@ export class RemoteProducer {
       topicData: [{ name: topic, partitionData: [{ index: partition, records: [batch] }] }],
     };
     try {
-      const answer = await this.cluster.askLeader(
+      const response = await this.cluster.callLeader(
         topic,
         partition,
         "Produce",
         PRODUCE_VERSION,
         request,
       );
-      const [{ errorCode, baseOffset }] = answer.responses[0].partitionResponses;
-      if (TEMPORARY.includes(errorCode)) await this.cluster.refresh([topic]).catch(() => {});
+      const [{ errorCode, baseOffset }] = response.responses[0].partitionResponses;
+      if (RETRIABLE_CODES.includes(errorCode)) await this.cluster.refresh([topic]).catch(() => {});
       return { code: errorCode, offset: baseOffset };
     } catch (thrown) {
       await this.cluster.refresh([topic]).catch(() => {});
@@ -122,18 +126,19 @@ export class RemoteProducer {
 
   private async newIdentity(): Promise<Identity> {
     const request = { transactionalId: null, transactionTimeoutMs: 0 };
-    const answer = await this.cluster.askAny("InitProducerId", 0, request);
-    return answer.errorCode === kafkaError.none
-      ? answer
+    const response = await this.cluster.callAnyBroker("InitProducerId", 0, request);
+    return response.errorCode === kafkaError.none
+      ? response
       : { producerId: NO_PRODUCER, producerEpoch: -1 };
   }
 }
 
-function refused(place: string, code: number): TrilogError {
-  const isTemporary = TEMPORARY.includes(code) || UNKNOWN_PRODUCER.includes(code);
-  const name = Object.entries(kafkaError).find(([, known]) => known === code)?.[0] ?? "unknown";
+function produceError(topicPartition: string, code: number): TrilogError {
+  const isTemporary = RETRIABLE_CODES.includes(code) || PRODUCER_RESET_CODES.includes(code);
+  const name = Object.entries(kafkaError).find(([, candidate]) => candidate === code)?.[0] ??
+    "unknown";
   return new TrilogError(
     isTemporary ? "unavailable" : "invalid_argument",
-    `Cannot write to ${place} of the target: error ${code} (${name})`,
+    `Cannot write to ${topicPartition} of the target: error ${code} (${name})`,
   );
 }

@@ -1,3 +1,5 @@
+// This file generates load on etcd.
+
 package main
 
 import (
@@ -18,7 +20,7 @@ type etcd struct {
 	client    *clientv3.Client
 }
 
-// Asks the leader, which saves a hop.
+// Requests go to the leader, which saves a network hop.
 func newEtcd(addresses []string) system {
 	e := &etcd{addresses: addresses}
 	eventually(func() error {
@@ -54,7 +56,7 @@ func (e *etcd) writer(_ []string, value []byte) operation {
 	}
 }
 
-// Linearizable, as by default.
+// Reads are linearizable, which is the default.
 func (e *etcd) reader() operation {
 	return func(number int, _ time.Duration) error {
 		_, err := e.client.Get(context.Background(), strconv.Itoa(number%keys))

@@ -1,4 +1,4 @@
-// Loads NATS JetStream, RabbitMQ or etcd through its own Go client, and prints the figures as JSON.
+// This program generates load on NATS JetStream, RabbitMQ or etcd and prints the results as JSON.
 // ../go_client.ts builds and calls it.
 package main
 
@@ -23,7 +23,7 @@ type system interface {
 	create(queues []string)
 	remove(queues []string)
 	writer(queues []string, value []byte) operation
-	// The place of the leader among the addresses. Later writers avoid that node.
+	// The index of the leader among the addresses. Later writers avoid that node.
 	leader(queue string) int
 }
 
@@ -63,7 +63,7 @@ func main() {
 	must(json.NewEncoder(os.Stdout).Encode(figures))
 }
 
-// Keeps inFlight operations under way, and times every one.
+// Keeps inFlight operations in flight, and times each of them.
 func timed(run operation, inFlight int, duration time.Duration) map[string]float64 {
 	var next atomic.Int64
 	var workers sync.WaitGroup
@@ -89,7 +89,7 @@ func timed(run operation, inFlight int, duration time.Duration) map[string]float
 	}
 }
 
-// Writes one at a time, kills a process, and gives the longest time without a confirmation.
+// Writes one at a time, kills a process, and returns the longest time without an acknowledgement.
 func longestGap(write operation, pid int) float64 {
 	for number := range 100 {
 		must(write(number, patience))

@@ -1,3 +1,5 @@
+// This file generates load on NATS JetStream.
+
 package main
 
 import (
@@ -44,7 +46,7 @@ func (n *natsStreams) remove(queues []string) {
 	}
 }
 
-// Writes at the leader of the first queue, which saves a hop.
+// Writes go to the leader of the first queue, which saves a network hop.
 func (n *natsStreams) writer(queues []string, value []byte) operation {
 	if n.addresses != nil {
 		n.client = connectNats(n.addresses[n.placeOfLeader(queues[0])])

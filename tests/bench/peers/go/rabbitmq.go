@@ -1,3 +1,5 @@
+// This file generates load on RabbitMQ.
+
 package main
 
 import (
@@ -44,7 +46,7 @@ func (r *rabbit) remove(queues []string) {
 func (r *rabbit) writer(queues []string, value []byte) operation {
 	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: value}
 	return func(number int, _ time.Duration) error {
-		// RabbitMQ itself repeats a message for a new leader.
+		// RabbitMQ itself resends a message to a new leader.
 		answer, err := r.channel.PublishWithDeferredConfirmWithContext(
 			context.Background(), "", queues[number%len(queues)], false, false, message)
 		if err == nil && !answer.Wait() {

@@ -39,7 +39,7 @@ def leader_port(producer: Producer) -> int:
 
 
 for line in sys.stdin:
-    # A new one for each kill: an old one pauses longer and longer before it dials a broker again.
+    # Use a new producer for each kill, because the reconnect backoff of an old one keeps growing.
     client = Producer(settings)
     port = leader_port(client)
     os.kill(json.loads(line)[str(port)], signal.SIGKILL)

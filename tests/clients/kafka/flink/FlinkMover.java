@@ -10,7 +10,7 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
  * Moves each message of the topic `from` to the topic `to` by Flink's exactly-once sink; a task fails once.
- * Arguments: brokers, directory of the checkpoints, and perhaps the checkpoint to go on from.
+ * Arguments: brokers, directory of the checkpoints, and optionally the checkpoint to resume from.
  */
 public class FlinkMover {
   static volatile int seen = 0;

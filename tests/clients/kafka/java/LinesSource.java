@@ -10,7 +10,7 @@ import org.apache.kafka.connect.source.SourceConnector;
 import org.apache.kafka.connect.source.SourceRecord;
 import org.apache.kafka.connect.source.SourceTask;
 
-/** A connector that sends the lines of the file `file` to the topic `topic`, and goes on where it was. */
+/** A connector that sends the lines of the file `file` to the topic `topic`, resuming after a restart. */
 public class LinesSource extends SourceConnector {
   private Map<String, String> settings;
 

@@ -15,7 +15,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Moves each message of the topic `from` to the topic `to` exactly once. Every fourth transaction is
- * aborted before it is done again. Argument: brokers.
+ * aborted and then retried. Argument: brokers.
  */
 public class Mover {
   public static void main(String[] args) {

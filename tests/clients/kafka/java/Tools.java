@@ -10,8 +10,8 @@ import org.apache.kafka.common.utils.internals.Exit;
 /**
  * Runs Kafka's command line tools, one after the other, as their scripts do. A process for each would take
  * most of its time to start. Each line of standard input has the name of a class below
- * org.apache.kafka.tools and its arguments, between tabs. What it prints is printed after it has ended, and
- * then a line with its status.
+ * org.apache.kafka.tools and its arguments, separated by tabs. A tool's output is printed when it ends,
+ * followed by a line with its exit status.
  */
 public class Tools {
   private static final class Ended extends Error {}
@@ -25,7 +25,7 @@ public class Tools {
       PrintStream capture = new PrintStream(printed, true);
       System.setOut(capture);
       System.setErr(capture);
-      // What the console's producer sends.
+      // This is the input of the console producer.
       System.setIn(new ByteArrayInputStream("a line\n".getBytes()));
       int status = run(words[0], Arrays.copyOfRange(words, 1, words.length));
       console.print(printed);
@@ -35,7 +35,7 @@ public class Tools {
     Runtime.getRuntime().halt(0);
   }
 
-  /** Some tools catch what they throw, and end a second time: the first status counts. */
+  /** Some tools catch this exception and exit a second time. The first status is the one used. */
   private static int run(String tool, String[] arguments) throws Exception {
     int[] status = {-1};
     Exit.Procedure end = (code, message) -> {

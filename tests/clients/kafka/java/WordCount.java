@@ -18,8 +18,8 @@ import org.apache.kafka.streams.processor.StateRestoreListener;
 import org.apache.kafka.streams.state.QueryableStoreTypes;
 
 /**
- * Kafka Streams at its defaults: counts the words of the topic `lines`, altogether and in windows.
- * Arguments: brokers, directory of the state, and perhaps a processing guarantee. `get WORD` on standard input prints `WORD TOTAL WINDOWED`.
+ * Counts the words of the topic `lines`, in total and in windows, with Kafka Streams at its defaults.
+ * Arguments: brokers, directory of the state, and optionally a processing guarantee. `get WORD` on standard input prints `WORD TOTAL WINDOWED`.
  */
 public class WordCount {
   public static void main(String[] args) throws Exception {

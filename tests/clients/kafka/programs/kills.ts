@@ -1,14 +1,15 @@
 /**
- * Frameworks in their exactly-once modes, which only `deno task kafka` starts. Messages flow all the time,
- * while each broker in turn is killed with -9 and returns.
+ * These tests run stream processing frameworks in their exactly-once modes. Messages flow
+ * continuously while one broker after another is killed with SIGKILL and restarted. Only `deno task
+ * kafka` runs them.
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type Running, sleep } from "../../../e2e/harness.ts";
+import { eventually, type RunningProcess, sleep } from "../../../e2e/harness.ts";
 import { numberedLines, type QueueCluster } from "../../../e2e/queue_cluster.ts";
 import { Connect } from "../connect.ts";
 import { findJavaPrograms } from "../java.ts";
-import { PATIENCE_MS, test } from "./scene.ts";
+import { test, TIMEOUT_MS } from "./scene.ts";
 
 const PAUSE_MS = 50;
 
@@ -16,15 +17,15 @@ const java = await findJavaPrograms();
 const flink = await findJavaPrograms("flink");
 
 interface Flow {
-  /** Gives the program one line more. */
+  /** Sends one more line to the program. */
   feed(line: string): Promise<void> | void;
-  /** How many lines have come through, and are committed. */
+  /** Returns the number of lines that have been processed and committed. */
   count(): Promise<number>;
-  /** Done after the brokers, while lines still flow. */
+  /** A final step, which runs after the broker kills while lines still flow. */
   readonly last?: () => Promise<void>;
 }
 
-/** Gives all lines, when as many have come through. */
+/** Kills each broker once. Returns all lines that were sent, once as many have been processed. */
 async function killEach(cluster: QueueCluster, { feed, count, last }: Flow): Promise<string[]> {
   let fed = 0;
   let isOver = false;
@@ -34,8 +35,8 @@ async function killEach(cluster: QueueCluster, { feed, count, last }: Flow): Pro
       await sleep(PAUSE_MS);
     }
   })();
-  const caughtUp = (wanted = Math.max(1, fed)) =>
-    eventually(`${wanted} lines`, async () => await count() >= wanted, PATIENCE_MS);
+  const caughtUp = (expected = Math.max(1, fed)) =>
+    eventually(`${expected} lines`, async () => await count() >= expected, TIMEOUT_MS);
   try {
     for (const broker of cluster.brokers) {
       await caughtUp();
@@ -55,16 +56,19 @@ async function killEach(cluster: QueueCluster, { feed, count, last }: Flow): Pro
   return numberedLines(0, fed);
 }
 
-/** What is committed, as JSON. */
+/** Returns the committed messages as JSON. */
 async function messagesOf(
   cluster: QueueCluster,
   topic: string,
 ): Promise<{ readonly key: string; readonly value: string }[]> {
-  const lines = (await cluster.done(["consume", topic, "--json"])).split("\n").slice(0, -1);
+  const lines = (await cluster.runOk(["consume", topic, "--json"])).split("\n").slice(0, -1);
   return lines.map((line) => JSON.parse(line));
 }
 
-function writer(producer: Running, text: (line: string) => string = (line) => line): Flow["feed"] {
+function writer(
+  producer: RunningProcess,
+  text: (line: string) => string = (line) => line,
+): Flow["feed"] {
   return (line) => producer.write(`${text(line)}\n`);
 }
 
@@ -79,11 +83,11 @@ test("Streams counts each word once while brokers are killed", java, async (scen
     feed: writer(cluster.start("produce", "lines"), () => "a"),
     count: async () => (await totals()).at(-1) ?? 0,
   });
-  // Words that were counted twice would let it come to the total before it has read all.
+  // If words were counted twice, the total could be reached before all input is read.
   await eventually("every word to be read", async () => {
-    const described = await cluster.done(["group", "describe", "word-count", "--json"]);
+    const described = await cluster.runOk(["group", "describe", "word-count", "--json"]);
     return !/"lag":\s*[1-9]/.test(described) && /"lag":\s*0/.test(described);
-  }, PATIENCE_MS);
+  }, TIMEOUT_MS);
   const all = await totals();
   assert(all.every((total, at) => at === 0 || total > all[at - 1]), all.join());
   assertEquals(all.at(-1), length);
@@ -121,7 +125,7 @@ test(
       },
     });
     assertEquals((await sent()).sort(), lines.sort());
-    await eventually("the sink", () => connect.arrived.length === lines.length, PATIENCE_MS);
+    await eventually("the sink", () => connect.arrived.length === lines.length, TIMEOUT_MS);
     assertEquals(connect.arrived.sort(), lines);
   },
 );

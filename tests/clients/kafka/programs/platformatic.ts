@@ -1,6 +1,7 @@
 /**
- * A program on @platformatic/kafka: makes the topic `t`, sends each line of standard input there, and
- * prints what its consumer gets. Arguments: the library's module, brokers, the protocol of the group.
+ * This program uses @platformatic/kafka to create the topic `t`, send each line of standard input
+ * to it, and print the messages that its consumer receives. Its arguments are the library's module
+ * specifier, the broker addresses and the group protocol.
  */
 
 import { stdin } from "node:process";

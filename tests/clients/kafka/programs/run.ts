@@ -1,9 +1,10 @@
 /**
- * Starts Kafka's programs and the clients' own tests against trilog, and writes the table of
- * docs/kafka.md. A program that cannot be had is named, and its row stays as it is.
+ * This script runs Kafka's programs and the clients' own test suites against trilog, and writes the
+ * table in docs/kafka.md. If a program is unavailable, it is reported and its row is left
+ * unchanged.
  *
  *     deno task kafka                    all rows
- *     deno task kafka spring franz-go    these
+ *     deno task kafka spring franz-go    only these rows
  */
 
 import { join } from "@std/path";
@@ -17,7 +18,7 @@ import { compareSpeed } from "./speed.ts";
 const ROOT = join(import.meta.dirname!, "../../../..");
 const PAGE = join(ROOT, "docs/kafka.md");
 
-/** Null: it cannot be run here. */
+/** The result of a row, or null if it cannot be run on this machine. */
 type Result = { readonly text: string; readonly isGood: boolean } | null;
 
 interface Row {
@@ -25,7 +26,7 @@ interface Row {
   run(): Promise<Result>;
 }
 
-/** A row that is good where these tests of these files in tests/clients pass. */
+/** Returns a row that passes if the matching tests of these files in tests/clients pass. */
 function tested(title: string, pattern: string, ...files: string[]): Row {
   const run = async () => {
     const paths = files.map((file) => join("tests/clients", file));
@@ -42,7 +43,7 @@ function tested(title: string, pattern: string, ...files: string[]): Row {
   return { title, run };
 }
 
-/** A row that is good where each test that fails has a reason in `reasons.ts`. */
+/** Returns a row that passes if every failing test of the suite has a reason in `reasons.ts`. */
 function ofSuite(name: SuiteName, client: string, more = ""): Row {
   const run = async () => {
     const outcomes = await runSuite(name);
@@ -74,7 +75,7 @@ const rows: Readonly<Record<string, Row>> = {
   "spring": tested("Spring Boot 4.2: `TopicBuilder`, retry topics", "Spring", CHECKS),
   "flink": tested("Flink 2.2: exactly-once sink", "Flink", ONCE, KILLS),
   "share": tested("`KafkaShareConsumer`", "KafkaShareConsumer", CHECKS),
-  "consumer": tested("`group.protocol=consumer`, patterns", "servers divide|RE2", JAVA, CHECKS),
+  "consumer": tested("`group.protocol=consumer`, patterns", "servers assign|RE2", JAVA, CHECKS),
   "platformatic": tested("@platformatic/kafka 2.15", "platformatic", CHECKS),
   "franz-go": ofSuite("franz-go", "franz-go"),
   "kafka-go": ofSuite("kafka-go", "kafka-go"),

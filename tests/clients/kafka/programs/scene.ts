@@ -1,19 +1,26 @@
-/** A test of a program on a cluster of its own; skipped where the program cannot be had. */
+/**
+ * This module declares tests that run a program on a dedicated cluster. A test is skipped if its
+ * program is unavailable.
+ */
 
-import { type Harness, type Running, skippedIf } from "../../../e2e/harness.ts";
+import { type Harness, type RunningProcess, skippedIf } from "../../../e2e/harness.ts";
 import { asText, QueueCluster } from "../../../e2e/queue_cluster.ts";
 
-export const PATIENCE_MS = 120_000;
+export const TIMEOUT_MS = 120_000;
 
-interface Scene {
+interface TestContext {
   readonly harness: Harness;
   readonly cluster: QueueCluster;
   readonly servers: string;
-  readonly start: (...words: readonly string[]) => Running;
+  readonly start: (...words: readonly string[]) => RunningProcess;
   readonly produce: (topic: string, lines: readonly string[]) => Promise<unknown>;
 }
 
-export function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
+export function test(
+  name: string,
+  needed: unknown,
+  run: (context: TestContext) => Promise<void>,
+): void {
   skippedIf(needed === null).test(name, async (harness) => {
     const cluster = await QueueCluster.started(harness, { managers: 1 });
     await run({
@@ -21,7 +28,7 @@ export function test(name: string, needed: unknown, run: (scene: Scene) => Promi
       cluster,
       servers: cluster.brokerAddresses,
       start: (...words) => harness.startCommand(...words),
-      produce: (topic, lines) => cluster.done(["produce", topic], asText(lines)),
+      produce: (topic, lines) => cluster.runOk(["produce", topic], asText(lines)),
     });
   });
 }

@@ -11,7 +11,7 @@ import org.springframework.kafka.config.TopicBuilder;
 import org.springframework.kafka.core.KafkaTemplate;
 
 /**
- * Spring Boot at its defaults: declares its topics, and ships each order of `orders` to the compacted
+ * This Spring Boot application, with default settings, declares its topics and ships each order of `orders` to the compacted
  * topic `shipped`. Orders that begin with `bad` fail, pass the retry topics, and end as dead letters.
  */
 @SpringBootApplication

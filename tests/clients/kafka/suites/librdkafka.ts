@@ -1,20 +1,26 @@
-/** The tests of librdkafka that need a broker, from the package in which its makers publish it on npm. */
+/**
+ * This module runs those tests of librdkafka that need a broker. It takes them from the package
+ * that the authors publish on npm.
+ */
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
 import { execute, outputOf } from "../../../programs.ts";
 import { findJavaPrograms } from "../java.ts";
-import { PLACE, type Suite, type Verdict } from "./suite.ts";
+import { type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
 const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
 const VERSION = "2.16.0";
-const ROOT = join(PLACE, `librdkafka-${VERSION}`);
+const ROOT = join(SUITES_DIRECTORY, `librdkafka-${VERSION}`);
 const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
-const LONGEST_MS = 900_000;
-/** It sends 340,000 messages a few at a time, and waits for each: its parts run as tests of their own. */
-const DIVIDED = "0174";
+const TIMEOUT_MS = 900_000;
+/**
+ * The test whose parts are run separately, because it sends 340,000 messages a few at a time and
+ * waits for each.
+ */
+const SPLIT_TEST = "0174";
 
 async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
@@ -28,7 +34,7 @@ async function build(): Promise<void> {
   await outputOf(["make", "build"], { cwd: TESTS });
 }
 
-/** Those with a broker, the last first: they take longest. */
+/** Returns the tests that need a broker in reverse order, because the last tests take longest. */
 function names(): string[] {
   const table = Deno.readTextFileSync(join(TESTS, "test.c"));
   return [...table.matchAll(/_TEST\((\d{4}_\w+),\s*([^,)]*)/g)]
@@ -36,16 +42,16 @@ function names(): string[] {
     .map(([, name]) => name).reverse();
 }
 
-/** The functions that a test calls in turn; "" for all of them. */
+/** Returns the subtests to run separately. An empty name selects the whole test. */
 function partsOf(number: string): string[] {
-  if (number !== DIVIDED) return [""];
+  if (number !== SPLIT_TEST) return [""];
   const { name } = [...Deno.readDirSync(TESTS)]
     .find(({ name }) => name.startsWith(number) && name.endsWith(".c"))!;
   const main = Deno.readTextFileSync(join(TESTS, name)).split(`int main_${number}`)[1];
   return [...new Set(main.match(/do_test_\w+/g))];
 }
 
-/** Some tests call Kafka's scripts. */
+/** Installs replacements for Kafka's scripts, which some tests call. */
 async function toolsIn(directory: string): Promise<string> {
   const java = (await findJavaPrograms())!.map((word) => `'${word}'`).join(" ");
   Deno.mkdirSync(join(directory, "bin"));
@@ -63,22 +69,22 @@ function verdictOf(test: string, printed: string): Verdict {
   return { test, outcome, printed };
 }
 
-/** `part`: matches the names of its tests. */
-export function librdkafka(part: RegExp, atOnce: number): Suite {
+/** Returns the suite of the tests whose names match `part`. */
+export function librdkafka(part: RegExp, concurrency: number): Suite {
   return {
     version: VERSION,
     needs: Object.fromEntries(
       ["npm", "make", "g++", "javac", "mvn"].map((name) => [name, ["--version"]]),
     ),
     build,
-    atOnce,
+    concurrency,
     async prepare(harness, only) {
       const cluster = await QueueCluster.started(harness, { managers: 1 });
       const settings = join(harness.temporaryDirectory(), "test.conf");
       const servers = cluster.brokerAddresses;
       Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
       const tools = await toolsIn(harness.temporaryDirectory());
-      // Its runner chooses tests by their numbers.
+      // librdkafka's test runner selects tests by number.
       const tests = Map.groupBy(
         names().filter((test) => part.test(test) && only.test(test)),
         (test) => test.slice(0, 4),
@@ -96,7 +102,7 @@ export function librdkafka(part: RegExp, atOnce: number): Suite {
           LD_LIBRARY_PATH: "../src:../src-cpp",
         };
         const words = [join(TESTS, "test-runner"), "-L", "-p1"];
-        const { printed } = await execute(words, { cwd: TESTS, env, longestMs: LONGEST_MS });
+        const { printed } = await execute(words, { cwd: TESTS, env, timeoutMs: TIMEOUT_MS });
         return tests.get(number)!.map((test) => ({
           ...verdictOf(test, printed),
           test: part === "" ? test : `${test}.${part}`,

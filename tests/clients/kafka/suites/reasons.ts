@@ -1,4 +1,7 @@
-/** Why tests of the clients' own suites fail against trilog: by suite, each reason with its tests. */
+/**
+ * This module lists the known failures of the clients' own test suites against trilog. For each
+ * suite, it maps a reason to the tests that fail for that reason.
+ */
 
 type Reasons = Readonly<Record<string, readonly string[]>>;
 
@@ -60,7 +63,7 @@ const reasons: Readonly<Record<string, Reasons>> = {
   },
 };
 
-/** Null where it should pass. */
+/** Returns the reason why a test is expected to fail, or null if it should pass. */
 export function reasonFor(suite: string, test: string): string | null {
   return Object.entries(reasons[suite] ?? {}).find(([, tests]) => tests.includes(test))?.[0] ??
     null;

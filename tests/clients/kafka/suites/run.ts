@@ -1,9 +1,9 @@
 /**
- * Runs a client's own tests against trilog. They dial addresses that stand in their text, so they
- * get a network of their own, in which nothing else listens. What each test printed is kept in
- * dist/kafka-suites/SUITE.
+ * This script runs a client's own test suite against trilog. The tests connect to hard-coded
+ * addresses, so they run in a separate network namespace in which nothing else listens. The output
+ * of each test is saved in dist/kafka-suites/SUITE.
  *
- *     deno run -A tests/clients/kafka/suites/run.ts kafka-go Reader     the tests that match
+ *     deno run -A tests/clients/kafka/suites/run.ts kafka-go Reader     runs the matching tests
  */
 
 import { join } from "@std/path";
@@ -12,12 +12,12 @@ import { findProgram } from "../../../programs.ts";
 import { franzGo, kafkaGo } from "./go.ts";
 import { librdkafka } from "./librdkafka.ts";
 import { reasonFor } from "./reasons.ts";
-import { PLACE, type Run, type Suite, type Verdict } from "./suite.ts";
+import { type Run, type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
 export const suites = {
   "franz-go": franzGo,
   "kafka-go": kafkaGo,
-  // Most of them wait for timeouts.
+  // Many tests can run at once, because most of them wait for timeouts.
   "librdkafka": librdkafka(/^(?!.*share_consumer)/, 16),
   "librdkafka-share": librdkafka(/share_consumer/, 4),
 } as const satisfies Record<string, Suite>;
@@ -28,13 +28,16 @@ export type Outcomes = Readonly<Record<string, Verdict["outcome"]>>;
 const INSIDE = "--inside";
 const ISOLATED = ["-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
 
-/** By test; null, after a line that says what is missing, where this machine cannot run them. */
+/**
+ * Returns the outcome of each test. If the suite cannot run here, prints the reason and returns
+ * null.
+ */
 export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | null> {
   const unshare = findProgram("unshare -rn, with ip", ["unshare"], [...ISOLATED, "true"]);
   const needed = Object.entries(suites[name].needs)
     .map(([program, probe]) => findProgram(program, [program], probe));
   if (unshare === null || needed.includes(null)) return null;
-  Deno.mkdirSync(join(PLACE, name), { recursive: true });
+  Deno.mkdirSync(join(SUITES_DIRECTORY, name), { recursive: true });
   await suites[name].build();
   await binary();
   const self = [Deno.execPath(), "run", "-A", "--no-check", import.meta.filename!];
@@ -47,26 +50,27 @@ export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | n
 function runInside(name: SuiteName, only: string): Promise<void> {
   return withHarness(async (harness) => {
     const outcomes: Record<string, Verdict["outcome"]> = {};
-    /** Gives the runs in which a test failed without a reason. */
-    const runAll = async (left: Run[], atOnce: number) => {
-      const strange = new Set<Run>();
+    /** Executes the runs, and returns those in which a test failed unexpectedly. */
+    const runAll = async (left: Run[], concurrency: number) => {
+      const unexpectedFailures = new Set<Run>();
       const runNext = async () => {
         for (let run = left.shift(); run !== undefined; run = left.shift()) {
           for (const { test, outcome, printed } of await run()) {
-            Deno.writeTextFileSync(join(PLACE, name, `${test}.log`), printed);
+            Deno.writeTextFileSync(join(SUITES_DIRECTORY, name, `${test}.log`), printed);
             console.error(`${outcome} ${test}`);
             outcomes[test] = outcome;
-            if (outcome === "failed" && reasonFor(name, test) === null) strange.add(run);
+            if (outcome === "failed" && reasonFor(name, test) === null) unexpectedFailures.add(run);
           }
         }
       };
-      await Promise.all(Array.from({ length: atOnce }, runNext));
-      return [...strange];
+      await Promise.all(Array.from({ length: concurrency }, runNext));
+      return [...unexpectedFailures];
     };
-    const { prepare, atOnce } = suites[name];
-    const strange = await runAll(await prepare(harness, new RegExp(only)), atOnce);
-    // Many assert wall time, which their neighbours may have taken.
-    await runAll(strange, Math.ceil(atOnce / 4));
+    const { prepare, concurrency } = suites[name];
+    const unexpectedFailures = await runAll(await prepare(harness, new RegExp(only)), concurrency);
+    // Retry with less concurrency, because many tests assert on wall time and may have been slowed
+    // down.
+    await runAll(unexpectedFailures, Math.ceil(concurrency / 4));
     console.log(JSON.stringify(outcomes));
   });
 }

@@ -1,11 +1,14 @@
-/** A client's own tests, as its makers publish them. They are fetched into dist, and not changed. */
+/**
+ * This module defines a suite, which is the set of tests that the authors of a Kafka client
+ * publish. Suites are downloaded into dist and run unmodified.
+ */
 
 import { join } from "@std/path";
 import type { Harness } from "../../../e2e/harness.ts";
 
-export const PLACE = join(import.meta.dirname!, "../../../../dist/kafka-suites");
+export const SUITES_DIRECTORY = join(import.meta.dirname!, "../../../../dist/kafka-suites");
 
-/** What a test found, and what it printed. */
+/** The outcome and the output of one test. */
 export interface Verdict {
   readonly test: string;
   readonly outcome: "passed" | "failed" | "skipped";
@@ -16,15 +19,15 @@ export type Run = () => Promise<readonly Verdict[]>;
 
 export interface Suite {
   readonly version: string;
-  /** Programs without which it cannot be built. */
+  /** The programs that are needed to build the suite. */
   readonly needs: Readonly<Record<string, readonly string[]>>;
-  /** Fetches and builds it, once; rejects where that fails. */
+  /** Downloads and builds the suite if necessary. Rejects if that fails. */
   build(): Promise<void>;
-  /** How many of its runs go on at a time. */
-  readonly atOnce: number;
+  /** The number of runs that execute concurrently. */
+  readonly concurrency: number;
   /**
-   * Starts servers, and gives runs for the tests whose names match. Each is a process: a test that
-   * hangs or panics takes no other with it.
+   * Starts the servers and returns the runs for the tests whose names match. Each run is a separate
+   * process, so a test that hangs or panics does not affect the others.
    */
   prepare(harness: Harness, only: RegExp): Promise<Run[]>;
 }

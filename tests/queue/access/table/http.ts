@@ -1,4 +1,7 @@
-/** The rows of HTTP: every route of the API and of the dashboard, and each operation of the dashboard. */
+/**
+ * This module lists the permission rows for HTTP, which cover every route of the API and every
+ * route and operation of the dashboard.
+ */
 
 import type { HttpParameters, UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";
@@ -6,7 +9,7 @@ import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } 
 
 const { topic } = objects;
 
-/** A row for a route. In its path, `{topic}` is `orders` and `{group}` is `mail`. */
+/** Returns the row for a route. In its path, `{topic}` is `orders` and `{group}` is `mail`. */
 function row(
   needs: Needs,
   route: string,
@@ -20,7 +23,7 @@ function row(
       const filled = route.replace("{topic}", topic).replace("{group}", "mail");
       const { status, body } = await user.http(filled, parameters);
       const isDenied = status === 401 || status === 403 || options.shows?.(body) === false;
-      return { isDenied, answer: `${status} ${body.slice(0, 300)}` };
+      return { isDenied, response: `${status} ${body.slice(0, 300)}` };
     },
   };
 }
@@ -34,7 +37,7 @@ const job = { job: "w.1.0.1" };
 /** The name in the table for all files of the dashboard. */
 export const DASHBOARD_FILES = "GET /dashboard";
 
-/** The name in the table for one operation of the dashboard. */
+/** Returns the name in the table for one operation of the dashboard. */
 export function dashboardOperation(operation: string): string {
   return `POST /dashboard/operation?operation=${operation}`;
 }

@@ -1,11 +1,14 @@
-/** The rows of Kafka's protocol: every request that a broker answers. */
+/**
+ * This module lists the permission rows for Kafka's protocol, which cover every request that a
+ * broker answers.
+ */
 
 import { utf8 } from "../../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
 import type {
   ApiName,
-  Asked,
-  KafkaResponseRead,
+  DecodedKafkaResponse,
+  KafkaRequestInput,
 } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { fetchRequest } from "../../kafka/client.ts";
 import { commitOf, joinOf, newestOf, NO_MEMBER, subscription } from "../../kafka/groups/fixture.ts";
@@ -22,7 +25,7 @@ const {
 } = kafkaError;
 const DENIALS: readonly number[] = [noTopic, noGroup, noCluster, noTransaction];
 
-/** All error codes in a response, in the order of its fields. */
+/** Returns all error codes in a response, in the order of its fields. */
 export function codesIn(value: unknown): number[] {
   if (typeof value !== "object" || value === null || value instanceof Uint8Array) return [];
   return Object.entries(value).flatMap(([field, inner]) =>
@@ -30,13 +33,16 @@ export function codesIn(value: unknown): number[] {
   );
 }
 
-/** A row for a request. `codes` are the error codes in the response to a user without grants. */
+/**
+ * Returns the row for a request. `codes` are the error codes in the response to a user without
+ * grants.
+ */
 function row<Name extends ApiName>(
   needs: Needs,
   name: Name,
-  given: Given<Asked<NoInfer<Name>>>,
+  given: Given<KafkaRequestInput<NoInfer<Name>>>,
   codes: readonly number[],
-  options: RowOptions<KafkaResponseRead<Name>> = {},
+  options: RowOptions<DecodedKafkaResponse<Name>> = {},
 ): Row {
   return {
     ...rowFor(name, needs, options),
@@ -47,11 +53,11 @@ function row<Name extends ApiName>(
       const client = await (user.name === "" ? user.newKafkaClient() : user.kafka());
       const response = await client.ask(name, newestOf(name), request)
         .catch(() => null);
-      if (response === null) return { isDenied: user.name === "", answer: "a closed connection" };
+      if (response === null) return { isDenied: user.name === "", response: "a closed connection" };
       const found = codesIn(response);
       const isDenied = found.some((code) => DENIALS.includes(code)) ||
         options.shows?.(response) === false;
-      return { isDenied, answer: `codes [${found}]` };
+      return { isDenied, response: `codes [${found}]` };
     },
   };
 }
@@ -173,7 +179,10 @@ const topicRows: readonly Row[] = [
   row("admin scratch", "IncrementalAlterConfigs", scratchSettings, [noTopic], { note: "a topic" }),
 ];
 
-/** Each user keeps its member, so that a check which the connection has cached would show. */
+/**
+ * Each user reuses its member, so that the test would detect a permission check that the connection
+ * has cached.
+ */
 const ownMember = (user: UserSession) =>
   user.cluster.once(`member of ${user.name}`, () => objects.classicMember(user));
 const newJoin = ({ cluster }: UserSession) => joinOf(cluster.newName(), subscription(name));

@@ -1,6 +1,6 @@
 /**
- * The table of every operation of every protocol with the permission that it needs.
- * `../permissions_test.ts` runs it, and docs/permissions.md shows it. This writes that page:
+ * This module lists every operation of every protocol with the permission that it needs.
+ * `../permissions_test.ts` tests the list, and docs/permissions.md shows it. To write that page, run:
  *
  *     deno run -A --no-check tests/queue/access/table/mod.ts
  */
@@ -12,7 +12,7 @@ import { kafkaRows } from "./kafka.ts";
 import { nativeRows } from "./native.ts";
 import { grantIn, type Row } from "./row.ts";
 
-/** The rows by protocol. Each key is also the name of the file that has the rows. */
+/** The rows by protocol. Each key is also the name of the file that defines the rows. */
 export const TABLE = { native: nativeRows, http: httpRows, kafka: kafkaRows } as const;
 export type Protocol = keyof typeof TABLE;
 export const PROTOCOLS = Object.keys(TABLE) as Protocol[];
@@ -32,7 +32,7 @@ function permissionOf({ needs, alternative, isFiltered }: Row): string {
   return isFiltered ? `${text} (filtered)` : text;
 }
 
-/** The cells of a protocol's table in the docs. */
+/** Returns the cells of a protocol's table in the docs. */
 export function documentedRows(protocol: Protocol): string[][] {
   return TABLE[protocol].toSorted((left, right) => left.name.localeCompare(right.name, "en"))
     .map((row) => [`\`${row.name}\``, permissionOf(row), row.note]);

@@ -1,44 +1,58 @@
-/** The rows of trilog's own protocol: every method that a manager or a broker serves. */
+/**
+ * This module lists the permission rows for trilog's own protocol, which cover every method that a
+ * manager or a broker serves.
+ */
 
 import * as t from "../../../../lib/base/codec.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../../lib/base/errors.ts";
 import { raftViewMethod } from "../../../../lib/consensus/node/raft_view.ts";
 import { brokerDelegatedMethod } from "../../../../lib/queue/access/delegation.ts";
 import { releaseMethod } from "../../../../lib/queue/broker/rebuilding.ts";
-import { USUAL_SETTINGS } from "../../../../lib/queue/groups/work_rules.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { changeManagersMethod } from "../../../../lib/queue/manager/change_managers.ts";
 import { levelMethod } from "../../../../lib/queue/manager/cluster_level.ts";
 import * as protocol from "../../../../lib/queue/protocol/mod.ts";
+import {
+  consumerPositionMethod,
+  deleteConsumerMethod,
+  dequeueMethod,
+} from "../../../../lib/queue/registrations/broker_methods.ts";
+import {
+  registerMethod,
+  registrationMethod,
+  retireConsumerMethod,
+  unregisterMethod,
+} from "../../../../lib/queue/registrations/manager_methods.ts";
 import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
 import { joinRequest, type UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";
 import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
 
 /** The fields that {@link row} fills in unless the request has them. */
-type Filled = "requestId" | "groupId" | "epoch" | "asker";
+type Filled = "requestId" | "raftGroupId" | "epoch" | "asker";
 type Fields<Request> = Request extends object ? Omit<Request, Filled> & Partial<Request> : Request;
 
 /**
- * A row for a method. A request to a broker goes to the coordinator of its `group` or `id` if the
- * method is a coordinator's, and otherwise to partition 0 of `orders`.
+ * Returns the row for a method. A coordinator method is sent to the coordinator of its `group` or
+ * `id`. Any other broker method is sent to partition 0 of `orders`.
  */
-function row<Request, Answer>(
+function row<Request, Reply>(
   needs: Needs,
-  method: protocol.Method<Request, Answer>,
+  method: protocol.Method<Request, Reply>,
   given: Given<Fields<NoInfer<Request>>>,
-  options: RowOptions<Answer> = {},
+  options: RowOptions<Reply> = {},
 ): Row {
   return {
     ...rowFor(method.name, needs, options),
     async run(user) {
       const request = completed(method.name, await requestOf(given, user), user) as Request;
       try {
-        const answer = await user.ask(method, request);
-        return { isDenied: options.shows?.(answer) === false, answer: "an answer" };
+        const response = await user.ask(method, request);
+        return { isDenied: options.shows?.(response) === false, response: "an answer" };
       } catch (thrown) {
         const { code, message } = toTrilogError(thrown);
         const isDenied = code === "not_authorized" || code === "unauthorized";
-        return { isDenied, answer: `${code}: ${message}` };
+        return { isDenied, response: `${code}: ${message}` };
       }
     },
   };
@@ -56,7 +70,7 @@ function completed(method: string, fields: unknown, { cluster }: UserSession): u
   return { requestId: cluster.newName(), ...partition, asker, ...fields as object };
 }
 
-/** A method that only servers may call. */
+/** Returns the row for a method that only servers may call. */
 function internal(name: string): Row {
   return row("server", protocol.method(name, t.packed, t.packed), null);
 }
@@ -130,24 +144,27 @@ const clusterRows: readonly Row[] = [
   row(CLUSTER, protocol.listUsersMethod, linearizable),
   row(CLUSTER, protocol.auditMethod, linearizable),
   row(CLUSTER, protocol.userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
-  row(CONSUME, protocol.registerMethod, { topic, kind: "consumer", partition: null }, {
+  row(CONSUME, registerMethod, { topic, kind: "consumer", partition: null }, {
     note: "a consumer",
   }),
-  row("produce orders", protocol.registerMethod, { topic, kind: "producer", partition: null }, {
+  row("produce orders", registerMethod, { topic, kind: "producer", partition: null }, {
     note: "a producer",
   }),
-  row("admin fresh", protocol.registerMethod, async (user) => {
+  row("admin fresh", registerMethod, async (user) => {
     return { topic: await objects.missingTopic(user), kind: "producer", partition: null } as const;
   }, { note: "a producer that creates its topic" }),
-  row(CONSUME, protocol.registrationMethod, consumer, { note: "`produce` for a producer" }),
-  row(CONSUME, protocol.forgetMethod, consumer, { note: "`produce` for a producer" }),
-  row(CONSUME, protocol.retireConsumerMethod, consumer),
+  row(CONSUME, registrationMethod, consumer, { note: "`produce` for a producer" }),
+  row(CONSUME, unregisterMethod, consumer, { note: "`produce` for a producer" }),
+  row(CONSUME, retireConsumerMethod, consumer),
 ];
 
-/** The rows of a method that managers serve, and that coordinators serve inside `groups.request`. */
-function groupRows<Request extends { readonly group: string }, Answer>(
+/**
+ * Returns the rows for a method that managers serve directly and coordinators serve inside
+ * `groups.request`.
+ */
+function groupRows<Request extends { readonly group: string }, Reply>(
   needs: Needs,
-  method: protocol.Method<Request, Answer>,
+  method: protocol.Method<Request, Reply>,
   given: (user: UserSession) => Request | Promise<Request>,
   note = "",
 ): Row[] {
@@ -170,13 +187,16 @@ function groupRows<Request extends { readonly group: string }, Answer>(
 
 const consumerGroupRows: readonly Row[] = [
   row("login", protocol.listGroupsMethod, linearizable, { note: "names, topics and counts" }),
-  row(CONSUME, protocol.openHomesMethod, { topics: [topic] }),
+  row(CONSUME, protocol.createCoordinatorTopicMethod, { topics: [topic] }),
   ...groupRows(CONSUME, protocol.joinGroupMethod, ({ cluster }) => {
     return joinRequest(cluster.newName(), "m", [topic]);
   }),
   ...groupRows(CONSUME, protocol.joinGroupMethod, async (user) => {
     return joinRequest((await objects.consumerGroup(user)).group, "newcomer", []);
-  }, `without topics: ${OWN_TOPICS}`).map((one) => ({ ...one, denial: "has no right consume" })),
+  }, `without topics: ${OWN_TOPICS}`).map((one) => ({
+    ...one,
+    denial: "lacks the consume permission",
+  })),
   ...groupRows("consume any", protocol.joinGroupMethod, ({ cluster }) => {
     return joinRequest(cluster.newName(), "m", []);
   }, "a new group, without topics"),
@@ -200,17 +220,17 @@ const consumerGroupRows: readonly Row[] = [
   }, { note: "with a method that managers note in the audit log" }),
 ];
 
-const lane = { topic, partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+const sharePartition = { topic, partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
 const workGroup = async (user: UserSession) => {
   const group = await objects.workGroup(user);
-  return { group, topic, partition: 0, offset: 0, places: [], act: "drop" } as const;
+  return { group, topic, partition: 0, offset: 0, partitionRefs: [], act: "drop" } as const;
 };
 const settingsOnly = async (user: UserSession) => ({
   group: await objects.settingsOnlyGroup(user),
 });
 const worker = {
-  ...{ worker: "w", client: "test", places: null, fromEnd: false, results: [], held: [] },
-  ...{ settings: protocol.UNCHANGED_SETTINGS, turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 },
+  ...{ worker: "w", client: "test", partitionRefs: null, fromEnd: false, results: [], held: [] },
+  ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 0, maxWaitMs: 0 },
 };
 
 const workGroupRows: readonly Row[] = [
@@ -221,8 +241,12 @@ const workGroupRows: readonly Row[] = [
   row(CONSUME, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("consume any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),
-  row(CONSUME, protocol.saveLaneMethod, workGroup, { note: OWN_TOPICS }),
-  row(CONSUME, protocol.restoreLaneMethod, { group: "restored", settings: USUAL_SETTINGS, lane }),
+  row(CONSUME, protocol.saveSharePartitionMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.restoreSharePartitionMethod, {
+    group: "restored",
+    settings: DEFAULT_WORK_SETTINGS,
+    sharePartition,
+  }),
   row(CONSUME, protocol.resetWorkMethod, workGroup, { note: OWN_TOPICS }),
   row(CONSUME, protocol.deadJobsMethod, workGroup, { note: OWN_TOPICS }),
   row(CONSUME, protocol.deleteWorkMethod, workGroup, { note: OWN_TOPICS }),
@@ -243,26 +267,26 @@ const transactionRows: readonly Row[] = [
   }, { note: OWNER }),
   row(
     "produce any",
-    protocol.takePartMethod,
+    protocol.addParticipantsMethod,
     { id: "a", ...producer, partitions: [], groups: [] },
     {
       note: `groups; ${OWNER}`,
     },
   ),
   {
-    ...row("produce orders", protocol.takePartMethod, {
+    ...row("produce orders", protocol.addParticipantsMethod, {
       ...{ id: "a", ...producer },
       ...{ partitions: [{ topic, partition: 0 }], groups: [] },
     }, { note: `partitions; ${OWNER}` }),
-    denial: "has no right produce",
+    denial: "lacks the produce permission",
   },
   row("produce any", protocol.endTransactionMethod, {
     ...{ id: "a", ...producer },
     ...{ commit: true, renew: false },
   }, { note: OWNER }),
-  row(CONSUME, protocol.keepOffsetsMethod, ({ cluster }) => {
-    const place = { topic, partition: 0, groupId: cluster.partition().groupId };
-    const offsets = [{ place, born: 0, generation: 1, member: "m", ...position }];
+  row(CONSUME, protocol.transactionOffsetsMethod, ({ cluster }) => {
+    const partitionRef = { topic, partition: 0, raftGroupId: cluster.partition().raftGroupId };
+    const offsets = [{ partitionRef, born: 0, generation: 1, member: "m", ...position }];
     return { ...producer, group: "billing", offsets };
   }),
   row(CLUSTER, protocol.transactionalIdsMethod, async (user) => {
@@ -286,32 +310,32 @@ const partitionRows: readonly Row[] = [
   row(CONSUME, protocol.claimMethod, claim),
   row(CONSUME, protocol.commitMethod, claim),
   row(CONSUME, protocol.committedOffsetMethod, claim),
-  row(CONSUME, protocol.keepOffsetMethod, claim),
-  row(CONSUME, protocol.keptOffsetMethod, claim),
+  row(CONSUME, protocol.storeOffsetMethod, claim),
+  row(CONSUME, protocol.storedOffsetMethod, claim),
   row(CONSUME, protocol.groupOffsetsMethod, ({ cluster }) => {
-    const { name: method, request: codec } = protocol.keptOffsetMethod;
-    const { groupId, epoch } = cluster.partition();
-    const request = codec.encode({ groupId, epoch, ...claim, generation: null });
-    const asks = [{ place: { topic, partition: 0, groupId }, method, request }];
+    const { name: method, request: codec } = protocol.storedOffsetMethod;
+    const { raftGroupId, epoch } = cluster.partition();
+    const request = codec.encode({ raftGroupId, epoch, ...claim, generation: null });
+    const asks = [{ partitionRef: { topic, partition: 0, raftGroupId }, method, request }];
     return { ...cluster.coordinatorOf(claim.group), asks };
   }, {
-    shows: ({ answers: [{ error }] }) =>
+    shows: ({ responses: [{ error }] }) =>
       error === null || errorFromWire(error as unknown as WireError).code !== "not_authorized",
   }),
-  row(CONSUME, protocol.dequeueMethod, { consumer: 1, turn: 0 }),
-  row(CONSUME, protocol.consumerPositionMethod, { consumer: 1 }),
-  row(CONSUME, protocol.deleteConsumerMethod, { consumer: 1 }),
+  row(CONSUME, dequeueMethod, { consumer: 1, sequence: 0 }),
+  row(CONSUME, consumerPositionMethod, { consumer: 1 }),
+  row(CONSUME, deleteConsumerMethod, { consumer: 1 }),
   row(ADMIN, protocol.surveyMethod, {}),
   row(ADMIN, protocol.advanceMethod, { offset: 0 }),
   row(ADMIN, protocol.restoreMethod, { batch }),
-  { ...row("server", releaseMethod, {}), denial: "has no right admin for orders" },
+  { ...row("server", releaseMethod, {}), denial: "lacks the admin permission for orders" },
 ];
 
 const restore = { restoreId: "r" };
 const backup = { backupId: "b" };
 
 const backupRows: readonly Row[] = [
-  row(CLUSTER, protocol.savePositionsMethod, { after: "", limit: 1 }),
+  row(CLUSTER, protocol.saveOffsetsMethod, { after: "", limit: 1 }),
   row(CLUSTER, protocol.delayCommitsMethod, { ...backup, leaseMs: 1 }),
   row(CLUSTER, protocol.resumeCommitsMethod, backup),
   row(ADMIN, protocol.cutPartitionMethod, { ...backup, pinMs: 1 }),
@@ -327,8 +351,8 @@ const backupRows: readonly Row[] = [
   row(ADMIN, protocol.restoreBatchesMethod, { after: 0, batches: [], endOffset: 0 }),
   row(ADMIN, protocol.restoreJobsMethod, {
     group: "restored",
-    settings: USUAL_SETTINGS,
-    page: lane,
+    settings: DEFAULT_WORK_SETTINGS,
+    page: sharePartition,
   }),
   row(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
   row(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0 }),

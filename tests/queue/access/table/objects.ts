@@ -1,34 +1,41 @@
-/** What the operations of the table act on. `root` creates all of it, for the topic `orders`. */
+/**
+ * This module creates the objects that the operations in the table act on. It creates them as
+ * `root`, for the topic `orders`.
+ */
 
 import { assertEquals } from "@std/assert";
 import * as protocol from "../../../../lib/queue/protocol/mod.ts";
+import {
+  registerMethod,
+  type RegistrationKind,
+} from "../../../../lib/queue/registrations/manager_methods.ts";
 import { joinOf, subscription } from "../../kafka/groups/fixture.ts";
 import type { UserSession } from "../secured_cluster.ts";
 
 export const topic = "orders";
 
-/** A new consumer group of the native protocol with one member. */
+/** Creates a consumer group of the native protocol with one member. */
 export async function consumerGroup({ cluster }: UserSession) {
   const named = { group: cluster.newName(), member: "m" };
   await cluster.root.join(named.group, named.member, [topic]);
   return named;
 }
 
-/** A new work group without workers. */
+/** Creates a work group without workers. */
 export async function workGroup({ cluster }: UserSession): Promise<string> {
   const group = cluster.newName();
   await cluster.root.work(group, [topic]);
   return group;
 }
 
-/** A new work group that has settings and no topics. */
+/** Creates a work group that has settings and no topics. */
 export async function settingsOnlyGroup({ cluster }: UserSession): Promise<string> {
   const group = cluster.newName();
   await cluster.root.work(group, [], { settings: { ...protocol.UNCHANGED_SETTINGS, retries: 1 } });
   return group;
 }
 
-/** The only member of a new group of Kafka's classic protocol. */
+/** Creates a group of Kafka's classic protocol and returns its only member. */
 export async function classicMember({ cluster }: UserSession) {
   const groupId = cluster.newName();
   const join = { ...joinOf(groupId, subscription(topic)), sessionTimeoutMs: 600_000 };
@@ -37,9 +44,9 @@ export async function classicMember({ cluster }: UserSession) {
   return { groupId, memberId: joined.memberId, generationId: joined.generationId };
 }
 
-/** The number of a new producer or consumer of the HTTP API. */
-export async function registration({ cluster }: UserSession, kind: protocol.RegistrationKind) {
-  const { id } = await cluster.administer(protocol.registerMethod, {
+/** Registers an HTTP producer or consumer and returns its id. */
+export async function registration({ cluster }: UserSession, kind: RegistrationKind) {
+  const { id } = await cluster.administer(registerMethod, {
     kind,
     topic,
     partition: null,
@@ -69,7 +76,7 @@ export async function missingTopic({ cluster }: UserSession): Promise<string> {
   return name;
 }
 
-/** A new transactional id that belongs to `root`. */
+/** Creates a transactional id that belongs to `root`. */
 export async function foreignTransactionalId({ cluster }: UserSession): Promise<string> {
   const id = cluster.newName();
   await (await cluster.root.kafka()).ask("InitProducerId", 4, {

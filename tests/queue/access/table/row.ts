@@ -1,6 +1,6 @@
-/** The form of a row in the table of operations and permissions. */
+/** This module defines a row in the table of operations and permissions. */
 
-import type { Right } from "../../../../lib/queue/protocol/mod.ts";
+import type { Permission } from "../../../../lib/queue/protocol/mod.ts";
 import type { GrantText, UserSession } from "../secured_cluster.ts";
 
 /**
@@ -15,33 +15,35 @@ import type { GrantText, UserSession } from "../secured_cluster.ts";
 export type Needs = "nothing" | "login" | "server" | GrantText;
 
 export interface Outcome {
-  /** The server refused for lack of a login or a permission, or left the protected data out. */
+  /**
+   * Whether the server refused for lack of a login or a permission, or omitted the protected data.
+   */
   readonly isDenied: boolean;
-  /** What the server answered, for the message of a failed test. */
-  readonly answer: string;
+  /** The server's response, for the message of a failed test. */
+  readonly response: string;
 }
 
 export interface Row {
   /** The name of the method, the route or the Kafka request. */
   readonly name: string;
-  /** Tells rows of one operation apart, or explains the permission; the docs show it. */
+  /** A note for the docs, which distinguishes rows of one operation or explains the permission. */
   readonly note: string;
   readonly needs: Needs;
   /** Another permission for the same topic that is sufficient as well. */
-  readonly alternative: Right | null;
-  /** The answer leaves out what the user may not see, and there is no refusal. */
+  readonly alternative: Permission | null;
+  /** Whether the server omits data that the user may not see, instead of refusing the request. */
   readonly isFiltered: boolean;
-  /** A user without grants must get an answer that contains this text. */
+  /** The text that the response to a user without grants must contain. */
   readonly denial: string;
-  /** Creates what the operation acts on, as `root`, and runs the operation as the user. */
+  /** Creates the required objects as `root`, and runs the operation as the user. */
   run(user: UserSession): Promise<Outcome>;
 }
 
-export interface RowOptions<Answer> {
+export interface RowOptions<Reply> {
   readonly note?: string;
-  readonly alternative?: Right;
-  /** For an answer that is filtered: whether it contains the protected data. */
-  readonly shows?: (answer: Answer) => boolean;
+  readonly alternative?: Permission;
+  /** Returns whether a filtered response contains the protected data. */
+  readonly shows?: (response: Reply) => boolean;
 }
 
 /** A request, or a function that prepares the cluster and returns the request. */
@@ -52,13 +54,18 @@ export async function requestOf<Request>(given: Given<Request>, user: UserSessio
   return await (given as (user: UserSession) => Request | Promise<Request>)(user);
 }
 
-/** Null if no grant is needed. */
-export function grantIn(needs: Needs): { readonly right: Right; readonly topic: string } | null {
+/** Returns the grant that an operation needs, or null if it needs none. */
+export function grantIn(
+  needs: Needs,
+): { readonly right: Permission; readonly topic: string } | null {
   const [right, topic] = needs.split(" ");
-  return topic === undefined ? null : { right: right as Right, topic };
+  return topic === undefined ? null : { right: right as Permission, topic };
 }
 
-/** The parts of a row that follow from its permission, where refusals name the missing grant. */
+/**
+ * Returns the parts of a row that follow from its permission, for protocols whose errors name the
+ * missing grant.
+ */
 export function rowFor(
   name: string,
   needs: Needs,
@@ -67,6 +74,8 @@ export function rowFor(
   const grant = grantIn(needs);
   const isFiltered = shows !== undefined;
   const topic = grant?.topic === "any" ? "any topic" : grant?.topic;
-  const denial = grant === null || isFiltered ? "" : `has no right ${grant.right} for ${topic}`;
+  const denial = grant === null || isFiltered
+    ? ""
+    : `lacks the ${grant.right} permission for ${topic}`;
   return { name, note, needs, alternative: alternative ?? null, isFiltered, denial };
 }

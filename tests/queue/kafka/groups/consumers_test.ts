@@ -1,12 +1,15 @@
-/** Consumers with `group.protocol=consumer`: the servers divide partitions among them. */
+/**
+ * These tests check consumers with `group.protocol=consumer`, whose partitions the server assigns
+ * (KIP-848).
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
-import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
+import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
 
-/** A heartbeat of member `a` that says nothing new. */
-const SILENT = {
+/** A heartbeat of member `a` that reports no changes. */
+const UNCHANGED_HEARTBEAT = {
   groupId: "g",
   memberId: "a",
   memberEpoch: 1,
@@ -18,11 +21,14 @@ const SILENT = {
   topicPartitions: null,
 };
 
-/** A consumer as Java's is one: it reports what it owns, and commits before it lets go. */
+/**
+ * A consumer that behaves like the Java client. It reports the partitions that it owns, and commits
+ * before it releases one.
+ */
 class JavaConsumer {
   epoch = 0;
   owned: readonly number[] = [];
-  /** The owned partitions that it has reported last. */
+  /** The owned partitions that the consumer last reported. */
   private reported: string | null = null;
 
   constructor(
@@ -31,12 +37,12 @@ class JavaConsumer {
     private readonly more: { instanceId?: string; serverAssignor?: string } = {},
   ) {}
 
-  async beat(memberEpoch = this.epoch) {
+  async heartbeat(memberEpoch = this.epoch) {
     const topicPartitions = [{ topicId: TOPIC_ID, partitions: [...this.owned] }];
     const isNews = memberEpoch === 0 || this.reported !== this.owned.join();
     this.reported = this.owned.join();
-    const answer = await this.world.ask("ConsumerGroupHeartbeat", {
-      ...SILENT,
+    const response = await this.world.ask("ConsumerGroupHeartbeat", {
+      ...UNCHANGED_HEARTBEAT,
       memberId: this.memberId,
       memberEpoch,
       rebalanceTimeoutMs: 30_000,
@@ -44,16 +50,16 @@ class JavaConsumer {
       ...(memberEpoch === 0 ? { subscribedTopicNames: ["t"] } : { serverAssignor: null }),
       topicPartitions: isNews ? topicPartitions : null,
     });
-    if (answer.errorCode === kafkaError.none) this.epoch = answer.memberEpoch;
-    return answer;
+    if (response.errorCode === kafkaError.none) this.epoch = response.memberEpoch;
+    return response;
   }
 
-  /** Takes what it is told, and reports it. */
+  /** Accepts the assignment from a heartbeat, and reports it back. */
   async reconcile(): Promise<readonly number[]> {
-    const { assignment } = await this.beat();
+    const { assignment } = await this.heartbeat();
     if (assignment !== null) {
       this.owned = assignment.topicPartitions.flatMap(({ partitions }) => [...partitions]);
-      await this.beat();
+      await this.heartbeat();
     }
     return this.owned;
   }
@@ -71,14 +77,14 @@ Deno.test("a partition moves once its consumer has committed and released it", a
   const second = new JavaConsumer(world, "b");
   assertEquals(await second.reconcile(), [], "all are still another one's");
 
-  const { assignment } = await first.beat();
+  const { assignment } = await first.heartbeat();
   const kept = assignment!.topicPartitions.flatMap(({ partitions }) => [...partitions]);
   assertEquals(kept.length, 3);
   const moved = first.owned.filter((partition) => !kept.includes(partition));
   assertEquals(await first.commit(moved[0], 7), kafkaError.none);
   assertEquals(await second.reconcile(), [], "it was not released yet");
   first.owned = kept;
-  assertEquals((await first.beat()).assignment, null, "nothing new for it");
+  assertEquals((await first.heartbeat()).assignment, null, "nothing new for it");
   assertEquals(await second.reconcile(), moved);
   assertEquals(await first.commit(moved[0], 9), kafkaError.staleMemberEpoch);
   assertEquals(await second.commit(moved[0], 8), kafkaError.none);
@@ -95,7 +101,7 @@ Deno.test("a partition moves once its consumer has committed and released it", a
     ]),
     [["a", kept], ["b", moved]],
   );
-  assertEquals((await second.beat(-1)).memberEpoch, -1);
+  assertEquals((await second.heartbeat(-1)).memberEpoch, -1);
   assertEquals((await first.reconcile()).length, 6);
 });
 
@@ -108,66 +114,81 @@ Deno.test("a commit under the epoch of an earlier assignment is rejected", async
   await second.reconcile();
   const [kept] = await first.reconcile();
   const [moved] = await second.reconcile();
-  await second.beat(-1);
+  await second.heartbeat(-1);
   assertEquals((await first.reconcile()).length, 6);
   assertEquals(await world.commit(stale, moved, 10, ""), kafkaError.staleMemberEpoch);
   assertEquals(await world.commit(stale, kept, 10, ""), kafkaError.none, "it never moved");
   assertEquals(await first.commit(moved, 10), kafkaError.none);
 });
 
-Deno.test("a consumer that was expelled, or replaced under its instance, is told so", async () => {
+Deno.test("a consumer that was removed, or replaced under its instance id, gets an error", async () => {
   using world = await GroupsWorld.start();
   const first = new JavaConsumer(world, "a", { instanceId: "place" });
   await first.reconcile();
-  assertEquals((await first.beat(-2)).memberEpoch, -2);
+  assertEquals((await first.heartbeat(-2)).memberEpoch, -2);
   const next = new JavaConsumer(world, "b", { instanceId: "place" });
   assertEquals((await next.reconcile()).length, 6);
   first.epoch = 1;
-  assertEquals((await first.beat()).errorCode, kafkaError.fencedInstanceId);
-  await next.beat(-1);
-  assertEquals((await next.beat(5)).errorCode, kafkaError.unknownMemberId);
+  assertEquals((await first.heartbeat()).errorCode, kafkaError.fencedInstanceId);
+  await next.heartbeat(-1);
+  assertEquals((await next.heartbeat(5)).errorCode, kafkaError.unknownMemberId);
   const other = new JavaConsumer(world, "c", { serverAssignor: "mine" });
-  assertEquals((await other.beat()).errorCode, kafkaError.unsupportedAssignor);
+  assertEquals((await other.heartbeat()).errorCode, kafkaError.unsupportedAssignor);
 });
 
-Deno.test("members that divide partitions among themselves have their group to themselves", async () => {
+Deno.test("a group with classic members refuses consumers of the new protocol", async () => {
   using world = await GroupsWorld.start();
   await world.join("g");
   const consumer = new JavaConsumer(world, "a");
-  const { errorCode, errorMessage } = await consumer.beat();
+  const { errorCode, errorMessage } = await consumer.heartbeat();
   assertEquals(errorCode, kafkaError.groupIdNotFound);
-  assert(errorMessage?.includes("divide the partitions among themselves"));
+  assert(errorMessage?.includes("uses the classic protocol"));
 });
 
-/** Heartbeats of one member, which say only what is given; they give an error, or a count of partitions. */
-function beatsOf(world: GroupsWorld) {
-  return async (said: Partial<Asked<"ConsumerGroupHeartbeat">>, broker: 1 | 2 = 1) => {
-    const answer = await world.ask("ConsumerGroupHeartbeat", { ...SILENT, ...said }, { broker });
-    if (answer.errorCode !== kafkaError.none) return { error: answer.errorCode };
-    return answer.assignment?.topicPartitions.flatMap(({ partitions }) => partitions).length;
+/**
+ * Returns a function that sends one member's heartbeat with the given fields, and returns an error
+ * or the number of assigned partitions.
+ */
+function heartbeatSender(world: GroupsWorld) {
+  return async (
+    fields: Partial<KafkaRequestInput<"ConsumerGroupHeartbeat">>,
+    broker: 1 | 2 = 1,
+  ) => {
+    const response = await world.ask("ConsumerGroupHeartbeat", {
+      ...UNCHANGED_HEARTBEAT,
+      ...fields,
+    }, { broker });
+    if (response.errorCode !== kafkaError.none) return { error: response.errorCode };
+    return response.assignment?.topicPartitions.flatMap(({ partitions }) => partitions).length;
   };
 }
 
-Deno.test("a pattern finds topics that come later, also after a change of brokers", async () => {
+Deno.test("a pattern matches topics that are created later, even after a change of broker", async () => {
   using world = await GroupsWorld.start();
-  const beat = beatsOf(world);
+  const heartbeat = heartbeatSender(world);
   world.topicNames = ["other", "s"];
-  assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "(" }), {
+  assertEquals(await heartbeat({ memberEpoch: 0, subscribedTopicRegex: "(" }), {
     error: kafkaError.invalidRegularExpression,
   });
-  assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "s|t" }), 0);
-  assertEquals(await beat({}, 2), { error: kafkaError.notCoordinator }, "it is to say all again");
-  assertEquals(await beat({ subscribedTopicRegex: "s|t" }, 2), 0);
+  assertEquals(await heartbeat({ memberEpoch: 0, subscribedTopicRegex: "s|t" }), 0);
+  assertEquals(
+    await heartbeat({}, 2),
+    { error: kafkaError.notCoordinator },
+    "it is to say all again",
+  );
+  assertEquals(await heartbeat({ subscribedTopicRegex: "s|t" }, 2), 0);
   world.topicNames = ["other", "s", "t"];
-  await world.pass(2_000);
-  assertEquals(await beat({}, 2), 6);
-  assertEquals(await beat({ subscribedTopicRegex: "s" }, 2), 0);
+  await world.advance(2_000);
+  assertEquals(await heartbeat({}, 2), 6);
+  assertEquals(await heartbeat({ subscribedTopicRegex: "s" }, 2), 0);
 });
 
-Deno.test("a consumer that has lost its place does not slip in again by naming its topics", async () => {
+Deno.test("a consumer that was removed cannot rejoin silently by listing its topics", async () => {
   using world = await GroupsWorld.start();
-  const beat = beatsOf(world);
-  assertEquals(await beat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
-  await beat({ memberEpoch: -1 });
-  assertEquals(await beat({ subscribedTopicNames: ["t"] }), { error: kafkaError.unknownMemberId });
+  const heartbeat = heartbeatSender(world);
+  assertEquals(await heartbeat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
+  await heartbeat({ memberEpoch: -1 });
+  assertEquals(await heartbeat({ subscribedTopicNames: ["t"] }), {
+    error: kafkaError.unknownMemberId,
+  });
 });

@@ -1,14 +1,16 @@
-/** The handlers of consumer groups over real managers and partitions, on virtual time. */
+/**
+ * This module runs the consumer group handlers on real managers and partitions, in virtual time.
+ */
 
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { utf8 } from "../../../../lib/base/bytes.ts";
 import { sleep } from "../../../../lib/base/clock.ts";
 import {
+  commitKafkaOffset,
+  fetchKafkaOffset,
   type GroupOffsets,
-  keepOffset,
-  keptOffset,
-} from "../../../../lib/queue/broker/group_offsets.ts";
-import { Positions } from "../../../../lib/queue/broker/positions.ts";
+} from "../../../../lib/queue/coordinator/service/offset_service.ts";
+import { CommittedOffsets } from "../../../../lib/queue/broker/committed_offsets.ts";
 import type { ServedPartition } from "../../../../lib/queue/broker/served_partition.ts";
 import { Dispatcher } from "../../../../lib/queue/kafka/dispatcher.ts";
 import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";
@@ -16,42 +18,49 @@ import { groupHandlers } from "../../../../lib/queue/kafka/groups/mod.ts";
 import {
   type ApiName,
   apis,
-  type Asked,
-  type KafkaResponseRead,
+  type DecodedKafkaResponse,
+  type KafkaRequestInput,
 } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { PartitionMachine } from "../../../../lib/queue/partition/machine.ts";
 import {
-  keepOffsetMethod,
-  keptOffsetMethod,
   listOffsetsMethod,
+  storedOffsetMethod,
+  storeOffsetMethod,
 } from "../../../../lib/queue/protocol/mod.ts";
 import { topicOf } from "../../client/topic_metadata.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { Applier } from "../../partition/support.ts";
 import { dispatch, PEER } from "../peer.ts";
+import { forwardedOffsets } from "../../../../lib/queue/compat/broker/offset_forwarding.ts";
 
 const PARTITIONS = 6;
-const UNLED = { groupId: "p", replicas: [], leader: null, leaderTerm: 0 };
+const LEADERLESS = { raftGroupId: "p", replicas: [], leader: null, leaderTerm: 0 };
 
-/** A partition that is led here and applies at once. */
+/** Returns a partition that is led locally and applies commands immediately. */
 function partition(): { readonly machine: PartitionMachine; readonly kept: GroupOffsets } {
   const machine = new PartitionMachine();
   const applier = new Applier(machine);
   const replica = {
     readBarrier: () => Promise.resolve(),
-    propose: (data: Uint8Array) => Promise.resolve({ answer: applier.data(data) }),
+    propose: (data: Uint8Array) => Promise.resolve({ response: applier.data(data) }),
   };
   const served = { machine, replica, requireLeader: () => {} };
-  const kept = new Positions(null, () => 1).in(served as unknown as ServedPartition);
+  const kept = forwardedOffsets(
+    new CommittedOffsets(null, () => 1),
+    served as unknown as ServedPartition,
+  );
   return { machine, kept };
 }
 
-/** The managers to a client without a right. */
+/** The managers as a client without permissions sees them. */
 const refusing = {
   request: () => Promise.reject(new TrilogError("not_authorized", "Cannot consume topic: test")),
 };
 
-/** The newest version in which a request names one group, and topics by their names. */
+/**
+ * Returns the newest version of an API in which a request has a single group and identifies topics
+ * by name.
+ */
 export function newestOf(name: ApiName): number {
   const plain: Partial<Record<ApiName, number>> = {
     Produce: 12,
@@ -64,21 +73,21 @@ export function newestOf(name: ApiName): number {
   return plain[name] ?? apis[name].versions[1];
 }
 
-/** The one topic that there is, under its id. */
+/** The id of the only topic. */
 export const TOPIC_ID = "0".repeat(31) + "7";
 
 export class GroupsWorld {
-  /** Two brokers, by number. */
+  /** The two brokers, by node id. */
   private readonly brokers: Readonly<Record<1 | 2, Dispatcher>>;
   private readonly partitions = Array.from({ length: PARTITIONS }, partition);
   private requests = 0;
-  /** What brokers take for all topics. */
+  /** The names that the brokers report as the list of all topics. */
   topicNames: readonly string[] = ["t"];
   /** A topic that the client may not consume. */
   forbidden = "";
-  /** Partitions from this number on have no leader: requests for them take all their time. */
+  /** Partitions from this number on have no leader, so requests for them time out. */
   leaderlessFrom = Infinity;
-  /** Whether the brokers have lost each other. */
+  /** Whether the brokers are disconnected from each other. */
   isSplit = false;
 
   constructor(private readonly members: KafkaMembers) {
@@ -94,32 +103,44 @@ export class GroupsWorld {
     this.members.managers.stop();
   }
 
-  /** Asks a broker, by default as {@link newestOf} says; fields that are left out have their defaults. */
+  /**
+   * Sends a request to a broker, by default in the version from {@link newestOf}. Omitted fields
+   * have their defaults.
+   */
   ask<Name extends ApiName>(
     name: Name,
-    request: Partial<Asked<Name>>,
+    request: Partial<KafkaRequestInput<Name>>,
     { version = newestOf(name), broker = 1 as 1 | 2 } = {},
-  ): Promise<KafkaResponseRead<Name>> {
+  ): Promise<DecodedKafkaResponse<Name>> {
     const allows = (_: string, topic: string) =>
       this.forbidden === "" || ![this.forbidden, "*"].includes(topic);
     const managers = this.forbidden === "" ? this.host(1).managers : refusing;
     const peer = { ...PEER, allows, managers, groups: managers };
-    const answer = dispatch(this.brokers[broker], name, version, request as Asked<Name>, peer);
-    return this.members.managers.clock.settle(answer);
+    const response = dispatch(
+      this.brokers[broker],
+      name,
+      version,
+      request as KafkaRequestInput<Name>,
+      peer,
+    );
+    return this.members.managers.clock.settle(response);
   }
 
-  /** Commits in one partition; gives the error code. */
-  async commit(member: Partial<Asked<"OffsetCommit">>, ...offset: Parameters<typeof commitOf>) {
+  /** Commits an offset in one partition and returns the error code. */
+  async commit(
+    member: Partial<KafkaRequestInput<"OffsetCommit">>,
+    ...offset: Parameters<typeof commitOf>
+  ) {
     const { topics } = await this.ask("OffsetCommit", { ...member, ...commitOf(...offset) });
     return topics[0].partitions[0].errorCode;
   }
 
-  async pass(delayMs: number): Promise<void> {
+  async advance(delayMs: number): Promise<void> {
     const { clock } = this.members.managers;
     await clock.settle(sleep(clock, delayMs));
   }
 
-  /** One member, alone in a stable generation. */
+  /** Joins a group as its only member, in a stable generation. */
   async join(groupId: string) {
     const { memberId, generationId } = await this.ask("JoinGroup", joinOf(groupId), { version: 3 });
     const member = { groupId, memberId, generationId: generationId! };
@@ -134,7 +155,7 @@ export class GroupsWorld {
       clock: this.members.managers.clock,
       level: () => this.members.managers.level,
       managers: { request },
-      groups: { request, of: () => ({ request }) },
+      groups: { request, onBehalfOf: () => ({ request }) },
       topicIds: {
         namesOf: (ids) => Promise.resolve(new Map(ids.includes(TOPIC_ID) ? [[TOPIC_ID, "t"]] : [])),
         raftGroupsOf: () => Promise.resolve(new Map()),
@@ -149,7 +170,7 @@ export class GroupsWorld {
         return Promise.resolve({ self: node(nodeId), alive });
       },
       queue: {
-        topic: (name) => Promise.resolve(topicOf(name, PARTITIONS, 1, UNLED)),
+        topic: (name) => Promise.resolve(topicOf(name, PARTITIONS, 1, LEADERLESS)),
         partitionRequest: async (topic, index, method, request, { deadlineMs }) => {
           if (index >= this.leaderlessFrom) {
             await sleep(this.members.managers.clock, deadlineMs);
@@ -162,24 +183,27 @@ export class GroupsWorld {
             return method.answer.decode(listOffsetsMethod.answer.encode({ offset }), method.name);
           }
           const full = { ...request, groupId: "p", epoch: 1 };
-          const [run, { answer }] = method.name === keepOffsetMethod.name
-            ? [keepOffset, keepOffsetMethod]
-            : [keptOffset, keptOffsetMethod];
+          const [run, { answer: response }] = method.name === storeOffsetMethod.name
+            ? [commitKafkaOffset, storeOffsetMethod]
+            : [fetchKafkaOffset, storedOffsetMethod];
           const result = await run(found.kept, full as never);
-          return method.answer.decode(answer.encode(result as never), method.name);
+          return method.answer.decode(response.encode(result as never), method.name);
         },
       },
     };
   }
 }
 
-/** What a consumer of one topic says when it joins. */
+/** Returns the join metadata of a consumer that subscribes to one topic. */
 export function subscription(topic: string): Uint8Array {
   return Uint8Array.of(0, 0, 0, 0, 0, 1, 0, topic.length, ...utf8(topic), 255, 255, 255, 255);
 }
 
-/** The first join of a consumer. */
-export function joinOf(groupId: string, metadata = subscription("t")): Asked<"JoinGroup"> {
+/** Returns the first JoinGroup request of a consumer. */
+export function joinOf(
+  groupId: string,
+  metadata = subscription("t"),
+): KafkaRequestInput<"JoinGroup"> {
   const timeouts = { sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 };
   const protocols = [{ name: "range", metadata }];
   return { groupId, memberId: "", ...timeouts, protocolType: "consumer", protocols };
@@ -187,7 +211,7 @@ export function joinOf(groupId: string, metadata = subscription("t")): Asked<"Jo
 
 export const NO_MEMBER = { memberId: "", generationId: -1 };
 
-/** The topics of a commit in one partition. */
+/** Returns the `topics` field of a commit in one partition. */
 export function commitOf(
   partitionIndex: number,
   committedOffset: number,

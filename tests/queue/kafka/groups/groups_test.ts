@@ -1,3 +1,8 @@
+/**
+ * These tests check classic consumer groups: membership, committed offsets, administration and
+ * permissions.
+ */
+
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../../lib/base/bytes.ts";
 import { limits } from "../../../../lib/base/limits.ts";
@@ -12,7 +17,7 @@ async function committed(world: GroupsWorld, groupId: string, index: number) {
   return [one.committedOffset, one.metadata, one.errorCode];
 }
 
-/** The groups that each of the two brokers lists. */
+/** Returns the groups that each of the two brokers lists. */
 async function listed(world: GroupsWorld): Promise<string[][]> {
   const lists = [
     await world.ask("ListGroups", {}),
@@ -54,7 +59,7 @@ Deno.test("a member that lost its generation keeps its identity", async () => {
   assertEquals(await codesOf({ ...late, memberId: "nobody" }), [25, 25, 25]);
 });
 
-Deno.test("later versions ask for several groups, and name topics by their ids", async () => {
+Deno.test("later versions request several groups at once, and identify topics by id", async () => {
   using world = await GroupsWorld.start();
   const newest = { version: 10 };
   const member = await world.join("g");
@@ -93,7 +98,7 @@ Deno.test("later versions ask for several groups, and name topics by their ids",
   assertEquals(coordinators.map(({ key, errorCode }) => [key, errorCode]), [["g", 0], ["h", 0]]);
 });
 
-Deno.test("groups are listed by state and type, and one that is missing is said to be", async () => {
+Deno.test("groups are listed by state and type, and a missing group is reported as an error", async () => {
   using world = await GroupsWorld.start();
   await world.join("g");
   const { nodeId } = await world.ask("FindCoordinator", { key: "g", keyType: 0 });
@@ -141,7 +146,7 @@ Deno.test("a client that joins without an id is given one first, from version 4 
   assertEquals(codes, [26, 24, 23]);
 });
 
-Deno.test("offsets return with what the client remarked, an empty text for nothing", async () => {
+Deno.test("offsets are returned with their metadata, which is an empty string if there was none", async () => {
   using world = await GroupsWorld.start();
   const member = await world.join("g");
   assertEquals(await committed(world, "g", 0), [-1, "", 0]);
@@ -179,7 +184,7 @@ Deno.test("hundreds of partitions without a leader do not hold up a member for l
   assertEquals(fetched.errorCode, 14, "only the group's code has clients ask again");
 });
 
-Deno.test("what a new generation has read is moved by no older one", async () => {
+Deno.test("an older generation cannot change an offset that a newer generation has read", async () => {
   using world = await GroupsWorld.start();
   const old = await world.join("g");
   await world.commit(old, 1, 3);
@@ -191,7 +196,7 @@ Deno.test("what a new generation has read is moved by no older one", async () =>
   assertEquals(await committed(world, "g", 1), [3, "", 0]);
 });
 
-Deno.test("a consumer without a group's protocol commits and reads all that it has", async () => {
+Deno.test("a consumer that does not join its group can commit and read all its offsets", async () => {
   using world = await GroupsWorld.start();
   await world.commit(SIMPLE, 2, 11);
   await world.commit(SIMPLE, 4, 12);
@@ -201,7 +206,7 @@ Deno.test("a consumer without a group's protocol commits and reads all that it h
   const found = topics[0].partitions.map((one) => [one.partitionIndex, one.committedOffset]);
   assertEquals(found, [[2, 10], [4, 12]]);
   assertEquals((await world.ask("OffsetFetch", { groupId: "unknown", topics: null })).topics, []);
-  // As kafkajs resets a group: to the beginning, and to where its consumers begin without one.
+  // kafkajs resets a group in these two ways: to the beginning, and to having no committed offset.
   await world.commit(SIMPLE, 2, -2);
   await world.commit(SIMPLE, 4, -1);
   assertEquals(await committed(world, "simple", 2), [0, "", 0]);
@@ -234,7 +239,7 @@ Deno.test("groups are listed once, described, emptied of offsets and deleted", a
   assertEquals(await committed(world, "b", 0), [-1, "", 0]);
 });
 
-Deno.test("attack: one request has a group described thousands of times", async () => {
+Deno.test("attack: one request describes the same group thousands of times", async () => {
   using world = await GroupsWorld.start();
   const { memberId } = await world.join("g");
   const { groups } = await world.ask("DescribeGroups", { groups: Array(10_000).fill("g") });
@@ -245,7 +250,7 @@ Deno.test("attack: one request has a group described thousands of times", async 
   assertEquals(refused[0].errorCode, 15, "more than there are");
 });
 
-Deno.test("a client without the right to consume a topic has no part in its groups", async () => {
+Deno.test("a client without permission to consume a topic cannot use its groups", async () => {
   using world = await GroupsWorld.start();
   await world.commit({ groupId: "g", ...NO_MEMBER }, 0, 5);
   world.forbidden = "t";
@@ -259,40 +264,40 @@ Deno.test("a client without the right to consume a topic has no part in its grou
   assertEquals(await committed(world, "g", 0), [5, "", 0]);
 });
 
-Deno.test("attack: a client without the right speaks for members of a group", async () => {
+Deno.test("attack: a client without permission acts as members of a group", async () => {
   using world = await GroupsWorld.start();
   const member = await world.join("g");
   const { groupId, memberId, generationId } = member;
   world.forbidden = "t";
   const leaving = { groupId, members: [{ memberId, groupInstanceId: null }] };
   const join = joinOf(groupId, new Uint8Array(0));
-  const answers = [
+  const responses = [
     await world.ask("LeaveGroup", leaving),
     await world.ask("Heartbeat", member),
     await world.ask("SyncGroup", { ...member, assignments: [] }),
     await world.ask("JoinGroup", { ...join, memberId }),
     await world.ask("JoinGroup", join, { version: 3 }),
   ];
-  assertEquals(answers.map(({ errorCode }) => errorCode), Array(5).fill(30));
+  assertEquals(responses.map(({ errorCode }) => errorCode), Array(5).fill(30));
   world.forbidden = "";
   const { errorCode } = await world.ask("Heartbeat", { groupId, memberId, generationId });
   assertEquals(errorCode, 0, "the member is undisturbed");
 });
 
-Deno.test("attack: commits without the right keep a dead member in its group", async () => {
+Deno.test("attack: commits without permission keep a dead member in its group", async () => {
   using members = await KafkaMembers.start();
   const world = new GroupsWorld(members);
   const member = await world.join("g");
   world.forbidden = "t";
   for (const _ of ["one", "two", "three"]) {
-    await members.managers.pass(4_000);
+    await members.managers.advance(4_000);
     assert(await world.commit(member, 0, 1, null, "u") !== 0);
   }
   world.forbidden = "";
   assertEquals((await world.ask("Heartbeat", member)).errorCode, 25, "it was expelled");
 });
 
-Deno.test("attack: requests of a group that the leading manager would search for minutes", async () => {
+Deno.test("attack: group requests that would keep the coordinator searching for minutes", async () => {
   using world = await GroupsWorld.start();
   const { memberId } = await world.join("g");
   const protocols = Array.from({ length: 65 }, (_, at) => {

@@ -1,11 +1,14 @@
-/** Heartbeats of KIP-848 and KIP-932 when responses are lost, requests are late, or instance ids collide. */
+/**
+ * These tests check the heartbeats of KIP-848 and KIP-932 when responses are lost, requests are
+ * delayed, or instance ids collide.
+ */
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
-import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
+import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
 
-type Heartbeat = Asked<"ConsumerGroupHeartbeat">;
+type Heartbeat = KafkaRequestInput<"ConsumerGroupHeartbeat">;
 type Assignment = {
   readonly topicPartitions: readonly { readonly partitions: readonly number[] }[];
 };
@@ -14,7 +17,7 @@ function partitionsIn(assignment: Assignment | null): number[] | null {
   return assignment && assignment.topicPartitions.flatMap(({ partitions }) => [...partitions]);
 }
 
-/** A consumer whose heartbeats carry only the fields that a test names. */
+/** A consumer whose heartbeats carry only the fields that a test specifies. */
 class Member {
   epoch = 0;
   broker = 0;
@@ -26,8 +29,11 @@ class Member {
     private readonly instanceId: string | null = null,
   ) {}
 
-  /** Returns the error code, or else the assigned partitions; null if the response has none. */
-  async beat(fields: Partial<Heartbeat> = {}): Promise<number | number[] | null> {
+  /**
+   * Sends a heartbeat. Returns the error code, or else the assigned partitions, or null if the
+   * response has no assignment.
+   */
+  async heartbeat(fields: Partial<Heartbeat> = {}): Promise<number | number[] | null> {
     const { memberId, instanceId, epoch: memberEpoch } = this;
     const request = {
       ...{ groupId: "g", memberId, memberEpoch, instanceId, rackId: null, rebalanceTimeoutMs: -1 },
@@ -40,32 +46,37 @@ class Member {
     return partitionsIn(response.assignment);
   }
 
-  /** The fields of a full request, which a client sends when it joins and after an error. */
+  /**
+   * Returns the fields of a full request, which a client sends when it joins and after an error.
+   */
   full(partitions: number[]): Partial<Heartbeat> {
     const topicPartitions = [{ topicId: this.topicId, partitions }];
     return { rebalanceTimeoutMs: 30_000, subscribedTopicNames: ["t"], topicPartitions };
   }
 
   join() {
-    return this.beat({ ...this.full([]), memberEpoch: 0 });
+    return this.heartbeat({ ...this.full([]), memberEpoch: 0 });
   }
 
   /** Sends a heartbeat whose response never arrives. */
   async loseResponse(): Promise<void> {
     const { epoch } = this;
-    await this.beat();
+    await this.heartbeat();
     this.epoch = epoch;
   }
 }
 
-/** Member `a` owns partition 0, and member `b` has just left and freed partition 1. */
+/**
+ * Sets up a group in which member `a` owns partition 0, and member `b` has just left and freed
+ * partition 1.
+ */
 async function afterLeave() {
   const cluster = await GroupCluster.start(2);
   const [a, b] = [new Member(cluster, "a"), new Member(cluster, "b")];
-  assertEquals([await a.join(), await b.join(), await a.beat()], [[0, 1], [], [0]]);
-  await a.beat(a.full([0]));
-  assertEquals([await a.beat(), await b.beat()], [null, [1]]);
-  await b.beat({ memberEpoch: -1 });
+  assertEquals([await a.join(), await b.join(), await a.heartbeat()], [[0, 1], [], [0]]);
+  await a.heartbeat(a.full([0]));
+  assertEquals([await a.heartbeat(), await b.heartbeat()], [null, [1]]);
+  await b.heartbeat({ memberEpoch: -1 });
   return { cluster, a };
 }
 
@@ -73,35 +84,35 @@ Deno.test("an assignment is sent again until the member has its epoch, and for e
   const { a } = await afterLeave();
   const previous = a.epoch;
   for (const _ of [1, 2]) await a.loseResponse();
-  assertEquals([await a.beat(), await a.beat()], [[0, 1], null]);
-  assertEquals(await a.beat(a.full([0])), [0, 1]);
+  assertEquals([await a.heartbeat(), await a.heartbeat()], [[0, 1], null]);
+  assertEquals(await a.heartbeat(a.full([0])), [0, 1]);
   for (const memberEpoch of [previous, a.epoch + 1]) {
-    assertEquals(await a.beat({ memberEpoch }), kafkaError.fencedMemberEpoch);
+    assertEquals(await a.heartbeat({ memberEpoch }), kafkaError.fencedMemberEpoch);
   }
   assertEquals(await a.join(), [0, 1]);
 });
 
-Deno.test("a partition that is revoked before its owner has heard of it moves on", async () => {
+Deno.test("a partition that is revoked before its owner has received the grant is reassigned", async () => {
   const { cluster, a } = await afterLeave();
   const c = new Member(cluster, "c");
   assertEquals(await c.join(), []);
-  await a.beat();
-  assertEquals(await c.beat(), [1]);
+  await a.heartbeat();
+  assertEquals(await c.heartbeat(), [1]);
 });
 
-Deno.test("a heartbeat that another broker has held back releases nothing that the member owns", async () => {
+Deno.test("a heartbeat that another broker has delayed releases nothing that the member owns", async () => {
   const { cluster, a } = await afterLeave();
   const late = { ...a.full([0]), memberEpoch: a.epoch };
   a.broker = 1;
-  assertEquals(await a.beat(late), [0, 1]);
-  await a.beat(a.full([0, 1]));
+  assertEquals(await a.heartbeat(late), [0, 1]);
+  await a.heartbeat(a.full([0, 1]));
   const c = new Member(cluster, "c");
   await c.join();
-  await new Member(cluster, "a").beat(late);
-  assertEquals(await c.beat(), null);
+  await new Member(cluster, "a").heartbeat(late);
+  assertEquals(await c.heartbeat(), null);
   // A member that joins again owns nothing, whatever epoch it had.
   await a.join();
-  assertEquals(await c.beat(), [1]);
+  assertEquals(await c.heartbeat(), [1]);
 });
 
 Deno.test("an instance id has one owner, and is released by epoch -2 across brokers and a failover", async () => {
@@ -112,12 +123,12 @@ Deno.test("an instance id has one owner, and is released by epoch -2 across brok
   assertEquals(await first.join(), [0, 1], "the response to its join was lost");
   assertEquals(await second.join(), kafkaError.unreleasedInstanceId);
   const { epoch: memberEpoch } = first;
-  assertEquals([await first.beat({ memberEpoch: -2 }), first.epoch], [null, -2]);
-  assertEquals(await first.beat({ memberEpoch }), kafkaError.unknownMemberId);
+  assertEquals([await first.heartbeat({ memberEpoch: -2 }), first.epoch], [null, -2]);
+  assertEquals(await first.heartbeat({ memberEpoch }), kafkaError.unknownMemberId);
   await cluster.failOver();
   assertEquals(await second.join(), [0, 1]);
   for (const stale of [memberEpoch, -2, -1]) {
-    assertEquals(await first.beat({ memberEpoch: stale }), kafkaError.fencedInstanceId);
+    assertEquals(await first.heartbeat({ memberEpoch: stale }), kafkaError.fencedInstanceId);
   }
   await cluster.failOver();
   assertEquals(await third.join(), kafkaError.unreleasedInstanceId);
@@ -127,15 +138,15 @@ Deno.test("a static member that stops releases its revoked partitions, and may c
   const cluster = await GroupCluster.start(2);
   const [a, b] = [new Member(cluster, "a", "i"), new Member(cluster, "b")];
   assertEquals([await a.join(), await b.join()], [[0, 1], []]);
-  await a.beat({ memberEpoch: -2 });
-  assertEquals([await b.beat(), await a.join()], [[1], [0]]);
+  await a.heartbeat({ memberEpoch: -2 });
+  assertEquals([await b.heartbeat(), await a.join()], [[1], [0]]);
   assertEquals(await new Member(cluster, "c", "i").join(), kafkaError.unreleasedInstanceId);
-  assertEquals(await b.beat({ memberEpoch: -2 }), kafkaError.invalidRequest);
+  assertEquals(await b.heartbeat({ memberEpoch: -2 }), kafkaError.invalidRequest);
 });
 
 Deno.test("a share consumer that misses the response with an added partition gets it again", async () => {
   const cluster = await GroupCluster.start(1);
-  const beat = async (memberEpoch: number, subscribedTopicNames: string[] | null = null) => {
+  const heartbeat = async (memberEpoch: number, subscribedTopicNames: string[] | null = null) => {
     const request = {
       groupId: "g",
       memberId: "a",
@@ -146,13 +157,13 @@ Deno.test("a share consumer that misses the response with an added partition get
     const response = await cluster.kafka("ShareGroupHeartbeat", 1, request);
     return response.errorCode || [response.memberEpoch, partitionsIn(response.assignment)];
   };
-  assertEquals([await beat(0, ["t"]), await beat(1)], [[1, [0]], [1, null]]);
+  assertEquals([await heartbeat(0, ["t"]), await heartbeat(1)], [[1, [0]], [1, null]]);
   await cluster.growTopic(2);
   await cluster.time.run(5_000);
   // The first heartbeat makes the broker refresh its metadata.
-  await beat(1);
+  await heartbeat(1);
   await cluster.time.run(1_000);
-  for (const _ of [1, 2]) assertEquals(await beat(1), [2, [0, 1]]);
-  assertEquals([await beat(2), await beat(2, ["t"])], [[2, null], [2, [0, 1]]]);
-  for (const epoch of [1, 3]) assertEquals(await beat(epoch), kafkaError.fencedMemberEpoch);
+  for (const _ of [1, 2]) assertEquals(await heartbeat(1), [2, [0, 1]]);
+  assertEquals([await heartbeat(2), await heartbeat(2, ["t"])], [[2, null], [2, [0, 1]]]);
+  for (const epoch of [1, 3]) assertEquals(await heartbeat(epoch), kafkaError.fencedMemberEpoch);
 });

@@ -1,3 +1,5 @@
+/** These tests check the client for external Kafka clusters. */
+
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../../lib/base/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
@@ -5,7 +7,7 @@ import { writeResponse } from "../../../../lib/queue/kafka/frames.ts";
 import { RemoteCluster } from "../../../../lib/queue/kafka/remote/cluster.ts";
 import { VirtualClock } from "../../../virtual_time.ts";
 
-/** The other side of a connection, which says the same whatever it is asked. */
+/** Returns a socket that responds with fixed bytes, whatever it receives. */
 function answering(bytes: Uint8Array): Socket {
   let rest = bytes;
   return {
@@ -24,7 +26,7 @@ function answering(bytes: Uint8Array): Socket {
   };
 }
 
-Deno.test("attack: a target names a partition far beyond those that it has", async () => {
+Deno.test("attack: a target cluster reports a partition index far beyond its number of partitions", async () => {
   const partition = { errorCode: 0, leaderId: 1, replicaNodes: [1], isrNodes: [1] };
   const partitions = [0, 2 ** 31 - 1].map((partitionIndex) => ({ ...partition, partitionIndex }));
   const metadata = writeResponse("Metadata", { version: 2, correlationId: 1 }, {
@@ -59,11 +61,11 @@ for (const isPipelined of [false, true]) {
       return Promise.resolve({ ...answering(new Uint8Array(0)), write, read });
     };
     const options = { bootstrap: [], clock, sockets: { connect }, user: null, newNonce: () => "" };
-    const cluster = new RemoteCluster({ ...options, attemptMs: 1_000, isPipelined });
-    // The second round finds the connection closed by the timeout of the first.
+    const cluster = new RemoteCluster({ ...options, attemptTimeoutMs: 1_000, isPipelined });
+    // In the second round, the connection has been closed by the timeout of the first.
     for (let round = 0; round < 2; round += 1) {
-      const asked = [1, 2, 3].map(() => cluster.askAt("target:9092", "ApiVersions", 0, {}));
-      const codes = asked.map((answer) => answer.catch(({ code }) => code));
+      const asked = [1, 2, 3].map(() => cluster.callAt("target:9092", "ApiVersions", 0, {}));
+      const codes = asked.map((response) => response.catch(({ code }) => code));
       assertEquals(
         await clock.settle(Promise.all(codes), 10_000),
         ["deadline_exceeded", "connection_closed", "connection_closed"],

@@ -1,15 +1,17 @@
+/** These tests check the SASL login to an external Kafka cluster. */
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import type { Principal } from "../../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../../lib/consensus/net/scram.ts";
 import { loginHandlers } from "../../../../lib/queue/kafka/gateway.ts";
-import { logIn, type LoginPath } from "../../../../lib/queue/kafka/remote/login.ts";
+import { logIn, type LoginConnection } from "../../../../lib/queue/kafka/remote/login.ts";
 import { loginAgainst } from "../peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));
 
-/** The server's side of our own protocol, which has the user `a=n,n`. */
+/** Returns trilog's own server side of a login, with the single user `a=n,n`. */
 function server(isPrivate: boolean, only: string | null = null) {
   const admitted: Principal[] = [];
   const find = (name: string) => name === "a=n,n" ? verifiers : null;
@@ -19,9 +21,9 @@ function server(isPrivate: boolean, only: string | null = null) {
     admit: (principal) => admitted.push(principal),
   });
   const asked: string[] = [];
-  const path: LoginPath = {
+  const path: LoginConnection = {
     isPrivate,
-    ask: async (name, version, request) => {
+    call: async (name, version, request) => {
       if ("mechanism" in request) {
         asked.push(request.mechanism);
         if (only !== null && request.mechanism !== only) {
@@ -29,8 +31,8 @@ function server(isPrivate: boolean, only: string | null = null) {
         }
       }
       const handler = loginHandlers[name] as (request: unknown, context: unknown) => unknown;
-      const answer = await handler(request, { version, peer: { login } }) as object;
-      return { errorMessage: null, ...answer } as never;
+      const response = await handler(request, { version, peer: { login } }) as object;
+      return { errorMessage: null, ...response } as never;
     },
   };
   return { path, admitted, asked };
@@ -38,7 +40,7 @@ function server(isPrivate: boolean, only: string | null = null) {
 
 const user = { name: "a=n,n", password: "pencil" };
 
-Deno.test("a login takes the best mechanism that both sides have", async () => {
+Deno.test("a login uses the best mechanism that both sides support", async () => {
   for (const [only, asked] of [[null, 1], ["SCRAM-SHA-256", 2], ["PLAIN", 2]] as const) {
     const there = server(true, only);
     await logIn(there.path, user, "client");
@@ -47,19 +49,23 @@ Deno.test("a login takes the best mechanism that both sides have", async () => {
   }
 });
 
-Deno.test("a wrong password is refused, and a right one is not shown to the network", async () => {
+Deno.test("a wrong password is refused, and a correct one is never sent unencrypted", async () => {
   const wrong = () => logIn(server(false).path, { ...user, password: "pen" }, "client");
   assertEquals((await assertRejects(wrong, TrilogError, "is wrong")).code, "unauthorized");
   const open = server(false, "PLAIN");
-  await assertRejects(() => logIn(open.path, user, "client"), TrilogError, "it offers PLAIN");
+  await assertRejects(
+    () => logIn(open.path, user, "client"),
+    TrilogError,
+    "the broker offers the SASL mechanisms PLAIN",
+  );
   assertEquals(open.admitted, []);
 });
 
-Deno.test("a target that asks for few rounds gets no proof, from which the password could be found", async () => {
+Deno.test("a target that asks for too few iterations gets no proof, because it could reveal the password", async () => {
   const proofs: string[] = [];
-  const path: LoginPath = {
+  const path: LoginConnection = {
     isPrivate: false,
-    ask: (_, __, request) => {
+    call: (_, __, request) => {
       if ("authBytes" in request) proofs.push(textOf(request.authBytes));
       const authBytes = utf8("r=client-server,s=AAAA,i=1");
       return Promise.resolve(

@@ -1,4 +1,4 @@
-// Works on a quorum queue of RabbitMQ as ../../../work.ts does on a topic, and prints what it found as
+// This program runs the benchmark of ../../../work.ts on a RabbitMQ quorum queue and prints the results as
 // JSON. Arguments: ADDRESS fill|finish|follow COUNT.
 package main
 
@@ -66,8 +66,8 @@ func fill(channel *amqp.Channel, count int) {
 	}
 }
 
-// Calls back for each job, one at a time, after its acknowledgement. The function that it gives waits
-// for so many, and has the acknowledgements arrive.
+// Calls the callback for one job at a time, after acknowledging it. The returned function waits
+// for the given number of jobs and for their acknowledgements to arrive.
 func hire(count int, onDone func(number int)) (wait func()) {
 	var left sync.WaitGroup
 	var alone sync.Mutex
@@ -93,7 +93,7 @@ func hire(count int, onDone func(number int)) (wait func()) {
 	}
 }
 
-// Milliseconds from the first job to the last.
+// Measures the milliseconds from the first job to the last.
 func finish(count int) float64 {
 	var first, last time.Time
 	hire(count, func(int) {
@@ -105,7 +105,7 @@ func finish(count int) float64 {
 	return last.Sub(first).Seconds() * 1000
 }
 
-// For each job the milliseconds from its sending to its acknowledgement.
+// Measures the milliseconds from the sending of each job to its acknowledgement.
 func follow(channel *amqp.Channel, count int) []float64 {
 	sent, done := make([]time.Time, count), make([]time.Time, count)
 	wait := hire(count, func(number int) { done[number] = time.Now() })

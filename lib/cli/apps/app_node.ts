@@ -1,0 +1,111 @@
+/**
+ * This module holds the setup that the nodes of `trilog atm` and `trilog kv` share. A process that
+ * runs only a client never loads this module.
+ */
+
+import type { AnyApplication } from "../../apps/replicated_app/application.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { randomIdentity } from "../../base/system_random.ts";
+import { clientToken } from "../../consensus/net/keys.ts";
+import { LoginAttempts } from "../../consensus/net/login_attempts.ts";
+import { LocalBackend } from "../../consensus/node/backends.ts";
+import type { Node } from "../../consensus/node/node.ts";
+import { serveRaftView } from "../../consensus/node/raft_view.ts";
+import { Access } from "../../queue/access/access.ts";
+import type { ManagerRequests } from "../../queue/access/delegation.ts";
+import { Admission } from "../../queue/http/admission.ts";
+import { HttpRouter } from "../../queue/http/router.ts";
+import { callMethod } from "../../queue/protocol/calls.ts";
+import { groupPageRoutes } from "../../monitor/dashboard/group_page.ts";
+import { hostOf } from "../../server/cluster_api.ts";
+import { HttpService } from "../../server/http_service.ts";
+import { describeEntry } from "../../server/stored_commands.ts";
+import { refuseOtherKind } from "../server/deno_directory_kind.ts";
+import {
+  checkPeersIncludeSelf,
+  descriptorBudget,
+  processOptions,
+} from "../server/deno_server_setup.ts";
+import type { AppCommand, AppContext } from "./app_command.ts";
+
+/** Returns the options for starting a node. Throws `usage` if a required flag is missing. */
+export function nodeOptions(
+  app: AppCommand,
+  { flags }: AppContext,
+  { describeCommand, describeQuery }: AnyApplication,
+  logLevel: AppContext["flags"]["logLevel"],
+  writeLog: (line: string) => void,
+) {
+  const { id, listen, peers, data, segmentBytes, takeoverAfter } = flags;
+  const requiredFlags = { "--id": id, "--listen": listen, "--peers": peers, "--data": data };
+  const missing = Object.entries(requiredFlags).filter(([, value]) => value === undefined);
+  if (missing.length > 0) {
+    const names = missing.map(([name]) => name).join(", ");
+    throw app.usage(`${names} missing (or use --connect HOST:PORT to run a client)`);
+  }
+  const serverFlags = { ...flags, id: id!, listen: listen!, data: data!, logLevel };
+  checkPeersIncludeSelf(`trilog ${app.program}`, { ...serverFlags, peers: peers! });
+  refuseOtherKind(app.program, serverFlags.data);
+  const descriptorShares = descriptorBudget(flags);
+  return {
+    ...processOptions(serverFlags, writeLog, descriptorShares),
+    /** The address of the web page, or undefined if there is no page. */
+    http: flags.http,
+    httpConnections: descriptorShares.httpConnections,
+    group: app.program,
+    peers: peers!,
+    segmentBytes,
+    takeoverMs: takeoverAfter,
+    events: { command: describeCommand, query: describeQuery },
+  };
+}
+
+/**
+ * A stub for the managers. The HTTP router requires managers, but the bank and the key-value store
+ * have none, and their web page never calls a manager.
+ */
+const noManagers: ManagerRequests = {
+  request: ({ name }) =>
+    Promise.reject(
+      new TrilogError("unknown_method", `Cannot call ${name}: this cluster has no managers`),
+    ),
+};
+
+/**
+ * Makes this node's view of the Raft group available to the other nodes, which show it on their web
+ * pages. If `--http` was given, this node also serves its own web page.
+ */
+export function serveGroup(
+  node: Node,
+  options: ReturnType<typeof nodeOptions> & { readonly onFatal: (error: unknown) => void },
+): HttpService | null {
+  // Every client may see the log entries, because clients can read all of the group's data anyway.
+  serveRaftView(node.process, describeEntry, () => true);
+  const { http: listen, name, logger, group, openToClients, token } = options;
+  if (listen === undefined) return null;
+  const backend = new LocalBackend(node);
+  const router = new HttpRouter({
+    name,
+    clock: systemClock,
+    newIdentity: randomIdentity,
+    logger,
+    admission: new Admission({
+      token: openToClients ? "" : clientToken(token),
+      access: new Access(true),
+      attempts: new LoginAttempts(systemClock),
+    }),
+    managers: noManagers,
+    hostNames: new Set([listen, node.address].map(hostOf)),
+    routes: [],
+    pages: groupPageRoutes({
+      group,
+      status: () => node.status(),
+      statusAt: backend.statusAt.bind(backend),
+      callServer: (address, method, request, deadlineMs) =>
+        callMethod(node.process.caller, address, method, request, deadlineMs),
+    }),
+  });
+  const service = { ...options, listen, maxConnections: options.httpConnections };
+  return new HttpService(service, router.handle.bind(router));
+}

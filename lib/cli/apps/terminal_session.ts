@@ -1,0 +1,118 @@
+/**
+ * This module runs commands against a replicated application. The commands come from an interactive
+ * prompt, a pipe, or the command line.
+ */
+
+import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { printable } from "../../base/visible.ts";
+import type { Context } from "../../terminal/command.ts";
+import { HistoryFile, historyPath } from "../../terminal/deno_history_file.ts";
+import { type Layout, type Repl, serveRepl } from "../../terminal/repl.ts";
+import { LineReader } from "../../terminal/line_reader.ts";
+import { readTextLines, type TextLineOptions } from "../../terminal/lines.ts";
+import { exitStatus, exitStatusOf } from "../../terminal/program.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
+
+export interface TerminalSessionOptions {
+  readonly prompt: string;
+  /**
+   * The name of the command language, such as `atm`. Sessions with the same language share the file
+   * that stores previously typed lines.
+   */
+  readonly language: string;
+  /** The exit status after Ctrl-C at the prompt. */
+  readonly interruptedStatus: number;
+  /** Returns the completions for the last word of a line. */
+  readonly complete: (line: string) => readonly string[];
+  /** The options for reading lines from a pipe. */
+  readonly lines?: TextLineOptions;
+}
+
+const NEWLINE = utf8("\n");
+
+export class TerminalSession {
+  private reader: LineReader | null = null;
+  private readonly terminal: Terminal;
+  private interrupted = false;
+
+  constructor(
+    private readonly context: Pick<Context, "terminal" | "words" | "json" | "signal">,
+    private readonly options: TerminalSessionOptions,
+  ) {
+    this.terminal = context.terminal;
+  }
+
+  /** Writes a line of the node's log without disturbing what is being typed. */
+  printLogLine(line: string): void {
+    if (this.reader === null) printError(this.terminal, line);
+    else this.reader.printAbove(printable(line, "\n"));
+  }
+
+  /** Runs commands until the input ends, and returns the exit status. */
+  async serve(repl: Repl): Promise<number> {
+    const { words, json } = this.context;
+    if (words.length > 0) return await this.runOne(repl, words);
+    const interactive = this.terminal.stdinIsTerminal;
+    const layout: Layout = json ? "json" : interactive ? "lines" : "line";
+    const lines = interactive
+      ? this.typedLines()
+      : readTextLines(this.terminal.stdin, this.options.lines);
+    const print = (result: string | Uint8Array) => this.print(result);
+    const succeeded = await serveRepl(repl, { lines, print, layout });
+    if (this.interrupted) return this.options.interruptedStatus;
+    return succeeded || interactive ? exitStatus.done : exitStatus.failed;
+  }
+
+  /** Runs a single command. The exit status depends on the kind of error, if any. */
+  private async runOne(repl: Repl, words: readonly string[]): Promise<number> {
+    const reply = await repl.words(words);
+    const replyOutput = reply.show(this.context.json ? "json" : "lines");
+    if (replyOutput !== null) {
+      const failed = reply.code !== null && typeof replyOutput === "string" && !this.context.json;
+      if (failed) printError(this.terminal, replyOutput);
+      else await this.print(replyOutput);
+    }
+    return reply.code === null ? exitStatus.done : exitStatusOf(new TrilogError(reply.code, ""));
+  }
+
+  private print(result: string | Uint8Array): Promise<void> | void {
+    const { terminal } = this;
+    const isText = typeof result === "string";
+    if (terminal.stdoutIsTerminal) {
+      // An error may contain text from an unauthenticated server, so control characters are
+      // escaped.
+      return terminal.print(
+        isText ? printable(result, "\n") : escapeControlCharacters(displayText(result)),
+      );
+    }
+    return isText ? terminal.print(result) : terminal.write(concatBytes([result, NEWLINE]));
+  }
+
+  private async *typedLines(): AsyncGenerator<string, void, void> {
+    const { complete, language } = this.options;
+    const { signal } = this.context;
+    const environment = (name: string) => this.terminal.environment(name);
+    const history = new HistoryFile(historyPath(language, environment));
+    this.reader = new LineReader(this.terminal, { complete, history: history.load(), signal });
+    try {
+      for (;;) {
+        const line = await this.reader.next(`${this.options.prompt}> `);
+        if (line === null) return;
+        history.add(line);
+        yield line;
+      }
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "cancelled") throw thrown;
+      this.interrupted = true;
+    }
+  }
+}
+
+/** Escapes the control characters in untrusted text, so that they cannot affect the terminal. */
+function escapeControlCharacters(text: string): string {
+  return text.replace(
+    /(?![\n\t])\p{Cc}/gu,
+    (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`,
+  );
+}

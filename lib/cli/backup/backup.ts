@@ -1,0 +1,228 @@
+/**
+ * This module implements `trilog cluster backup`, which writes topics, users and optionally
+ * messages and group state to a file.
+ */
+
+import { unlessAborted } from "../../base/abort.ts";
+import { yieldToEventLoop } from "../../base/clock.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
+import {
+  type ClusterMetadata,
+  compactionOf,
+  restoredTopicsMethod,
+  userDirectoryMethod,
+} from "../../queue/protocol/mod.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { printResult } from "../../terminal/terminal.ts";
+import { counted } from "../../base/units.ts";
+import { ConsistentBackup } from "./backup_cut.ts";
+import { readWithoutCut } from "./backup_direct.ts";
+import { BackupWriter } from "./backup_file.ts";
+import {
+  BACKUP_LIMITS,
+  type BackupContext,
+  type BackupLimits,
+  type BackupSource,
+} from "./backup_source.ts";
+import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { checkRestorable, pagesOf } from "./restore_plan.ts";
+
+const REQUEST_MS = 10_000;
+
+type BackupFlags = QueueFlags & {
+  readonly overwrite: boolean;
+  readonly withData: boolean;
+  readonly maxLevel: number | undefined;
+};
+
+export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
+  readonly withData: boolean;
+  /**
+   * The highest feature level that a reader of the file may need. The default is the cluster's
+   * level.
+   */
+  readonly maxLevel?: number | undefined;
+  readonly limits?: BackupLimits;
+}
+
+export interface BackupCounts {
+  readonly topics: number;
+  readonly messages: number;
+}
+
+/** Runs the command. If a signal interrupts it, no file is left behind. */
+export function backUpTo(
+  { flags, args: { file }, signal, ...output }: Invocation<BackupFlags, RequiredArgs<"file">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const { withData, maxLevel } = flags;
+    const writer = new BackupWriter(file, flags.overwrite);
+    const { terminal, json } = output;
+    const silent = json || !withData;
+    const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
+    const warn = (text: string) => progress.printLine(warningLine(text, json));
+    const options = { withData, maxLevel, progress, warn };
+    const counts = await progress
+      .during(() => unlessAborted(backUp(client, writer, options), signal))
+      .finally(() => writer.abandon());
+    if (counts === null) return exitStatus.interrupted;
+    await printResult(output, { file, ...counts, withData }, `${countsText(counts)} backed up`);
+    return exitStatus.done;
+  });
+}
+
+export function countsText({ topics, messages }: BackupCounts): string {
+  return `${counted(topics, "topic")} and ${counted(messages, "message")}`;
+}
+
+export function warningLine(text: string, json: boolean): string {
+  return json ? JSON.stringify({ warning: text }) : `warning: ${text}`;
+}
+
+/**
+ * Writes a backup. The file is renamed to its final name only after `checkRestorable` has confirmed
+ * that the file can be restored.
+ */
+export async function backUp(
+  client: Client,
+  writer: BackupWriter,
+  { withData, maxLevel = Infinity, limits = BACKUP_LIMITS, warn, ...options }: BackupOptions,
+): Promise<BackupCounts> {
+  let messages = 0;
+  const add = (count: number, bytes: number) => {
+    messages += count;
+    options.progress.add(count, bytes);
+  };
+  const context = { client, writer, limits, warn, progress: { add } };
+  const level = await clusterLevel(client.managers);
+  const readMetadata = metadataReader(context, level);
+  const consistentBackup = withData && level >= THIRD_LEVEL
+    ? new ConsistentBackup(context, readMetadata)
+    : null;
+  let topics: number;
+  try {
+    const source = await (consistentBackup?.read() ??
+      (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata)));
+    await writeSource(context, source, withData, Math.min(level, maxLevel));
+    topics = source.metadata.topics.length;
+  } finally {
+    await consistentBackup?.close();
+  }
+  writer.add({ kind: "end", topics, messages });
+  for (const warning of checkRestorable(writer.completeTemporaryFile()).warnings) warn(warning);
+  // `checkRestorable` is synchronous, so a signal that arrived while it ran has not been handled
+  // yet. Yielding lets that signal cancel the backup before the file is renamed.
+  await yieldToEventLoop(client.clock);
+  writer.finish();
+  return { topics, messages };
+}
+
+/**
+ * Returns a function that reads the metadata. It omits the topics of unfinished restores, because
+ * those topics are incomplete.
+ */
+function metadataReader(
+  { client, warn }: BackupContext,
+  level: number,
+): () => Promise<ClusterMetadata> {
+  const omitted = new Set<string>();
+  return async () => {
+    const metadata = await client.refresh(REQUEST_MS);
+    if (level < THIRD_LEVEL) return metadata;
+    const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_MS);
+    const unfinishedTopics = new Set(
+      topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic),
+    );
+    for (const topic of unfinishedTopics.difference(omitted)) {
+      omitted.add(topic);
+      warn(`topic ${topic} is omitted because its restore has not finished`);
+    }
+    return {
+      ...metadata,
+      topics: metadata.topics.filter(({ name }) => !unfinishedTopics.has(name)),
+    };
+  };
+}
+
+/** Reads the contents of a backup without `--with-data`. */
+async function readSettings(
+  client: Client,
+  readMetadata: () => Promise<ClusterMetadata>,
+): Promise<BackupSource> {
+  const workGroupStates = [];
+  for (const { group } of await workGroups(client)) {
+    const settings = await settingsOfWork(client, group);
+    if (settings !== null) workGroupStates.push({ group, settings, sharePartitions: [] });
+  }
+  const metadata = await readMetadata();
+  return { metadata, committedOffsets: [], workGroupStates, copyTopic: () => Promise.resolve() };
+}
+
+async function writeSource(
+  context: BackupContext,
+  source: BackupSource,
+  withData: boolean,
+  formatLevel: number,
+): Promise<void> {
+  const { client, writer } = context;
+  const { clusterId, topics, brokers } = source.metadata;
+  const takenAtMs = client.clock.wallMs();
+  const options = await optionsByTopic(managerCaller(client.managers, REQUEST_MS));
+  const request = { knownVersion: 0, maxWaitMs: 0 };
+  const { users } = await client.managers.request(userDirectoryMethod, request, REQUEST_MS);
+  const names = brokers.map(({ id }) => id);
+  writer.add({ kind: "cluster", clusterId, takenAtMs, withData, brokers: names });
+  for (const topic of topics) {
+    const { name, settings, partitions: { length: partitions } } = topic;
+    const topicOptions = options.get(name) ?? null;
+    writer.add({ kind: "topic", topic: name, partitions, ...settings, options: topicOptions });
+    await source.copyTopic(topic, compactionOf(topicOptions ?? []) !== null);
+  }
+  writeGroups(context, source, formatLevel);
+  for (const user of users ?? []) writer.add({ kind: "user", user });
+}
+
+/**
+ * Writes the committed offsets and the work groups as *parts*, which are the records of a backup
+ * file. Each committed offset is a `position` part. A work group's job states in one partition are
+ * a `work_lane` part, followed by `work_page` parts if they do not fit in one part. Below feature
+ * level 3, this function writes only what earlier releases can read.
+ */
+function writeGroups(
+  { writer, warn, limits }: BackupContext,
+  { metadata: { topics }, committedOffsets, workGroupStates }: BackupSource,
+  formatLevel: number,
+): void {
+  const partitions = new Map(topics.map(({ name, partitions }) => [name, partitions.length]));
+  const isCopied = (item: { topic: string; partition: number }) =>
+    item.partition < (partitions.get(item.topic) ?? 0);
+  const isCurrentFormat = formatLevel >= THIRD_LEVEL;
+  for (const { metadata, ...committedOffset } of committedOffsets.filter(isCopied)) {
+    writer.add({
+      kind: "position",
+      ...committedOffset,
+      metadata: isCurrentFormat ? metadata || null : null,
+    });
+  }
+  if (!isCurrentFormat && committedOffsets.some(({ metadata }) => metadata)) {
+    warn("the metadata of committed offsets is omitted because it needs feature level 3");
+  }
+  for (const { group, settings, sharePartitions } of workGroupStates) {
+    writer.add({ kind: "work_group", group, settings });
+    for (const sharePartition of sharePartitions.filter(isCopied)) {
+      const [first, ...others] = pagesOf(
+        sharePartition,
+        isCurrentFormat ? limits.pageItems : Infinity,
+      );
+      writer.add({ kind: "work_lane", group, ...first });
+      for (const page of others) writer.add({ kind: "work_page", group, ...page });
+    }
+  }
+}

@@ -1,0 +1,349 @@
+/**
+ * This module reads a cluster at feature level 3 for a consistent backup. `DESIGN.md` describes the
+ * steps and what happens if a step fails.
+ *
+ * - A *cut* is an end offset for every partition. The offsets are chosen so that each transaction
+ *   is either completely included or completely excluded, and so that no group's committed offset
+ *   is beyond the cut.
+ * - A *pin* stops a partition from compacting messages, and from deleting messages that all groups
+ *   have finished, until the partition has been copied.
+ * - A *lease* makes a transaction coordinator delay commits while the cut is taken.
+ */
+
+import type { Timer } from "../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { errorReason } from "../../base/failures.ts";
+import { every } from "../../base/periodic.ts";
+import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
+import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
+import type { PartitionRequest } from "../../queue/client/access.ts";
+import {
+  backupFetchMethod,
+  type ClusterMetadata,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
+  cutPartitionMethod,
+  delayCommitsMethod,
+  type Method,
+  type PartitionCut,
+  type PartitionRef,
+  renewPinMethod,
+  resumeCommitsMethod,
+  saveOffsetsMethod,
+  type TopicMetadata,
+} from "../../queue/protocol/mod.ts";
+import { clipBatch } from "./backup_batches.ts";
+import { readWorkGroups } from "./backup_jobs.ts";
+import {
+  type BackupContext,
+  type BackupSource,
+  type SavedOffset,
+  unlessDeleted,
+} from "./backup_source.ts";
+import { mapConcurrently } from "./concurrency.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+
+const REQUEST_MS = 30_000;
+/**
+ * The timeout for releasing a lease or pin. It is short because a lease or pin that is not released
+ * expires anyway.
+ */
+const RELEASE_MS = 2_000;
+const CONCURRENT_REQUESTS = 256;
+const RENEWALS_PER_PIN = 5;
+const COORDINATOR_PARTITION_NUMBERS = Array.from(
+  { length: COORDINATOR_PARTITIONS },
+  (_, coordinatorPartition) => coordinatorPartition,
+);
+
+interface Cut {
+  readonly metadata: ClusterMetadata;
+  readonly committedOffsets: readonly SavedOffset[];
+  /**
+   * The cut of each partition, by Raft group id. Topics that were deleted during the cut are
+   * absent.
+   */
+  readonly partitions: ReadonlyMap<string, PartitionCut>;
+}
+
+export class ConsistentBackup {
+  private readonly backupId: string;
+  /** The pinned partitions, by Raft group id. */
+  private readonly pinned = new Map<string, PartitionRef>();
+  private readonly renewalTimer: Timer;
+
+  /** `readMetadata` returns the current metadata of the topics that belong in the backup. */
+  constructor(
+    private readonly context: BackupContext,
+    private readonly readMetadata: () => Promise<ClusterMetadata>,
+  ) {
+    const { client, limits: { pinMs } } = context;
+    this.backupId = client.newRequestId();
+    this.renewalTimer = every(
+      client.clock,
+      pinMs / RENEWALS_PER_PIN,
+      () => void this.renewAll(pinMs),
+    );
+  }
+
+  async read(): Promise<BackupSource> {
+    const { client } = this.context;
+    await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, REQUEST_MS);
+    // This first pass sets the pins, and finds unavailable partitions before commits are delayed.
+    await this.cutPartitions(await this.readMetadata(), () => REQUEST_MS);
+    await this.readCommittedOffsets(() => REQUEST_MS, 1);
+    // Job states are read before the cut is taken. If a job is saved as finished, the cut therefore
+    // includes both the job's message and any messages that the job produced.
+    const workGroupStates = await readWorkGroups(this.context);
+    const { metadata, committedOffsets, partitions } = await this.takeCut();
+    return {
+      metadata,
+      committedOffsets,
+      workGroupStates: workGroupStates.map(({ sharePartitions, ...workGroup }) => ({
+        ...workGroup,
+        sharePartitions: sharePartitions.filter(({ partitionId }) => partitions.has(partitionId)),
+      })),
+      copyTopic: (topic) => this.copyTopic(topic, partitions),
+    };
+  }
+
+  /** Releases the remaining pins. */
+  async close(): Promise<void> {
+    this.renewalTimer.cancel();
+    await this.renewAll(0);
+  }
+
+  private async takeCut(): Promise<Cut> {
+    let reason = "";
+    for (const leaseMs of this.context.limits.leasesMs) {
+      try {
+        const cut = await this.cutUnderLease(leaseMs);
+        if (cut !== null) return cut;
+        reason =
+          "a transaction coordinator changed its leader, or taking the snapshot took too long";
+      } catch (thrown) {
+        const error = toTrilogError(thrown);
+        if (!error.retryable) throw thrown;
+        reason = errorReason(error);
+      }
+    }
+    const advice = "Run the backup again when `trilog cluster status` reports a healthy cluster";
+    throw new TrilogError("unavailable", `Cannot take a consistent backup: ${reason}. ${advice}`);
+  }
+
+  /**
+   * Takes a cut. Returns null if a coordinator lost its lease and so may have committed a
+   * transaction.
+   */
+  private async cutUnderLease(leaseMs: number): Promise<Cut | null> {
+    const { client: { clock } } = this.context;
+    const { backupId } = this;
+    const endMs = clock.monotonicMs() + leaseMs;
+    const remainingMs = () => Math.max(1, endMs - clock.monotonicMs());
+    const release = () =>
+      Promise.all(
+        COORDINATOR_PARTITION_NUMBERS.map((coordinatorPartition) =>
+          this.callCoordinator(coordinatorPartition, resumeCommitsMethod, { backupId }, RELEASE_MS)
+            .then(({ lease }) => lease, () => null)
+        ),
+      );
+    const leases = COORDINATOR_PARTITION_NUMBERS.map((coordinatorPartition) =>
+      this.callCoordinator(coordinatorPartition, delayCommitsMethod, { backupId, leaseMs }, leaseMs)
+    );
+    try {
+      const grantedLeases = await Promise.all(leases);
+      const cut = await this.readCut(remainingMs);
+      const leasesAtRelease = await release();
+      return grantedLeases.every(({ lease }, coordinatorPartition) =>
+          lease === leasesAtRelease[coordinatorPartition]
+        )
+        ? cut
+        : null;
+    } catch (thrown) {
+      await Promise.allSettled(leases);
+      await release();
+      throw thrown;
+    }
+  }
+
+  private async readCut(remainingMs: () => number): Promise<Cut> {
+    // Committed offsets are read before end offsets, so that no group is ahead of the messages in
+    // the backup.
+    const committed = await this.readCommittedOffsets(remainingMs);
+    const currentMetadata = await this.readMetadata();
+    const partitions = await this.cutPartitions(currentMetadata, remainingMs);
+    const topics = currentMetadata.topics.filter((topic) =>
+      topic.partitions.every(({ raftGroupId }) => partitions.has(raftGroupId))
+    );
+    const topicPartitions = new Map(
+      topics.flatMap(topicPartitionsOf).map((
+        topicPartition,
+      ) => [topicPartition.raftGroupId, topicPartition]),
+    );
+    const committedOffsets = committed.flatMap(({ raftGroupId, ...committedOffset }) => {
+      const topicPartition = topicPartitions.get(raftGroupId);
+      return topicPartition === undefined ? [] : [{ ...committedOffset, ...topicPartition }];
+    });
+    return { metadata: { ...currentMetadata, topics }, committedOffsets, partitions };
+  }
+
+  /**
+   * Reads all committed offsets. If `maxOffsets` is given, it reads only that many offsets from
+   * each coordinator, to check that all coordinators respond.
+   */
+  private async readCommittedOffsets(remainingMs: () => number, maxOffsets?: number) {
+    const limit = maxOffsets ?? this.context.limits.pageItems;
+    const lists = await Promise.all(
+      COORDINATOR_PARTITION_NUMBERS.map(async (coordinatorPartition) => {
+        const pages = [];
+        for (let after: string | null = ""; after !== null;) {
+          const request: { after: string; limit: number } = { after, limit };
+          const page = await this.callCoordinator(
+            coordinatorPartition,
+            saveOffsetsMethod,
+            request,
+            remainingMs(),
+          );
+          pages.push(page.positions);
+          after = maxOffsets === undefined ? page.last : null;
+        }
+        return pages.flat();
+      }),
+    );
+    return lists.flat();
+  }
+
+  private async cutPartitions({ topics }: ClusterMetadata, remainingMs: () => number) {
+    const request = { backupId: this.backupId, pinMs: this.context.limits.pinMs };
+    const cuts = new Map<string, PartitionCut>();
+    await mapConcurrently(
+      topics.flatMap(topicPartitionsOf),
+      CONCURRENT_REQUESTS,
+      async (topicPartition) => {
+        const cut = await unlessDeleted(
+          this.callPartition(topicPartition, cutPartitionMethod, request, remainingMs()),
+        );
+        if (cut !== null) cuts.set(topicPartition.raftGroupId, cut);
+        if (cut?.isPinned) this.pinned.set(topicPartition.raftGroupId, topicPartition);
+      },
+    );
+    return cuts;
+  }
+
+  /**
+   * Copies a topic. If the topic is deleted during the copy, the backup keeps the part already
+   * copied.
+   */
+  private async copyTopic(topic: TopicMetadata, cuts: Cut["partitions"]): Promise<void> {
+    for (const topicPartition of topicPartitionsOf(topic)) {
+      if (
+        await unlessDeleted(
+          this.copyPartition(topicPartition, cuts.get(topicPartition.raftGroupId)!),
+        ) === null
+      ) {
+        return this.context.warn(`topic ${topic.name} was deleted before it was copied completely`);
+      }
+      if (this.pinned.delete(topicPartition.raftGroupId)) await this.renew(topicPartition, 0);
+    }
+  }
+
+  private async copyPartition(topicPartition: PartitionRef, cut: PartitionCut): Promise<void> {
+    const { writer, progress, warn, limits: { fetchBytes: maxBytes } } = this.context;
+    const { topic, partition } = topicPartition;
+    const { endOffset } = cut;
+    let { startOffset } = cut;
+    for (let offset = startOffset; offset < endOffset;) {
+      const request = { backupId: this.backupId, offset, maxBytes };
+      const fetched = await this.callPartition(
+        topicPartition,
+        backupFetchMethod,
+        request,
+        REQUEST_MS,
+      );
+      if (fetched.startOffset > offset) {
+        startOffset = offset = Math.min(fetched.startOffset, endOffset);
+      }
+      // The remaining offsets were lost in an unclean recovery.
+      if (fetched.batches.length === 0) break;
+      for (const batch of fetched.batches) {
+        const bytes = clipBatch(asOfCut(batch, cut), offset, endOffset);
+        offset = Math.max(offset, endOffsetOf(batch));
+        if (bytes === null) continue;
+        writer.add({ kind: "batch", topic, partition, bytes });
+        progress.add(readBatchHeader(bytes).count, bytes.length);
+      }
+    }
+    if (startOffset > cut.startOffset) {
+      warn(
+        `${
+          partitionLabel(topicPartition)
+        } begins at ${startOffset}: older messages expired during the backup`,
+      );
+    }
+    writer.add({ kind: "partition", topic, partition, startOffset, endOffset });
+  }
+
+  private async renewAll(pinMs: number): Promise<void> {
+    const topicPartitions = [...this.pinned.values()];
+    await mapConcurrently(
+      topicPartitions,
+      CONCURRENT_REQUESTS,
+      (topicPartition) => this.renew(topicPartition, pinMs),
+    );
+  }
+
+  /**
+   * Renews a pin, or releases it if `pinMs` is 0. Errors are ignored, because the next fetch fails
+   * if the pin has expired.
+   */
+  private async renew(topicPartition: PartitionRef, pinMs: number): Promise<void> {
+    const deadlineMs = pinMs === 0 ? RELEASE_MS : REQUEST_MS;
+    await this.callPartition(
+      topicPartition,
+      renewPinMethod,
+      { backupId: this.backupId, pinMs },
+      deadlineMs,
+    )
+      .catch(() => {});
+  }
+
+  private callPartition<Request extends PartitionRequest, Reply>(
+    { topic, partition, raftGroupId }: PartitionRef,
+    method: Method<Request, Reply>,
+    request: Omit<Request, keyof PartitionRequest>,
+    deadlineMs: number,
+  ): Promise<Reply> {
+    const requestOptions = { deadlineMs, pin: { raftGroupId } };
+    return this.context.client.partitionRequest(topic, partition, method, request, requestOptions);
+  }
+
+  private callCoordinator<Request extends PartitionRequest, Reply>(
+    coordinatorPartition: number,
+    method: Method<Request, Reply>,
+    request: Omit<Request, keyof PartitionRequest>,
+    deadlineMs: number,
+  ): Promise<Reply> {
+    const { client } = this.context;
+    return client.partitionRequest(COORDINATOR_TOPIC, coordinatorPartition, method, request, {
+      deadlineMs,
+    });
+  }
+}
+
+function topicPartitionsOf({ name, partitions }: TopicMetadata): PartitionRef[] {
+  return partitions.map(({ partition, raftGroupId }) => ({ topic: name, partition, raftGroupId }));
+}
+
+/**
+ * Returns the batch as it belongs in the backup. That is an empty batch if its transaction was open
+ * at the cut, and otherwise a non-transactional copy.
+ */
+function asOfCut(batch: Uint8Array, { open }: PartitionCut): Uint8Array {
+  const { isTransactional, producerId, baseOffset, offsets } = readBatchHeader(batch);
+  const wasOpen = isTransactional &&
+    open.some((transaction) =>
+      transaction.producerId === producerId && transaction.firstOffset <= baseOffset
+    );
+  return wasOpen ? emptyBatch(baseOffset, baseOffset + offsets, 0) : clearTransactional(batch);
+}

@@ -1,0 +1,344 @@
+/**
+ * This module writes and reads the file of `trilog cluster backup`. The file is a sequence of
+ * *parts*. Each part is a MessagePack array preceded by its length and checksum, so truncation and
+ * corruption are detected.
+ *
+ * The layout of the file is:
+ * - Bytes 0 to 7 hold the text `trilogBK`.
+ * - Bytes 8 to 11 hold the format version (u32), which is the feature level needed to restore the
+ *   file.
+ * - The parts begin at byte 12. Each has a length (u32), the CRC-32 of its payload (u32), and the
+ *   payload. All numbers are little-endian.
+ *
+ * The parts appear in the following order. Those marked (data) exist only with `--with-data`.
+ * - One `cluster` part.
+ * - One `topic` part per topic. Each partition of the topic follows, as `batch` parts that hold the
+ *   stored record batches and a `partition` part that holds the offset range (data).
+ * - One `position` part per committed offset of a consumer group (data).
+ * - One `work_group` part per work group. The group's job states in each partition follow in a
+ *   `work_lane` part. States that do not fit continue in `work_page` parts (data).
+ * - One `user` part per user, with the password verifiers.
+ * - One `end` part with the counts of topics and messages.
+ *
+ * The file is renamed to its final name once it is complete and synced.
+ */
+
+import { existsSync, statSync } from "node:fs";
+import { crc32 } from "node:zlib";
+import * as t from "../../base/codec.ts";
+import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { topicOptions } from "../../queue/protocol/topic_options.ts";
+import { userRecord } from "../../queue/protocol/users.ts";
+import { COORDINATOR_LEVEL, savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
+import { unlessMissing } from "../../terminal/deno_text_file.ts";
+import { attempt } from "../../terminal/system_errors.ts";
+import { counted, groupedNumber } from "../../base/units.ts";
+
+const MAGIC = utf8("trilogBK");
+const PREAMBLE_BYTES = 12;
+const PART_HEADER_BYTES = 8;
+/** The maximum payload size of an `end` part. */
+const MAX_END_PART_BYTES = 23;
+const READ_BYTES = 1024 * 1024;
+const BACKUP_IN_PROGRESS = "another backup to this file is in progress";
+
+/** The fields of each kind of part, in the order in which they are stored. */
+const partCodecs = {
+  cluster: t.record({
+    clusterId: t.token,
+    /** The time of the backup, in milliseconds since 1970. */
+    takenAtMs: t.whole,
+    withData: t.flag,
+    /** The names of the brokers at the time of the backup. They are only informational. */
+    brokers: t.list(t.name),
+  }),
+  topic: t.record({
+    topic: t.name,
+    partitions: t.whole,
+    retentionBytes: t.whole,
+    retentionMs: t.whole,
+    /** The settings other than retention, or null if there are none. */
+    options: t.since(2, t.nullable(topicOptions), null),
+  }),
+  batch: t.record({ topic: t.name, partition: t.whole, bytes: t.binary }),
+  partition: t.record({
+    topic: t.name,
+    partition: t.whole,
+    startOffset: t.whole,
+    endOffset: t.whole,
+  }),
+  position: t.record({
+    group: t.name,
+    topic: t.name,
+    partition: t.whole,
+    offset: t.whole,
+    /** The metadata that a Kafka client committed with the offset, or null if it is empty. */
+    metadata: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+  }),
+  work_group: t.record({ group: t.name, settings: workSettings }),
+  work_lane: t.prefixed({ group: t.name }, savedSharePartition),
+  work_page: t.prefixed({ group: t.name }, savedSharePartition),
+  user: t.record({ user: userRecord }),
+  end: t.record({ topics: t.whole, messages: t.whole }),
+} as const;
+
+type Kind = keyof typeof partCodecs;
+
+/** Returns the feature level that a cluster needs to restore a part. */
+function levelFor(part: Part): number {
+  if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) return THIRD_LEVEL;
+  if (part.kind === "work_group" || part.kind === "work_lane") return COORDINATOR_LEVEL;
+  return part.kind === "topic" && part.options !== null ? 2 : FIRST_LEVEL;
+}
+
+export type Part = {
+  [K in Kind]: { readonly kind: K } & t.Decoded<(typeof partCodecs)[K]>;
+}[Kind];
+/** The definition from which a topic is recreated. */
+export type BackedUpTopic = t.Decoded<typeof partCodecs.topic>;
+
+/**
+ * Writes a backup to a temporary file, which {@link finish} renames. Throws `file_exists` if the
+ * target exists and `overwrite` is false, or if another process is writing the same backup.
+ */
+export class BackupWriter {
+  private isOpen = true;
+  private readonly file: Deno.FsFile;
+  private readonly temporaryPath: string;
+  private level = FIRST_LEVEL;
+
+  constructor(private readonly path: string, private readonly overwrite: boolean) {
+    this.refuseExisting();
+    this.temporaryPath = `${path}.tmp`;
+    this.file = fileOperation(`write ${path}`, () => {
+      // An existing temporary file is never reused. It may be another user's file or symlink, which
+      // would expose the password verifiers to that user.
+      this.refuseConcurrentBackup();
+      unlessMissing(() => Deno.removeSync(this.temporaryPath));
+      return Deno.openSync(this.temporaryPath, { write: true, createNew: true, mode: 0o600 });
+    });
+    lock(this.file);
+    this.writeAll(this.preamble());
+  }
+
+  private preamble(): Uint8Array {
+    const bytes = new Uint8Array(PREAMBLE_BYTES);
+    bytes.set(MAGIC);
+    viewOf(bytes).setUint32(MAGIC.length, this.level, true);
+    return bytes;
+  }
+
+  add(part: Part): void {
+    this.level = Math.max(this.level, levelFor(part));
+    const codec = partCodecs[part.kind] as t.Codec<unknown>;
+    const payload = pack([part.kind, ...(codec.encode(part) as readonly Packable[])]);
+    const header = new Uint8Array(PART_HEADER_BYTES);
+    viewOf(header).setUint32(0, payload.length, true);
+    viewOf(header).setUint32(4, crc32(payload), true);
+    this.writeAll(header);
+    this.writeAll(payload);
+  }
+
+  /** Completes the file, and returns the temporary name under which it can be checked. */
+  completeTemporaryFile(): string {
+    fileOperation(`write ${this.path}`, () => {
+      this.file.seekSync(0, Deno.SeekMode.Start);
+      this.writeAll(this.preamble());
+      if (!this.ownsTemporaryFile()) throw this.refusal(BACKUP_IN_PROGRESS);
+    });
+    return this.temporaryPath;
+  }
+
+  finish(): void {
+    this.completeTemporaryFile();
+    fileOperation(`write ${this.path}`, () => {
+      this.file.syncSync();
+      this.refuseExisting();
+      if (!this.ownsTemporaryFile()) throw this.refusal(BACKUP_IN_PROGRESS);
+      Deno.renameSync(this.temporaryPath, this.path);
+      this.close();
+    });
+  }
+
+  /** Deletes the temporary file. Does nothing if the backup is finished. */
+  abandon(): void {
+    if (!this.isOpen) return;
+    const ownsTemporaryFile = this.ownsTemporaryFile();
+    this.close();
+    if (ownsTemporaryFile) unlessMissing(() => Deno.removeSync(this.temporaryPath));
+  }
+
+  /**
+   * Returns whether the temporary path still refers to this writer's file. On a file system without
+   * locks, another backup may have replaced the file with its own unfinished file, which this
+   * writer must not rename.
+   */
+  private ownsTemporaryFile(): boolean {
+    return unlessMissing(() =>
+      Deno.statSync(this.temporaryPath).ino === this.file.statSync().ino
+    ) ??
+      false;
+  }
+
+  private close(): void {
+    this.isOpen = false;
+    this.file.close();
+  }
+
+  private refuseExisting(): void {
+    if (this.overwrite || !existsSync(this.path)) return;
+    throw this.refusal("the file already exists; use --overwrite to replace it");
+  }
+
+  /** Throws if another backup is writing the same file, because the result could be incomplete. */
+  private refuseConcurrentBackup(): void {
+    if (!statSync(this.temporaryPath, { throwIfNoEntry: false })?.isFile()) return;
+    using file = Deno.openSync(this.temporaryPath);
+    if (!lock(file)) throw this.refusal(BACKUP_IN_PROGRESS);
+  }
+
+  private refusal(reason: string): TrilogError {
+    return new TrilogError("file_exists", `Cannot write ${this.path}: ${reason}`);
+  }
+
+  private writeAll(bytes: Uint8Array): void {
+    fileOperation(`write ${this.path}`, () => {
+      for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
+    });
+  }
+}
+
+/**
+ * Returns the feature level needed to restore a backup. Throws `corrupt` if the file is not a
+ * backup.
+ */
+export function levelOfBackup(path: string): number {
+  using file = fileOperation(`read ${path}`, () => Deno.openSync(path));
+  return new BackupReader(path, file).level();
+}
+
+/** Yields the verified parts of a backup. Throws `corrupt` if the file is truncated or damaged. */
+export function* readBackup(path: string): Generator<Part, void, undefined> {
+  using file = fileOperation(`read ${path}`, () => Deno.openSync(path));
+  const source = new BackupReader(path, file);
+  source.level();
+  for (let ended = false; !ended;) {
+    const part = source.part();
+    ended = part.kind === "end";
+    yield part;
+  }
+  if (source.readBytes(1) !== null) {
+    throwCorrupt(path, "it is damaged: there is extra data after its end");
+  }
+}
+
+class BackupReader {
+  private buffer: Uint8Array = new Uint8Array(0);
+  /** The number of bytes consumed so far. */
+  private position = 0;
+
+  constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
+
+  /** Reads the preamble and returns the format version. */
+  level(): number {
+    const { path } = this;
+    const preamble = this.readBytes(PREAMBLE_BYTES) ??
+      throwCorrupt(path, `it is too short to be a backup (${counted(this.buffer.length, "byte")})`);
+    if (!MAGIC.every((byte, at) => preamble[at] === byte)) {
+      throwCorrupt(path, "it is not a trilog backup");
+    }
+    const level = viewOf(preamble).getUint32(MAGIC.length, true);
+    if (level >= FIRST_LEVEL && level <= HIGHEST_LEVEL) return level;
+    const message =
+      `Cannot read ${path}: its format version ${level} is not supported; it was written by ` +
+      "a newer trilog, or it is damaged";
+    throw new TrilogError("unsupported_version", message);
+  }
+
+  part(): Part {
+    const partDescription = `the part at byte ${groupedNumber(this.position)}`;
+    const damaged: (reason: string) => never = (reason) =>
+      throwCorrupt(
+        this.path,
+        `it is damaged: ${partDescription} ${reason}. Use another copy of the backup`,
+      );
+    const header = this.readBytes(PART_HEADER_BYTES) ?? this.truncated();
+    const length = viewOf(header).getUint32(0, true);
+    const crc = viewOf(header).getUint32(4, true);
+    if (length === 0 || length > limits.peerFrameBytes) damaged("has an impossible length");
+    const payload = this.readBytes(length) ??
+      (this.hasEndPart() ? damaged("has a wrong length") : this.truncated());
+    if (crc32(payload) !== crc) damaged("fails its checksum");
+    return decodePart(payload) ?? damaged("cannot be decoded");
+  }
+
+  /**
+   * Returns whether the file ends with an intact `end` part, which shows that it is not truncated.
+   */
+  private hasEndPart(): boolean {
+    const { buffer } = this;
+    for (let length = 1; length <= MAX_END_PART_BYTES; length += 1) {
+      const at = buffer.length - length - PART_HEADER_BYTES;
+      if (at < 0 || viewOf(buffer).getUint32(at, true) !== length) continue;
+      if (decodePart(buffer.subarray(-length))?.kind === "end") return true;
+    }
+    return decodePart(buffer)?.kind === "end";
+  }
+
+  private truncated(): never {
+    const size = counted(this.position + this.buffer.length, "byte");
+    const reason = `it is truncated: its end is missing after ${size}. A copy or download of it ` +
+      "was probably interrupted";
+    return throwCorrupt(this.path, reason);
+  }
+
+  /** Consumes and returns the next `length` bytes, or returns null if fewer remain. */
+  readBytes(length: number): Uint8Array | null {
+    while (this.buffer.length < length) {
+      const chunk = new Uint8Array(READ_BYTES);
+      const count = fileOperation(`read ${this.path}`, () => this.file.readSync(chunk));
+      if (count === null) return null;
+      this.buffer = concatBytes([this.buffer, chunk.subarray(0, count)]);
+    }
+    const bytes = this.buffer.subarray(0, length);
+    this.buffer = this.buffer.subarray(length);
+    this.position += length;
+    return bytes;
+  }
+}
+
+/** Decodes a part. Returns null if the bytes are not a valid part. */
+function decodePart(payload: Uint8Array): Part | null {
+  try {
+    const packed = unpack(payload);
+    const [kind, ...fields] = Array.isArray(packed) ? packed : [];
+    if (typeof kind !== "string" || !Object.hasOwn(partCodecs, kind)) return null;
+    const codec = partCodecs[kind as Kind] as t.Codec<object>;
+    return { kind, ...codec.decode(fields, kind) } as Part;
+  } catch (thrown) {
+    if (thrown instanceof TrilogError) return null;
+    throw thrown;
+  }
+}
+
+export function throwCorrupt(path: string, reason: string): never {
+  throw new TrilogError("corrupt", `Cannot read backup ${path}: ${reason}`);
+}
+
+/** Locks a file until it is closed. Returns false if another process holds the lock. */
+function lock(file: Deno.FsFile): boolean {
+  try {
+    return file.tryLockSync(true);
+  } catch {
+    // Some network file systems have no locks, so the backup continues without a lock.
+    return true;
+  }
+}
+
+function fileOperation<T>(operation: string, run: () => T): T {
+  return attempt("invalid_argument", operation, run);
+}

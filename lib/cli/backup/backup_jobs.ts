@@ -1,0 +1,97 @@
+/**
+ * This module reads the state of all work groups, for a backup at feature level 3. The state is
+ * read in *pages*, each of which holds as many job states as fit in one response.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
+import { type SavedWork, workGroups } from "../../queue/client/work_groups.ts";
+import {
+  describeWorkMethod,
+  endOfSavedSharePartition,
+  type SavedSharePartition,
+  saveJobsMethod,
+} from "../../queue/protocol/mod.ts";
+import { type BackupContext, unlessDeleted } from "./backup_source.ts";
+import { mapConcurrently } from "./concurrency.ts";
+
+const REQUEST_MS = 30_000;
+const CONCURRENT_REQUESTS = 8;
+/**
+ * The maximum number of attempts to read a partition's pages. Reading restarts if the group is
+ * reset.
+ */
+const ATTEMPTS = 3;
+
+export interface PagedWork extends SavedWork {
+  /**
+   * The state in each partition. `partitionId` distinguishes a partition from one in a recreated
+   * topic of the same name.
+   */
+  readonly sharePartitions: readonly (SavedSharePartition & { readonly partitionId: string })[];
+}
+
+/** Reads all work groups. Groups and partitions that are deleted concurrently are omitted. */
+export async function readWorkGroups(context: BackupContext): Promise<PagedWork[]> {
+  const { client } = context;
+  const workGroupStates: PagedWork[] = [];
+  for (const { group } of await workGroups(client)) {
+    const described = callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_MS);
+    const description = await unlessDeleted(described);
+    if (description === null) continue;
+    // After a topic is deleted, a work group keeps its state for that topic's partitions for a
+    // while. If the topic was recreated, the same partition name can therefore appear twice in
+    // `lanes`, which lists the group's state in each partition.
+    const sharePartitionsByName = new Map(
+      description.lanes.map((
+        sharePartition,
+      ) => [`${sharePartition.topic}/${sharePartition.partition}`, sharePartition]),
+    );
+    const sharePartitions = await mapConcurrently(
+      [...sharePartitionsByName.values()],
+      CONCURRENT_REQUESTS,
+      ({ topic, partition }) => unlessDeleted(readPages(context, { group, topic, partition })),
+    );
+    workGroupStates.push({
+      group,
+      settings: description.settings,
+      sharePartitions: sharePartitions.filter((sharePartition) => sharePartition !== null),
+    });
+  }
+  return workGroupStates;
+}
+
+/**
+ * Reads a group's job states in one partition. The pages are read at different times, which is safe
+ * because jobs are independent of each other. Each response has a `number` that changes if the
+ * group is reset, in which case the read starts again.
+ */
+async function readPages(
+  { client, limits }: BackupContext,
+  name: { readonly group: string; readonly topic: string; readonly partition: number },
+): Promise<PagedWork["sharePartitions"][number]> {
+  const read = (from: number) => {
+    const request = { ...name, from, limit: limits.pageItems };
+    return callCoordinatorOf(client, name.group, saveJobsMethod, request, REQUEST_MS);
+  };
+  for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
+    const { number, partitionId, next, page: firstPage } = await read(0);
+    const jobs = [...firstPage.jobs];
+    let end = endOfSavedSharePartition(firstPage);
+    while (end < next) {
+      const { number: currentNumber, page } = await read(end);
+      if (currentNumber !== number) break;
+      // If this page starts after the end of the previous page, the jobs between the two pages were
+      // finished after the previous page was read.
+      const count = page.first - end;
+      if (count > 0) jobs.push({ count, state: "finished", attempts: 0, timestampMs: 0 });
+      for (const span of page.jobs) jobs.push(span);
+      end = endOfSavedSharePartition(page);
+    }
+    if (end >= next) return { ...firstPage, jobs, partitionId };
+  }
+  const reason =
+    "the group was reset several times while the backup was reading its jobs. Run the backup " +
+    "again";
+  throw new TrilogError("unavailable", `Cannot back up work group ${name.group}: ${reason}`);
+}

@@ -1,0 +1,69 @@
+/**
+ * This module defines the interface through which a backup reads a cluster, at any feature level. A
+ * *part* is one record of the backup file.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import type { Client } from "../../queue/client/client.ts";
+import type { SavedWork } from "../../queue/client/work_groups.ts";
+import { type ClusterMetadata, PAGE_SPANS, type TopicMetadata } from "../../queue/protocol/mod.ts";
+import type { Part } from "./backup_file.ts";
+
+/** A committed offset of a consumer group, which a backup stores as a `position` part. */
+export type SavedOffset = Omit<Extract<Part, { kind: "position" }>, "kind">;
+
+/** The size and time limits of a backup. Tests use smaller values. */
+export interface BackupLimits {
+  readonly fetchBytes: number;
+  /**
+   * The maximum number of job spans or committed offsets in one response. A job span is a range of
+   * consecutive jobs that have the same state.
+   */
+  readonly pageItems: number;
+  /**
+   * How long transaction commits may be delayed while the backup takes its consistent snapshot.
+   * There is one value per attempt.
+   */
+  readonly leasesMs: readonly number[];
+  /**
+   * How long a pin lasts without renewal. A pin stops a partition from compacting messages, and
+   * from deleting messages that all groups have finished, until the backup has copied the
+   * partition.
+   */
+  readonly pinMs: number;
+}
+
+export const BACKUP_LIMITS: BackupLimits = {
+  fetchBytes: 1024 * 1024,
+  pageItems: PAGE_SPANS,
+  leasesMs: [10_000, 10_000, 15_000, 20_000],
+  pinMs: 5 * 60_000,
+};
+
+export interface BackupContext {
+  readonly client: Client;
+  readonly limits: BackupLimits;
+  readonly writer: { add(part: Part): void };
+  readonly progress: { add(messages: number, bytes: number): void };
+  readonly warn: (text: string) => void;
+}
+
+/** The cluster state that goes into a backup, and a function that copies its messages. */
+export interface BackupSource {
+  readonly metadata: ClusterMetadata;
+  readonly committedOffsets: readonly SavedOffset[];
+  readonly workGroupStates: readonly SavedWork[];
+  /** Writes the `batch` and `partition` parts of a topic. */
+  copyTopic(topic: TopicMetadata, isCompacted: boolean): Promise<void>;
+}
+
+/** Returns the result of a request, or null if its topic or group was deleted. */
+export async function unlessDeleted<T>(request: Promise<T>): Promise<T | null> {
+  try {
+    return await request;
+  } catch (thrown) {
+    const codes = ["no_such_topic", "no_such_partition", "topic_replaced", "no_such_group"];
+    if (codes.includes(toTrilogError(thrown).code)) return null;
+    throw thrown;
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * This module implements `trilog cluster restore`, which checks a backup, restores it, or abandons
+ * an unfinished restore.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { levelTooLowError, THIRD_LEVEL } from "../../base/levels.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Client } from "../../queue/client/client.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
+import { counted } from "../../base/units.ts";
+import { countsText, warningLine } from "./backup.ts";
+import { clusterLevel } from "../shared/managers_client.ts";
+import { reportOutages, withClient } from "../shared/queue_client.ts";
+import { restoreDirectly } from "./restore_direct.ts";
+import { type CheckedBackup, checkRestorable } from "./restore_plan.ts";
+import { abandonRestore, ResumableRestore } from "./restore_resumable.ts";
+import { restoreIdOfFile } from "./restore_summary.ts";
+
+type RestoreFlags = QueueFlags & { readonly check: boolean; readonly abandon: boolean };
+
+export async function restoreFrom(
+  { flags, args: { file }, terminal, json }: Invocation<RestoreFlags, RequiredArgs<"file">>,
+): Promise<number> {
+  const output = { terminal, json };
+  if (flags.check && flags.abandon) {
+    throw new TrilogError("usage", "Cannot restore: give either --check or --abandon");
+  }
+  if (flags.abandon) {
+    await withClient(flags, (client) => abandon(client, file, output));
+    return exitStatus.done;
+  }
+  // The whole file is checked before the cluster is touched.
+  const backup = checkRestorable(file);
+  for (const warning of backup.warnings) printError(terminal, warningLine(warning, json));
+  if (flags.check) await reportCheck(backup, output);
+  else await withClient(flags, (client) => restore(client, backup, output));
+  return exitStatus.done;
+}
+
+async function restore(client: Client, backup: CheckedBackup, output: ResultOutput): Promise<void> {
+  const { terminal, json } = output;
+  const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
+  const level = await clusterLevel(client.managers);
+  const resumable = level < THIRD_LEVEL ? null : new ResumableRestore(client, backup, progress);
+  const outageReportTimer = json ? null : reportOutages(client, terminal);
+  await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress))
+    .finally(() => outageReportTimer?.cancel());
+  const counts = { topics: backup.topics.length, messages: backup.messages };
+  await printResult(output, { file: backup.file, ...counts }, `${countsText(counts)} restored`);
+  await resumable?.endRestore();
+}
+
+async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise<void> {
+  const { file, messages, cluster: { clusterId, takenAtMs, withData } } = backup;
+  const counts = { topics: backup.topics.length, messages };
+  const users = backup.users.length;
+  const backupTime = new Date(takenAtMs).toISOString();
+  await printResult(
+    output,
+    { file, ...counts, users, withData, clusterId, takenAtMs },
+    `${file} can be restored: ${countsText(counts)}, ${
+      counted(users, "user")
+    }; taken ${backupTime}`,
+  );
+}
+
+async function abandon(client: Client, file: string, output: ResultOutput): Promise<void> {
+  const restoreId = restoreIdOfFile(file);
+  const level = await clusterLevel(client.managers);
+  if (level < THIRD_LEVEL) throw levelTooLowError("abandon a restore", "the cluster", level);
+  const deleted = await abandonRestore(client, restoreId);
+  const text = deleted.length === 0
+    ? `the cluster has no unfinished restore of ${file}`
+    : `the restore is abandoned: ${counted(deleted.length, "topic")} deleted`;
+  await printResult(output, { file, deleted }, text);
+}

@@ -1,0 +1,329 @@
+/**
+ * This module is the restore planner. It turns a backup file into the requests that a restore
+ * sends. `backup` and `restore --check` only encode the requests and check them against the
+ * servers' limits, so a file that passes the check can be restored.
+ *
+ * The records of a backup file are called *parts*. A `position` part holds a committed offset. A
+ * `work_lane` part holds a work group's job states in one partition, and any states that do not fit
+ * follow in `work_page` parts. The states are stored as *spans*, which are ranges of consecutive
+ * jobs with the same state.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import { type Packable, packFast } from "../../base/msgpack.ts";
+import { utf8 } from "../../base/bytes.ts";
+import { readBatchHeader } from "../../queue/batch/batch_header.ts";
+import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
+import type { PartitionRequest } from "../../queue/client/access.ts";
+import { isClusterAdmin } from "../../queue/metadata/users.ts";
+import * as protocol from "../../queue/protocol/mod.ts";
+import type {
+  RequestOf,
+  SavedSharePartition,
+  UserRecord,
+  WorkSettings,
+} from "../../queue/protocol/mod.ts";
+import { counted, groupedNumber } from "../../base/units.ts";
+import { clipBatch } from "./backup_batches.ts";
+import { type Part, readBackup } from "./backup_file.ts";
+import type { SavedOffset } from "./backup_source.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
+
+/** The size limits of one restore request. Tests use smaller values. */
+export interface RestoreLimits {
+  /** The maximum size of the batches in one request. A single batch may exceed it. */
+  readonly requestBytes: number;
+  readonly requestBatches: number;
+  readonly pageSpans: number;
+  readonly pageUsers: number;
+}
+
+export const RESTORE_LIMITS: RestoreLimits = {
+  requestBytes: 1024 * 1024,
+  requestBatches: 2_000,
+  pageSpans: protocol.PAGE_SPANS,
+  // This many users fit in one log entry, even if each has the maximum number and length of grants.
+  pageUsers: 12,
+};
+
+/** The highest offset that a partition accepts from a restore. */
+const MAX_OFFSET = 2 ** 52;
+/** The space reserved in a frame or log entry for the fields that surround a request. */
+const ENVELOPE = { bytes: 4_096, values: 64 };
+
+type Routed<Method> = Omit<RequestOf<Method>, keyof PartitionRequest>;
+
+/**
+ * One step of a restore. Steps are grouped by kind, and the kinds run in the order listed here. A
+ * `positions` step restores committed offsets, and the `open` step makes the restored topics
+ * available to clients.
+ */
+export type Step =
+  | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
+  | BatchesStep
+  | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
+  | { readonly kind: "positions"; readonly committedOffsets: readonly SavedOffset[] }
+  | { readonly kind: "users"; readonly request: RequestOf<typeof protocol.stageUsersMethod> }
+  | { readonly kind: "open"; readonly request: RequestOf<typeof protocol.openRestoreMethod> };
+
+export interface BatchesStep {
+  readonly kind: "batches";
+  readonly topic: string;
+  readonly partition: number;
+  readonly request: Routed<typeof protocol.restoreBatchesMethod>;
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+export interface CheckedBackup extends BackupSummary {
+  /** The number of messages that a restore writes. */
+  readonly messages: number;
+  readonly warnings: readonly string[];
+}
+
+/** Reads a whole backup. Throws `corrupt` or `invalid_argument` if a restore would fail. */
+export function checkRestorable(file: string, sizes = RESTORE_LIMITS): CheckedBackup {
+  const summary = readSummary(file);
+  const warnings = new Set<string>();
+  if (!summary.cluster.withData) {
+    warnings.add(
+      "this backup holds no messages, committed offsets or job states, only the settings of " +
+        "topics and work groups, and users; `trilog cluster backup --with-data` includes them",
+    );
+  }
+  const partitions = summary.topics.reduce((sum, topic) => sum + topic.partitions, 0);
+  if (partitions > limits.defaultPartitions) {
+    warnings.add(`a restore needs managers with --max-partitions ${partitions} or more`);
+  }
+  const refuse = (reason: string | null) => {
+    if (reason !== null) {
+      throw new TrilogError("invalid_argument", `Cannot restore ${file}: ${reason}`);
+    }
+  };
+  refuse(whyTooLarge(summary, partitions));
+  let messages = 0;
+  for (const step of planRestore(summary, sizes, (text) => warnings.add(text))) {
+    refuse(whyRejected(step));
+    if (step.kind === "batches") messages += step.messages;
+  }
+  return { ...summary, messages, warnings: [...warnings] };
+}
+
+export function* planRestore(
+  summary: BackupSummary,
+  sizes: RestoreLimits,
+  warn: (text: string) => void = () => {},
+): Generator<Step, void, undefined> {
+  const restoreId = restoreIdOf(summary.cluster);
+  for (const { topic: name, partitions, options, retentionBytes, retentionMs } of summary.topics) {
+    const settings = { retentionBytes, retentionMs };
+    const request = { restoreId, name, partitions, settings, options: options ?? [] };
+    yield { kind: "topic", request };
+  }
+  const packer = new BatchPacker(sizes);
+  const committedOffsets: SavedOffset[] = [];
+  const groups = new Map<string, WorkSettings>();
+  const groupsWithJobs = new Set<string>();
+  for (const part of restorableParts(summary, warn)) {
+    yield* packer.addPart(part);
+    if (part.kind === "position") committedOffsets.push(part);
+    if (part.kind === "work_group") groups.set(part.group, part.settings);
+    if (part.kind !== "work_lane" && part.kind !== "work_page") continue;
+    const { group } = part;
+    groupsWithJobs.add(group);
+    for (const page of pagesOf(part, sizes.pageSpans)) {
+      yield { kind: "jobs", request: { group, settings: groups.get(group)!, page } };
+    }
+  }
+  for (const [group, settings] of groups) {
+    if (!groupsWithJobs.has(group)) {
+      yield { kind: "jobs", request: { group, settings, page: null } };
+    }
+  }
+  for (
+    const offsetsOfGroup of Map.groupBy(committedOffsets, ({ group, topic }) => `${group} ${topic}`)
+      .values()
+  ) {
+    yield { kind: "positions", committedOffsets: offsetsOfGroup };
+  }
+  const { users, topics } = summary;
+  for (let at = 0; at < users.length; at += sizes.pageUsers) {
+    yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
+  }
+  yield { kind: "open", request: { restoreId, topics: topics.length, users: users.length } };
+}
+
+/**
+ * Yields the parts of a backup, adjusted for restoring. Batches are trimmed so that they do not
+ * overlap or begin before their partition's start offset. Committed offsets and job states are
+ * clamped to the end of their partition, because a group would otherwise skip new messages.
+ */
+export function* restorableParts(
+  { file, offsets }: BackupSummary,
+  warn: (text: string) => void = () => {},
+): Generator<Part, void, undefined> {
+  const nextOffsets = new Map<string, number>();
+  for (const part of readBackup(file)) {
+    if (!("partition" in part) || part.kind === "partition") {
+      yield part;
+      continue;
+    }
+    const name = partitionLabel(part);
+    const { start, end } = offsets.get(name) ?? { start: 0, end: 0 };
+    if (part.kind === "batch") {
+      const bytes = clipBatch(part.bytes, nextOffsets.get(name) ?? start);
+      if (bytes === null) continue;
+      nextOffsets.set(name, endOffsetOf(bytes));
+      yield { ...part, bytes };
+      continue;
+    }
+    if ((part.kind === "position" ? part.offset : protocol.endOfSavedSharePartition(part)) > end) {
+      warn(`group ${part.group} is beyond the end of ${name}, and is restored at offset ${end}`);
+    }
+    if (part.kind === "position") yield { ...part, offset: Math.min(part.offset, end) };
+    else if (part.kind === "work_lane" || part.first < end) yield clipJobs(part, end);
+  }
+}
+
+function clipJobs<SharePartition extends SavedSharePartition>(
+  sharePartition: SharePartition,
+  end: number,
+): SharePartition {
+  const jobs: SavedSharePartition["jobs"][number][] = [];
+  let offset = sharePartition.first;
+  for (const span of sharePartition.jobs) {
+    if (offset < end) jobs.push({ ...span, count: Math.min(span.count, end - offset) });
+    offset += span.count;
+  }
+  return { ...sharePartition, first: Math.min(sharePartition.first, end), jobs };
+}
+
+/** Splits a work group's state in one partition into one or more pages of at most `spans` spans. */
+export function pagesOf(sharePartition: SavedSharePartition, spans: number): SavedSharePartition[] {
+  const pages: SavedSharePartition[] = [];
+  for (
+    let at = 0, first = sharePartition.first;
+    at === 0 || at < sharePartition.jobs.length;
+    at += spans
+  ) {
+    const page = { ...sharePartition, first, jobs: sharePartition.jobs.slice(at, at + spans) };
+    pages.push(page);
+    first = protocol.endOfSavedSharePartition(page);
+  }
+  return pages;
+}
+
+/** Packs the consecutive batches of a partition into requests. */
+class BatchPacker {
+  private readonly endOffsets = new Map<string, number>();
+  private topicPartition = { topic: "", partition: 0 };
+  private batches: Uint8Array[] = [];
+  private bytes = 0;
+
+  constructor(private readonly sizes: RestoreLimits) {}
+
+  *addPart(part: Part): Generator<BatchesStep, void, undefined> {
+    if (part.kind !== "batch" && part.kind !== "partition") return yield* this.flush();
+    if (partitionLabel(part) !== partitionLabel(this.topicPartition)) yield* this.flush();
+    this.topicPartition = { topic: part.topic, partition: part.partition };
+    if (part.kind === "partition") return yield* this.flush(part.endOffset);
+    const { requestBytes, requestBatches } = this.sizes;
+    const isFull = this.batches.length >= requestBatches ||
+      this.bytes + part.bytes.length > requestBytes;
+    if (isFull) yield* this.flush();
+    this.batches.push(part.bytes);
+    this.bytes += part.bytes.length;
+  }
+
+  private *flush(minEndOffset = 0): Generator<BatchesStep, void, undefined> {
+    const { topicPartition, batches, bytes } = this;
+    const after = this.endOffsets.get(partitionLabel(topicPartition)) ?? 0;
+    const endOffset = Math.max(minEndOffset, batches.length > 0 ? endOffsetOf(batches.at(-1)!) : 0);
+    if (endOffset <= after) return;
+    this.endOffsets.set(partitionLabel(topicPartition), endOffset);
+    this.batches = [];
+    this.bytes = 0;
+    const messages = batches.reduce((sum, batch) => sum + readBatchHeader(batch).count, 0);
+    yield {
+      kind: "batches",
+      ...topicPartition,
+      request: { after, batches, endOffset },
+      messages,
+      bytes,
+    };
+  }
+}
+
+function whyTooLarge({ users }: BackupSummary, partitions: number): string | null {
+  if (partitions > limits.partitions) {
+    return `it has more than ${groupedNumber(limits.partitions)} partitions, the maximum for a ` +
+      "cluster";
+  }
+  if (users.length > limits.users) return `it has more than ${counted(limits.users, "user")}`;
+  if (new Set(users.map(({ name }) => name)).size < users.length) {
+    return "it contains the same user twice";
+  }
+  const isAdmin = ({ grants }: UserRecord) => grants.some(isClusterAdmin);
+  return users.length === 0 || users.some(isAdmin) ? null : "none of its users is an administrator";
+}
+
+/**
+ * Returns the reason that a server would reject a step's requests, or null if the requests are
+ * acceptable.
+ */
+function whyRejected(step: Step): string | null {
+  const route = { raftGroupId: "p/1/0", epoch: 1 };
+  switch (step.kind) {
+    case "topic":
+      return whyInvalidTopic(step.request) ??
+        whyOversized(protocol.createClosedTopicMethod, step.request, limits.entryBytes);
+    case "batches": {
+      if (step.request.endOffset > MAX_OFFSET) {
+        return `the offsets of ${partitionLabel(step)} are too high`;
+      }
+      const request = { ...route, ...step.request };
+      return whyOversized(protocol.restoreBatchesMethod, request, limits.clientFrameBytes);
+    }
+    case "jobs":
+      return whyOversized(protocol.restoreJobsMethod, { ...route, ...step.request });
+    case "positions": {
+      const oversized = step.committedOffsets
+        .find(({ metadata }) => utf8(metadata ?? "").length > limits.offsetMetadataBytes);
+      return oversized ? `the offset metadata of group ${oversized.group} is too long` : null;
+    }
+    case "users":
+      return whyOversized(protocol.stageUsersMethod, step.request);
+    case "open":
+      return whyOversized(protocol.openRestoreMethod, step.request);
+  }
+}
+
+function whyInvalidTopic(
+  { name, partitions, options }: RequestOf<typeof protocol.createClosedTopicMethod>,
+): string | null {
+  if (name === protocol.COORDINATOR_TOPIC) return `the name of its topic ${name} is reserved`;
+  if (partitions < 1 || partitions > limits.topicPartitions) {
+    return `topic ${name} has ${counted(partitions, "partition")}`;
+  }
+  const areOptionsWithinLimits = options.length <= limits.topicOptions &&
+    options.every(({ value }) => value.length <= limits.optionCharacters);
+  return areOptionsWithinLimits ? null : `the settings of topic ${name} exceed the limits`;
+}
+
+function whyOversized<Request>(
+  { name, request: codec }: protocol.Method<Request, unknown>,
+  request: Request,
+  maxBytes: number = limits.entryBytes,
+): string | null {
+  const encoded = codec.encode(request);
+  const fits = packFast(encoded).length + ENVELOPE.bytes <= maxBytes &&
+    countValues(encoded) + ENVELOPE.values <= limits.clientFrameValues;
+  return fits ? null : `a ${name} request would be larger than servers accept`;
+}
+
+function countValues(value: Packable): number {
+  if (!Array.isArray(value)) return 1;
+  return value.reduce((sum: number, item: Packable) => sum + countValues(item), 1);
+}

@@ -1,0 +1,268 @@
+/**
+ * This module restores a backup into a cluster at feature level 3. The topics stay *closed*, which
+ * means that clients cannot use them, until the last step opens them. Every step is idempotent, so
+ * running the same command again resumes an interrupted restore. Steps of the kind `positions`
+ * restore committed offsets.
+ */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { listed } from "../../base/listed.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
+import { deleteWork, workGroups } from "../../queue/client/work_groups.ts";
+import * as protocol from "../../queue/protocol/mod.ts";
+import type { BackupContext, SavedOffset } from "./backup_source.ts";
+import { Pipeline } from "./concurrency.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
+import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
+
+const MANAGER_TIMEOUT_MS = 30_000;
+/**
+ * A long timeout, because thousands of new partitions can take a minute to start, and a user's
+ * request quota can delay a request for as long.
+ */
+const LONG_TIMEOUT_MS = 90_000;
+const CONCURRENT_STEPS = 16;
+
+/**
+ * Throws `topic_exists` if a topic of the backup already exists, unless this restore created it.
+ * `restoreTopics` holds the topics that this restore created, and `closedTopics` holds the topics of all
+ * unfinished restores.
+ */
+export async function refuseExisting(
+  client: Client,
+  { topics }: BackupSummary,
+  restoreTopics: ReadonlySet<string> = new Set(),
+  closedTopics: ReadonlySet<string> = new Set(),
+): Promise<void> {
+  const existingTopics = new Set((await client.refresh()).topics.map((topic) => topic.name));
+  const conflicts = topics.map(({ topic }) => topic).filter((entry) =>
+    existingTopics.has(entry) && !restoreTopics.has(entry)
+  );
+  if (conflicts.length === 0) return;
+  const advice = conflicts.some((topic) => closedTopics.has(topic))
+    ? ", from an unfinished restore of another file. Resume that restore, or delete it with " +
+      "--abandon"
+    : "";
+  const reason = `the cluster has ${listed(conflicts)} already${advice}`;
+  throw new TrilogError("topic_exists", `Cannot restore: ${reason}`);
+}
+
+export class ResumableRestore {
+  private readonly restoreId: string;
+  /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
+  private readonly endOffsets = new Map<string, number>();
+
+  constructor(
+    private readonly client: Client,
+    private readonly summary: BackupSummary,
+    private readonly progress: BackupContext["progress"],
+    private readonly sizes = RESTORE_LIMITS,
+  ) {
+    this.restoreId = restoreIdOf(summary.cluster);
+  }
+
+  /** Resolves when the topics are open and the users are added. */
+  async run(): Promise<void> {
+    const { client, summary } = this;
+    const topicsOfAllRestores = await restoredTopics(client);
+    const restoreTopics = topicsOfAllRestores.filter(({ restoreId }) =>
+      restoreId === this.restoreId
+    );
+    const closedTopics = closedAmong(restoreTopics);
+    // There is nothing to do if an earlier run has finished the restore and none of the restored
+    // topics has been deleted since.
+    if (
+      restoreTopics.length > 0 && restoreTopics.length - closedTopics.size === summary.topics.length
+    ) {
+      return;
+    }
+    await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
+    if (summary.topics.length + summary.users.length + summary.workGroups === 0) return;
+    let isStarted = restoreTopics.length > 0;
+    try {
+      const pipeline = new Pipeline(CONCURRENT_STEPS);
+      let kind: Step["kind"] | null = null;
+      for (const step of planRestore(summary, this.sizes)) {
+        if (step.kind !== kind) {
+          await pipeline.drain();
+          await this.prepareFor(step);
+        }
+        kind = step.kind;
+        await pipeline.add(keyOf(step), async () => {
+          await this.send(step);
+          isStarted = true;
+        });
+      }
+      await pipeline.drain();
+    } catch (thrown) {
+      throw isStarted ? withAdvice(toTrilogError(thrown)) : thrown;
+    }
+  }
+
+  /**
+   * Removes the record of this restore from the cluster. While the record exists, running the same
+   * command again reports success. The removal can fail because the cluster requires a login once
+   * users have been restored. Such a failure is harmless, so errors are ignored.
+   */
+  async endRestore(): Promise<void> {
+    const { client, restoreId } = this;
+    await client.managers.request(protocol.endRestoreMethod, { restoreId }, MANAGER_TIMEOUT_MS)
+      .catch(() => {});
+  }
+
+  private async prepareFor({ kind }: Step): Promise<void> {
+    if (kind !== "batches" && kind !== "jobs" && kind !== "positions") return;
+    const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
+    await this.client.managers.request(
+      protocol.createCoordinatorTopicMethod,
+      { topics },
+      MANAGER_TIMEOUT_MS,
+    );
+    await this.client.refresh(MANAGER_TIMEOUT_MS);
+  }
+
+  private send(step: Step): Promise<unknown> {
+    const { client } = this;
+    switch (step.kind) {
+      case "topic":
+        return client.managers.request(
+          protocol.createClosedTopicMethod,
+          step.request,
+          MANAGER_TIMEOUT_MS,
+        );
+      case "batches":
+        return this.sendBatches(step);
+      case "jobs": {
+        const { request } = step;
+        return callCoordinatorOf(
+          client,
+          request.group,
+          protocol.restoreJobsMethod,
+          request,
+          LONG_TIMEOUT_MS,
+        );
+      }
+      case "positions":
+        return this.sendCommittedOffsets(step.committedOffsets);
+      case "users":
+        return client.managers.request(protocol.stageUsersMethod, step.request, MANAGER_TIMEOUT_MS);
+      case "open":
+        if (step.request.topics + step.request.users === 0) return Promise.resolve();
+        return client.managers.request(
+          protocol.openRestoreMethod,
+          step.request,
+          MANAGER_TIMEOUT_MS,
+        );
+    }
+  }
+
+  private async sendBatches(step: BatchesStep): Promise<void> {
+    const { topic, partition, request } = step;
+    if (request.endOffset > (this.endOffsets.get(partitionLabel(step)) ?? 0)) {
+      const method = protocol.restoreBatchesMethod;
+      const { endOffset } = await this.client
+        .partitionRequest(topic, partition, method, request, { deadlineMs: LONG_TIMEOUT_MS });
+      this.endOffsets.set(partitionLabel(step), endOffset);
+    }
+    this.progress.add(step.messages, step.bytes);
+  }
+
+  /**
+   * Restores the offsets of one group in one topic. The old cluster's leader epochs are dropped,
+   * because they are meaningless in this cluster.
+   */
+  private async sendCommittedOffsets(committedOffsets: readonly SavedOffset[]): Promise<void> {
+    const { client } = this;
+    const [{ group, topic }] = committedOffsets;
+    const requestOptions = { deadlineMs: LONG_TIMEOUT_MS, group };
+    try {
+      const request = { requestId: client.newRequestId(), group, topic };
+      const reserved = await client.managers
+        .request(protocol.reserveGenerationMethod, request, LONG_TIMEOUT_MS);
+      await Promise.all(committedOffsets.map(({ partition, offset, metadata }) => {
+        const commit = { ...reserved, group, offset, metadata, member: "", leaderEpoch: null };
+        return client.partitionRequest(
+          topic,
+          partition,
+          protocol.storeOffsetMethod,
+          commit,
+          requestOptions,
+        );
+      }));
+    } catch (thrown) {
+      const { code } = toTrilogError(thrown);
+      if (code !== "group_not_empty" && code !== "fenced") throw thrown;
+      const reason =
+        "the group has active members, which would not see the restored offsets. Stop them";
+      throw new TrilogError(code, `Cannot restore the offsets of group ${group}: ${reason}`);
+    }
+  }
+}
+
+/**
+ * Deletes everything that an unfinished restore has created: its closed topics, the users that were
+ * uploaded but not yet added, and the groups that use only the closed topics. Returns the names of
+ * the topics.
+ */
+export async function abandonRestore(client: Client, restoreId: string): Promise<string[]> {
+  const restoreTopics = (await restoredTopics(client)).filter((entry) =>
+    entry.restoreId === restoreId
+  );
+  if (restoreTopics.some(({ isOpen }) => isOpen)) {
+    const reason =
+      "the restore has finished, and its topics are open to clients; `trilog topic delete` " +
+      "deletes them";
+    throw new TrilogError("invalid_argument", `Cannot abandon the restore: ${reason}`);
+  }
+  const names = new Set(restoreTopics.map(({ topic }) => topic));
+  const usesOnlyRestoreTopics = ({ topics }: { readonly topics: readonly string[] }) =>
+    topics.length > 0 && topics.every((topic) => names.has(topic));
+  if (names.size > 0) {
+    for (const { group } of (await workGroups(client)).filter(usesOnlyRestoreTopics)) {
+      await unlessInUse(deleteWork(client, group));
+    }
+    const request = { consistency: "linearizable" } as const;
+    const { groups } = await client.groups.request(
+      protocol.listGroupsMethod,
+      request,
+      MANAGER_TIMEOUT_MS,
+    );
+    for (const { name: group } of groups.filter(usesOnlyRestoreTopics)) {
+      const deletion = { requestId: client.newRequestId(), group };
+      await unlessInUse(
+        client.managers.request(protocol.deleteGroupMethod, deletion, LONG_TIMEOUT_MS),
+      );
+    }
+  }
+  await client.managers.request(protocol.endRestoreMethod, { restoreId }, MANAGER_TIMEOUT_MS);
+  return [...names];
+}
+
+async function unlessInUse(deletion: Promise<unknown>): Promise<void> {
+  await deletion.catch((thrown) => {
+    if (!["group_not_empty", "no_such_group"].includes(toTrilogError(thrown).code)) throw thrown;
+  });
+}
+
+async function restoredTopics({ managers }: Client): Promise<readonly protocol.RestoredTopic[]> {
+  return (await managers.request(protocol.restoredTopicsMethod, {}, MANAGER_TIMEOUT_MS)).topics;
+}
+
+function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
+  return new Set(topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic));
+}
+
+/** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
+function keyOf(step: Step): string {
+  if (step.kind === "batches") return partitionLabel(step);
+  if (step.kind === "jobs") return step.request.group;
+  return step.kind === "positions" ? step.committedOffsets[0].group : step.kind;
+}
+
+function withAdvice({ code, message, retryable }: TrilogError): TrilogError {
+  const advice = "The topics stay closed until the restore has finished: the same command " +
+    "resumes it, and --abandon deletes it";
+  return new TrilogError(code, `${message}. ${advice}`, { retryable });
+}

@@ -1,0 +1,140 @@
+/**
+ * This module makes the first pass over a backup file. It verifies every *part* (a record of the
+ * file) and collects the information that the restore planner needs. A `work_lane` part holds a
+ * work group's job states in one partition, and any states that do not fit follow in `work_page`
+ * parts.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { errorReason } from "../../base/failures.ts";
+import { validateStored } from "../../queue/batch/batch_reader.ts";
+import { endOfSavedSharePartition, type UserRecord } from "../../queue/protocol/mod.ts";
+import { type BackedUpTopic, type Part, readBackup, throwCorrupt } from "./backup_file.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+
+type PartOf<Kind> = Extract<Part, { kind: Kind }>;
+
+export interface BackupSummary {
+  readonly file: string;
+  readonly cluster: PartOf<"cluster">;
+  readonly topics: readonly BackedUpTopic[];
+  readonly users: readonly UserRecord[];
+  /**
+   * The offset range of each partition, by `TOPIC/PARTITION`. Partitions without data in the file
+   * are absent.
+   */
+  readonly offsets: ReadonlyMap<string, { readonly start: number; readonly end: number }>;
+  readonly workGroups: number;
+  /**
+   * The largest number of job spans (ranges of consecutive jobs with the same state) that any work
+   * group has in one partition.
+   */
+  readonly maxSpans: number;
+}
+
+/**
+ * Returns the id under which a backup is restored. The id is the same on every run, so a repeated
+ * command can resume the restore.
+ */
+export function restoreIdOf({ clusterId, takenAtMs, withData }: PartOf<"cluster">): string {
+  return `${clusterId.slice(0, 200)}-${takenAtMs}${withData ? "" : "-settings"}`;
+}
+
+/** Returns the restore id from the first part of a file. The rest of the file may be damaged. */
+export function restoreIdOfFile(file: string): string {
+  const [first] = readBackup(file);
+  return first.kind === "cluster"
+    ? restoreIdOf(first)
+    : throwCorrupt(file, "it has no cluster header");
+}
+
+/**
+ * Reads and summarises a whole backup. Throws `corrupt` if a part is missing, or if a part refers
+ * to a partition that the file does not define. The second check ensures that a restore writes only
+ * to the topics in the file.
+ */
+export function readSummary(file: string): BackupSummary {
+  const reader = new SummaryReader(file);
+  for (const part of readBackup(file)) reader.addPart(part);
+  const { cluster, topics, users, offsets, maxSpans } = reader;
+  if (cluster === null) throwCorrupt(file, "it has no cluster header");
+  const workGroups = reader.workGroups.size;
+  return { file, cluster, topics: [...topics.values()], users, offsets, workGroups, maxSpans };
+}
+
+class SummaryReader {
+  cluster: PartOf<"cluster"> | null = null;
+  readonly topics = new Map<string, BackedUpTopic>();
+  readonly users: UserRecord[] = [];
+  readonly offsets = new Map<string, { start: number; end: number }>();
+  maxSpans = 0;
+  private messages = 0;
+  readonly workGroups = new Set<string>();
+  /** The work group and partition of the last page of jobs, and where that page ended. */
+  private jobs = { key: "", end: 0, spans: 0 };
+
+  constructor(private readonly file: string) {}
+
+  addPart(part: Part): void {
+    const { file, topics } = this;
+    if ("partition" in part && part.partition >= (topics.get(part.topic)?.partitions ?? 0)) {
+      throwCorrupt(file, `it has no topic for ${partitionLabel(part)}`);
+    }
+    switch (part.kind) {
+      case "cluster":
+        return void (this.cluster ??= part);
+      case "topic":
+        if (topics.has(part.topic)) throwCorrupt(file, `it contains topic ${part.topic} twice`);
+        return void topics.set(part.topic, part);
+      case "batch":
+        return this.addBatch(part);
+      case "partition": {
+        const end = Math.max(part.endOffset, this.offsets.get(partitionLabel(part))?.end ?? 0);
+        return void this.offsets.set(partitionLabel(part), {
+          start: Math.min(part.startOffset, end),
+          end,
+        });
+      }
+      case "work_group":
+        return void this.workGroups.add(part.group);
+      case "work_lane":
+      case "work_page":
+        return this.addJobs(part);
+      case "user":
+        return void this.users.push(part.user);
+      case "end":
+        if (part.topics === topics.size && part.messages === this.messages) return;
+        throwCorrupt(file, "its counts of topics and messages do not match its contents");
+    }
+  }
+
+  private addBatch(part: PartOf<"batch">): void {
+    try {
+      const { baseOffset, offsets, count } = validateStored(part.bytes);
+      const { start = 0, end = 0 } = this.offsets.get(partitionLabel(part)) ?? {};
+      this.offsets.set(partitionLabel(part), { start, end: Math.max(end, baseOffset + offsets) });
+      this.messages += count;
+    } catch (thrown) {
+      if (!(thrown instanceof TrilogError)) throw thrown;
+      throwCorrupt(
+        this.file,
+        `a batch of ${partitionLabel(part)} is invalid: ${errorReason(thrown)}`,
+      );
+    }
+  }
+
+  private addJobs(part: PartOf<"work_lane" | "work_page">): void {
+    const key = `${part.group} ${partitionLabel(part)}`;
+    const previousPage = part.kind === "work_page" ? this.jobs : { key, end: part.first, spans: 0 };
+    const end = endOfSavedSharePartition(part);
+    const isContiguous = previousPage.key === key && previousPage.end === part.first;
+    if (!this.workGroups.has(part.group) || !isContiguous || !Number.isSafeInteger(end)) {
+      throwCorrupt(
+        this.file,
+        `the jobs of group ${part.group} in ${partitionLabel(part)} are inconsistent`,
+      );
+    }
+    this.jobs = { key, end, spans: previousPage.spans + part.jobs.length };
+    this.maxSpans = Math.max(this.maxSpans, this.jobs.spans);
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * This module implements `trilog cluster level`, which shows or raises a cluster's feature level.
+ */
+
+import { describeBlockingServer, type LevelState } from "../../consensus/node/level_service.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
+import type { Invocation } from "../../terminal/command.ts";
+import { printResult } from "../../terminal/terminal.ts";
+import { roundedDuration } from "../../base/units.ts";
+import { type ManagerCall, rethrowAsUnsupported } from "../shared/managers_client.ts";
+
+const DEADLINE_MS = 4_000;
+
+export async function showLevel(
+  { flags, ...output }: Invocation<{ readonly raise: boolean }>,
+  callManager: ManagerCall,
+): Promise<void> {
+  const request = { raise: flags.raise, deadlineMs: DEADLINE_MS };
+  const state = await callManager(levelMethod, request, DEADLINE_MS, DEADLINE_MS).catch(
+    rethrowAsUnsupported,
+  );
+  await printResult(output, state, levelText(state));
+}
+
+/**
+ * Describes the feature level. `missing` lists the servers that delay the next level, and `inMs` is
+ * the time until that level is enabled automatically.
+ */
+function levelText(
+  { level, next, missing, inMs, obstacle }: LevelState,
+): string {
+  if (next === null) return `level ${level}; no server supports a higher one`;
+  if (obstacle !== null) {
+    const blocked = `level ${level}; level ${next} is blocked: ${obstacle}`;
+    return [blocked, ...missing.map(describeBlockingServer)].join("\n");
+  }
+  if (inMs !== null) {
+    return `level ${level}; all servers support level ${next}: it is raised in ` +
+      `${roundedDuration(inMs)}, or now with --raise`;
+  }
+  return [`level ${level}; level ${next} is waiting for:`, ...missing.map(describeBlockingServer)]
+    .join("\n");
+}

@@ -1,0 +1,223 @@
+/**
+ * This module implements `trilog cluster status`, with `--watch` and `--wait`, and `trilog cluster
+ * move`.
+ */
+
+import { unlessAborted } from "../../base/abort.ts";
+import { sleep } from "../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { printable } from "../../base/visible.ts";
+import type { Caller } from "../../consensus/net/rpc_client.ts";
+import { hasDesiredVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
+import type { Invocation, OutputContext, RequiredArgs } from "../../terminal/command.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { waitUntilDone } from "../../terminal/progress.ts";
+import { printError, printResult, type Terminal } from "../../terminal/terminal.ts";
+import { roundedDuration } from "../../base/units.ts";
+import { wrapped } from "../../terminal/width.ts";
+import { CLUSTER_STATES, partitionRows } from "../../monitor/explain/cluster_state.ts";
+import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
+import { outageOf } from "../../monitor/explain/outage.ts";
+import { readContacts, readStatus } from "../../monitor/explain/collect_evidence.ts";
+import { parsePartition } from "../shared/log_position.ts";
+import {
+  type ManagerCall,
+  newRequestId,
+  readCurrentStatus,
+  serverCaller,
+} from "../shared/managers_client.ts";
+import { outputWidth, statusLines, statusObject } from "../shared/cluster_view.ts";
+import { waitForFaultTolerance } from "./status_wait.ts";
+
+/** `--watch` reports the managers as unresponsive if a poll takes longer than this. */
+const UNRESPONSIVE_AFTER_MS = 1_000;
+const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+/**
+ * The timeout for each server's report on its followers. It is long because `--wait` needs every
+ * report, and a server with many partitions is slow to produce one.
+ */
+const FOLLOWER_REPORT_TIMEOUT_MS = 3_000;
+
+interface StatusFlags {
+  readonly watch: boolean;
+  readonly every: number;
+  readonly wait: boolean;
+  readonly timeout: number | undefined;
+}
+
+export async function showStatus(
+  { flags, ...output }: Invocation<StatusFlags>,
+  callManager: ManagerCall,
+  caller: Caller,
+): Promise<number> {
+  const usage = (state: string) =>
+    new TrilogError("usage", `Cannot run trilog cluster status: ${state}`);
+  if (flags.wait && flags.watch) throw usage("--wait and --watch cannot be used together");
+  if (!flags.wait && flags.timeout !== undefined) throw usage("--timeout needs --wait");
+  if (flags.wait) return await waitAndShow(output, flags.timeout, callManager, caller);
+  const poll = () => readView(callManager, caller, outputWidth(output.terminal));
+  if (flags.watch) return await watchStatus(poll, output, flags.every);
+  const { object, lines } = await poll();
+  await printResult(output, object, lines);
+  return CLUSTER_STATES[object.state];
+}
+
+/**
+ * Implements `--wait`. The exit status depends only on whether the cluster can survive the failure
+ * of any one server.
+ */
+async function waitAndShow(
+  output: OutputContext,
+  timeoutMs: number | undefined,
+  callManager: ManagerCall,
+  caller: Caller,
+): Promise<number> {
+  const { terminal, signal } = output;
+  const result = await waitForFaultTolerance({
+    clock: systemClock,
+    read: () => readEvidence(callManager, caller, FOLLOWER_REPORT_TIMEOUT_MS),
+    report: (reason) => printError(terminal, `waiting: ${reason}`),
+    timeoutMs,
+    signal,
+  });
+  if (result.kind === "interrupted") return exitStatus.failed;
+  if (result.evidence !== null) {
+    const { object, lines } = viewOf(result.evidence, outputWidth(terminal));
+    await printResult(output, object, lines);
+  }
+  if (result.kind === "tolerant") return exitStatus.done;
+  printError(terminal, result.message);
+  return result.evidence?.stale === false ? exitStatus.failed : exitStatus.noResponse;
+}
+
+export async function movePartition(
+  { flags, args, ...output }: Invocation<
+    { readonly to: readonly string[] },
+    RequiredArgs<"partition">
+  >,
+  callManager: ManagerCall,
+): Promise<void> {
+  const { topic, partition } = parsePartition(args.partition);
+  const requestId = newRequestId();
+  await callManager(movePartitionMethod, { requestId, topic, partition, brokers: flags.to });
+  const poll = async () => {
+    const { row, brokers } = await readPartition(callManager, topic, partition);
+    const { state, voters } = row;
+    const dead = flags.to.filter((id) =>
+      brokers.some((broker) => broker.id === id && !broker.alive)
+    );
+    const waitingText = dead.length === 0 ? "" : `; waiting for ${dead.join(", ")} (dead)`;
+    const text = `${args.partition} is ${state}: on ${
+      voters.join(", ") || "no broker"
+    }${waitingText}`;
+    return { text, done: hasDesiredVoters({ replicas: flags.to, voters }) };
+  };
+  if (!await waitUntilDone(output, poll)) return;
+  const { row } = await readPartition(callManager, topic, partition);
+  await printResult(output, row, `${args.partition} is on ${flags.to.join(", ")}`);
+}
+
+async function readPartition(callManager: ManagerCall, topic: string, partition: number) {
+  const response = await readCurrentStatus(callManager);
+  const row = partitionRows(response, topic).find((row) => row.partition === partition);
+  if (row !== undefined) return { row, brokers: response.brokers };
+  throw new TrilogError("no_such_topic", `Cannot watch ${topic}/${partition}: it was deleted`);
+}
+
+async function readView(callManager: ManagerCall, caller: Caller, width: number) {
+  return viewOf(await readEvidence(callManager, caller), width);
+}
+
+/**
+ * Queries the managers and then each server, and returns their responses as `Evidence`, which is
+ * the input for assessing the cluster's health. `serverTimeoutMs` is the timeout for each server.
+ */
+async function readEvidence(
+  callManager: ManagerCall,
+  caller: Caller,
+  serverTimeoutMs?: number,
+): Promise<Evidence> {
+  const [status, stale] = await readStatus(callManager);
+  if (stale) return evidenceOf(status, { stale });
+  return evidenceOf(status, {
+    contacts: await readContacts(status, serverCaller(caller), serverTimeoutMs),
+  });
+}
+
+/**
+ * Returns the status as text and as an object. The text begins with the partitions that accept no
+ * writes.
+ */
+function viewOf(evidence: Evidence, width: number) {
+  const { status, stale, contacts } = evidence;
+  const outage = stale ? null : outageOf(evidence)?.text ?? null;
+  const lines = statusLines(status, stale, width, outage);
+  return { lines, object: statusObject(status, stale, outage, contacts), answered: true };
+}
+
+/** Returns the view to show if no manager responded. */
+function failureView(thrown: unknown) {
+  const { code, message } = toTrilogError(thrown);
+  const object = { state: "no_quorum", code, message };
+  return { lines: [printable(message)], object, answered: false };
+}
+
+/** Refreshes the status until the signal aborts, even while no manager responds. */
+async function watchStatus(
+  startPoll: () => ReturnType<typeof readView>,
+  { json, terminal, signal }: OutputContext,
+  intervalMs: number,
+): Promise<number> {
+  let lastResponseMs = systemClock.monotonicMs();
+  let lastLines: readonly string[] = [];
+  const unresponsiveText = () =>
+    `TROUBLE: no manager has answered for ` +
+    roundedDuration(systemClock.monotonicMs() - lastResponseMs);
+  const show = async (text: string) => {
+    await terminal.print(text);
+    await terminal.flush();
+  };
+  while (!signal.aborted) {
+    const poll = startPoll().catch(failureView);
+    let view = await withTimeout(UNRESPONSIVE_AFTER_MS, poll, signal);
+    while (view === null && !signal.aborted) {
+      const lines = lastLines.length === 0
+        ? [unresponsiveText()]
+        : [`${unresponsiveText()}; the state before that:`, "", ...lastLines];
+      if (terminal.stdoutIsTerminal && !json) await show(screenText(lines, terminal));
+      view = await withTimeout(UNRESPONSIVE_AFTER_MS, poll, signal);
+    }
+    if (view === null) break;
+    if (view.answered) {
+      lastResponseMs = systemClock.monotonicMs();
+      lastLines = view.lines;
+    }
+    const lines = view.answered ? view.lines : [unresponsiveText(), "", ...view.lines];
+    await show(json ? JSON.stringify(view.object) : screenText(lines, terminal));
+    await unlessAborted(sleep(systemClock, intervalMs), signal);
+  }
+  return exitStatus.done;
+}
+
+/** Returns the result of `work`, or null if `limitMs` passes or the signal aborts first. */
+async function withTimeout<T>(limitMs: number, work: Promise<T>, signal: AbortSignal) {
+  const limit = sleep(systemClock, limitMs).then(() => null);
+  return await unlessAborted(Promise.race([work, limit]), signal);
+}
+
+/**
+ * Returns the text that clears the screen and shows as many lines as fit. If stdout is not a
+ * terminal, it returns all lines.
+ */
+function screenText(lines: readonly string[], terminal: Terminal): string {
+  if (!terminal.stdoutIsTerminal) return lines.join("\n");
+  // The newline after the last line takes a row of its own.
+  const availableRows = Math.max(2, terminal.rows() - 1);
+  const rows = lines.flatMap((line) => wrapped(line, terminal.columns()));
+  const visibleRows = rows.length <= availableRows ? rows : [
+    ...rows.slice(0, availableRows - 1),
+    `... ${rows.length - availableRows + 1} more lines`,
+  ];
+  return CLEAR_SCREEN + visibleRows.join("\n");
+}

@@ -1,0 +1,196 @@
+/**
+ * This module reads and creates the tokens and passwords of servers and clients, and checks that
+ * other users cannot access them. Servers without `--token-file` use the *local secret*, which is
+ * stored in a file. The first such server creates the file, and all servers of the same user on
+ * this machine share it.
+ */
+
+import { dirname, join } from "@std/path";
+import { hexOf } from "../../base/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { randomBytes } from "../../base/system_random.ts";
+import {
+  clientToken,
+  type Credential,
+  isClientToken,
+  tokenCredential,
+  userCredential,
+} from "../../consensus/net/keys.ts";
+import type { securityFlags } from "../../terminal/common_flags.ts";
+import { stateFile } from "../../terminal/deno_history_file.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { attempt } from "../../terminal/system_errors.ts";
+import { exists, readTextFile } from "../../terminal/deno_text_file.ts";
+import type { Invocation } from "../../terminal/command.ts";
+import { exitStatus } from "../../terminal/program.ts";
+
+/** The number of random bytes in a generated secret. */
+const SECRET_BYTES = 32;
+/** The permission bits for a file's group and for other users. */
+const GROUP_AND_OTHER_BITS = 0o077;
+const OTHER_WRITE_BIT = 0o002;
+
+/** The flags that select a secret. */
+export interface SecretFlags extends Partial<FlagValues<typeof securityFlags>> {
+  readonly insecure?: boolean;
+}
+
+/**
+ * Returns a server's secret, which is the token from `--token-file`. Without that flag, a server
+ * that listens on a loopback address uses the local secret, and any other server has no secret.
+ * Running without a secret requires `--insecure`. Throws `usage`.
+ */
+export function serverSecret(flags: SecretFlags, loopback: boolean) {
+  const token = readToken(flags);
+  if (isClientToken(token)) {
+    const reason =
+      "it holds the client token; servers need the cluster token from which it was derived";
+    throw new TrilogError("usage", `Cannot use token file ${flags.tokenFile}: ${reason}`);
+  }
+  if (token !== "") return { token, openToClients: false };
+  return { token: loopback ? ensureLocalSecret() : "", openToClients: true };
+}
+
+/**
+ * Returns a client's credential. It is a user's password if `--user` is given, the token if
+ * `--token-file` is given, and otherwise the local secret.
+ */
+export function clientCredential(flags: SecretFlags): Credential {
+  const { user, passwordFile } = flags;
+  if (user !== undefined) {
+    if (passwordFile === undefined) throw usage("--user needs --password-file");
+    return userCredential(user, secretLine(readPrivate(passwordFile, "password", flags)));
+  }
+  if (passwordFile !== undefined) throw usage("--password-file needs --user");
+  const token = readToken(flags);
+  return token === "" ? tokenCredential(readLocalSecret(), false) : tokenCredential(token);
+}
+
+/**
+ * Returns the token in `--token-file`, or "" if the flag is absent. The whole file is the token,
+ * because older releases read it that way. Throws `usage`.
+ */
+export function readToken(flags: SecretFlags): string {
+  const { tokenFile } = flags;
+  return tokenFile === undefined ? "" : readPrivate(tokenFile, "token", flags).trim();
+}
+
+/**
+ * Reads a secret from a private file. The result is its {@link secretLine} without trailing
+ * whitespace.
+ */
+export function readSecret(path: string, description: string, access: SecretFlags): string {
+  return secretLine(readPrivate(path, description, access)).trimEnd();
+}
+
+/**
+ * Returns the first non-blank line, which holds the secret. Later lines may be comments. Trailing
+ * whitespace is not significant (see `passwordForms`).
+ */
+export function secretLine(text: string): string {
+  return text.split(/\r?\n/).find((line) => line.trim() !== "") ?? "";
+}
+
+/** Returns the text of a file that only its owner may access. */
+function readPrivate(path: string, description: string, { insecure }: SecretFlags): string {
+  const text = readTextFile(path, `${description} file ${path}`);
+  if (insecure !== true) refuseReadable(path, description);
+  if (text.trim() !== "") return text;
+  throw new TrilogError("usage", `Cannot use ${description} file ${path}: it is empty`);
+}
+
+/** Throws `usage` if anyone other than the owner can access the file. */
+export function refuseReadable(path: string, description: string): void {
+  const { mode } = Deno.statSync(path);
+  if (mode === null || (mode & GROUP_AND_OTHER_BITS) === 0) return;
+  const reason = `others may read it (chmod 600 ${path})`;
+  throw new TrilogError("usage", `Cannot use ${description} file ${path}: ${reason}`);
+}
+
+/**
+ * Throws `usage` if the directory exists and another user could place files or symlinks in it.
+ * `description` names its purpose in the message, such as `data`.
+ */
+export function refuseForeignDirectory(
+  path: string,
+  { insecure }: SecretFlags,
+  description = "data",
+): void {
+  if (insecure === true || !exists(path)) return;
+  const { uid, mode } = Deno.statSync(path);
+  const refuse = (reason: string) =>
+    new TrilogError("usage", `Cannot use ${description} directory ${path}: ${reason}`);
+  if (uid !== null && uid !== 0 && uid !== Deno.uid()) throw refuse("it belongs to another user");
+  if (mode !== null && (mode & OTHER_WRITE_BIT) !== 0) {
+    throw refuse(`others may write to it (chmod 700 ${path}, or use a subdirectory of it)`);
+  }
+}
+
+/** Returns the local secret, or "" if it does not exist or cannot be read. */
+function readLocalSecret(): string {
+  const path = stateFile("secret", (name) => Deno.env.get(name));
+  if (path === null) return "";
+  try {
+    return Deno.readTextFileSync(path).trim();
+  } catch {
+    return "";
+  }
+}
+
+/**
+ * Returns the local secret, and creates it if necessary. Servers that start concurrently all get
+ * the same secret.
+ */
+function ensureLocalSecret(): string {
+  const path = stateFile("secret", (name) => Deno.env.get(name));
+  if (path === null) {
+    throw usage("without HOME or XDG_STATE_HOME servers cannot share a secret: use --token-file");
+  }
+  const directory = dirname(path);
+  const secret = newSecret();
+  const temporary = join(directory, `secret.${secret.slice(0, 16)}.tmp`);
+  attempt("usage", `create secret file ${path}`, () => {
+    Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    if (exists(path)) return;
+    Deno.writeTextFileSync(temporary, `${secret}\n`, { createNew: true, mode: 0o600 });
+    try {
+      syncFile(temporary);
+      // Unlike a rename, a link never replaces a file that another server has just created.
+      Deno.linkSync(temporary, path);
+    } catch (thrown) {
+      if (!(thrown instanceof Deno.errors.AlreadyExists)) throw thrown;
+    } finally {
+      Deno.removeSync(temporary);
+    }
+  });
+  return readSecret(path, "secret", {});
+}
+
+/**
+ * Syncs the file before it is linked. Otherwise a power failure could leave an empty secret file,
+ * and no server would start.
+ */
+function syncFile(path: string): void {
+  using file = Deno.openSync(path, { write: true });
+  file.syncSync();
+}
+
+function usage(reason: string): TrilogError {
+  return new TrilogError("usage", `Cannot authenticate: ${reason}`);
+}
+
+function newSecret(): string {
+  return hexOf(randomBytes(SECRET_BYTES));
+}
+
+export async function printNewToken({ terminal }: Invocation): Promise<number> {
+  await terminal.print(newSecret());
+  return exitStatus.done;
+}
+
+export async function printClientToken(
+  { flags, terminal }: Invocation<{ readonly tokenFile: string }>,
+): Promise<number> {
+  await terminal.print(clientToken(readToken(flags)));
+  return exitStatus.done;
+}

@@ -1,0 +1,97 @@
+/**
+ * This module implements `trilog explain`. It collects the state that the managers and brokers
+ * report (the *evidence*), and prints the conclusions drawn from that state (the *findings*).
+ */
+
+import { systemClock } from "../../base/system_clock.ts";
+import type { Caller } from "../../consensus/net/rpc_client.ts";
+import { raftViewMethod } from "../../consensus/node/raft_view.ts";
+import { raftGroupName } from "../../queue/broker/replica_manifest.ts";
+import { type ClusterStatus, listGroupsMethod } from "../../queue/protocol/mod.ts";
+import type { Invocation } from "../../terminal/command.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { printResults } from "../../terminal/terminal.ts";
+import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
+import { lagsByTopic, lagsOfActiveGroups } from "../../monitor/explain/lagging.ts";
+import { readRecentHistory, withTrends } from "../../monitor/explain/recent_history.ts";
+import {
+  type CallServer,
+  readContacts,
+  readStatus,
+} from "../../monitor/explain/collect_evidence.ts";
+import { readStuck } from "../../monitor/explain/stuck.ts";
+import { explainLoss, explainSubject } from "../../monitor/explain/subjects.ts";
+import { findingLines, withBootstrapFlag } from "../../monitor/explain/format_findings.ts";
+import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";
+import { outputWidth } from "../shared/cluster_view.ts";
+
+const PROGRESS_TIMEOUT_MS = 1_000;
+const GROUPS_TIMEOUT_MS = 700;
+
+export async function explain(
+  { flags, args, ...output }: Invocation<
+    { readonly ifDown: readonly string[] | undefined },
+    { readonly subject: string | undefined }
+  >,
+  callManager: ManagerCall,
+  caller: Caller,
+): Promise<number> {
+  const [status, stale] = await readStatus(callManager);
+  const callServer = serverCaller(caller);
+  const [contacts, progress, stuck, { groups }, recentHistory] = await Promise.all([
+    readContacts(status, callServer),
+    readProgress(status, args.subject, callServer),
+    stale ? new Map() : readStuck(status, callServer),
+    callManager(listGroupsMethod, { consistency: "stale" }, GROUPS_TIMEOUT_MS).catch(() => ({
+      groups: [],
+    })),
+    readRecentHistory(callManager, systemClock.wallMs()),
+  ]);
+  const topicLags = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
+  const lags = withTrends(
+    lagsOfActiveGroups(topicLags, groups),
+    recentHistory,
+    systemClock.wallMs(),
+  );
+  const { directories, pages } = recentHistory;
+  const observations = { stale, contacts, progress, stuck, lags, directories, pages };
+  const evidence = evidenceOf(status, observations);
+  const rawFindings = flags.ifDown === undefined || stale
+    ? explainSubject(args.subject ?? "cluster", evidence)
+    : explainLoss(flags.ifDown, evidence);
+  const findings = rawFindings.map(({ command, ...finding }) => {
+    return { ...finding, command: command && withBootstrapFlag(command, status.managers) };
+  });
+  await printResults(output, findings, findingLines(findings, outputWidth(output.terminal)));
+  if (stale) return exitStatus.noResponse;
+  const isHealthy = findings.every(({ level }) => level === "fine" || level === "busy");
+  return isHealthy ? exitStatus.done : exitStatus.failed;
+}
+
+/**
+ * Returns the replication progress of the partition `subject`, as reported by its leader. The
+ * result is empty if `subject` is not a partition.
+ */
+async function readProgress(
+  { partitions, brokers }: ClusterStatus,
+  subject: string | undefined,
+  callServer: CallServer,
+): Promise<Evidence["progress"]> {
+  const partition = partitions.find((candidate) =>
+    `${candidate.topic}/${candidate.partition}` === subject
+  );
+  const leader = brokers.find(({ replicaId }) => replicaId === partition?.leader);
+  if (partition === undefined || leader === undefined) return new Map();
+  const request = { group: raftGroupName(partition), after: 0 };
+  const view = await callServer(leader.address, raftViewMethod, request, PROGRESS_TIMEOUT_MS)
+    .catch(() => null);
+  const progress = view?.progress ?? [];
+  return new Map([[
+    subject!,
+    progress.map(({ id, silentMs, ...otherFields }) => ({
+      replicaId: id,
+      unresponsiveMs: silentMs,
+      ...otherFields,
+    })),
+  ]]);
+}

@@ -1,0 +1,273 @@
+/**
+ * This module implements the subcommands of `trilog group`, for both consumer groups and work
+ * groups.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
+import {
+  type GroupProgress,
+  groupProgress,
+  resetGroup,
+  type ResetTarget,
+} from "../../queue/client/group_offsets.ts";
+import {
+  deleteWork,
+  describeWork,
+  oldestAtMs,
+  resetWorkTo,
+  resolveDead,
+  saveWork,
+  workGroups,
+} from "../../queue/client/work_groups.ts";
+import { displayGroupName, storedGroupName } from "../../queue/protocol/group_names.ts";
+import {
+  deleteGroupMethod,
+  describeGroupMethod,
+  type GroupDescription,
+  listGroupsMethod,
+  noSuchWorkGroup,
+} from "../../queue/protocol/mod.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { right, tableLines } from "../../terminal/table.ts";
+import { printLines, printResult, printResults } from "../../terminal/terminal.ts";
+import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { requirePosition } from "../shared/log_position.ts";
+import { lossText } from "../shared/reading_progress.ts";
+import { newRequestId } from "../shared/managers_client.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { ago } from "../shared/cluster_view.ts";
+import { deadLines, workLines } from "./work_view.ts";
+
+export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promise<number> {
+  return withClient(flags, async (client) => {
+    const request = { consistency: "linearizable" } as const;
+    const consumerGroups = client.managers.request(listGroupsMethod, request, REQUEST_TIMEOUT_MS);
+    const workGroupRows = (await workGroups(client)).map(({ group: name, workers, ...group }) => ({
+      name,
+      state: "work",
+      members: workers,
+      ...group,
+    }));
+    const groups = [...(await consumerGroups).groups, ...workGroupRows];
+    const objects = groups.map(({ name, ...group }) => ({
+      group: displayGroupName(name),
+      ...group,
+    }));
+    const columns = ["GROUP", "STATE", right("MEMBERS"), right("PARTITIONS"), "TOPICS"];
+    const rows = objects.map(({ group, state, members, partitions, topics }) => {
+      return [group, state, members, partitions, topics.join(" ") || "-"];
+    });
+    await printResults(output, objects, tableLines(columns, rows));
+    return 0;
+  });
+}
+
+export function describeGroup(
+  { flags, args, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const workGroup = await describeWork(client, args.group);
+    if (workGroup !== null) {
+      const oldest = await oldestAtMs(client, workGroup);
+      const ageMs = oldest === null ? null : Math.max(0, systemClock.wallMs() - oldest);
+      await printResult(output, { ...workGroup, oldestAtMs: oldest }, workLines(workGroup, ageMs));
+      return 0;
+    }
+    const request = { group: storedName(args.group) };
+    const description = await client.managers.request(
+      describeGroupMethod,
+      request,
+      REQUEST_TIMEOUT_MS,
+    );
+    const committedOffsets = await groupProgress(client, description);
+    const { group: { name: _, ...summary }, members } = description;
+    const object = { group: args.group, ...summary, members, partitions: committedOffsets };
+    await printResult(output, object, describeLines(description, committedOffsets));
+    return 0;
+  });
+}
+
+export const resetFlags = {
+  topic: {
+    type: "name",
+    required: true,
+    help: "the topic whose offsets to reset",
+    completion: "topic",
+  },
+  partition: { type: "integer", help: "reset only this partition" },
+  to: {
+    type: "string",
+    placeholder: "POSITION",
+    help: `new offset: "earliest", "latest", a number, -N for N messages before the end, or ` +
+      "a time (RFC 3339)",
+  },
+  by: {
+    type: "integer",
+    min: Number.MIN_SAFE_INTEGER,
+    help: "instead of --to, move the committed offset forward by N messages, or back if N is " +
+      "negative",
+  },
+  ...queueFlags,
+} as const;
+
+type ResetOffsetsFlags = FlagValues<typeof resetFlags>;
+
+export function resetOffsets(
+  { flags, args: { group }, ...output }: Invocation<ResetOffsetsFlags, RequiredArgs<"group">>,
+): Promise<number> {
+  const to = targetOf(flags);
+  return withClient(flags, async (client) => {
+    const { topic, partition = null } = flags;
+    const workGroup = await describeWork(client, group);
+    const partitions = workGroup === null
+      ? await resetGroup(client, storedName(group), topic, to, { partition })
+      : await resetWorkTo(client, workGroup, topic, to, partition);
+    const lines = partitions.map(({ partition, offset }) =>
+      `group ${group} continues in ${topic}/${partition} at offset ${offset}`
+    );
+    await printResult(output, { group, topic, partitions }, lines);
+    return 0;
+  });
+}
+
+export function deleteGroup(
+  { flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    if (!await deleteWork(client, group)) {
+      const request = { requestId: newRequestId(), group: storedName(group) };
+      await client.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
+    }
+    await printResult(output, { group }, `deleted group ${group}`);
+    return 0;
+  });
+}
+
+export const deadFlags = {
+  revive: { type: "boolean", help: "queue the dead jobs again, with their retry counts reset" },
+  drop: { type: "boolean", help: "discard the dead jobs by marking them as finished" },
+  ...queueFlags,
+} as const;
+
+export function deadJobs(
+  { flags, args: { group }, ...output }: Invocation<
+    FlagValues<typeof deadFlags>,
+    RequiredArgs<"group">
+  >,
+): Promise<number> {
+  if (flags.revive && flags.drop) {
+    throw new TrilogError("usage", "Cannot resolve dead jobs: give either --revive or --drop");
+  }
+  return withClient(flags, async (client) => {
+    if (!flags.revive && !flags.drop) {
+      const workGroup = await saveWork(client, group);
+      if (workGroup === null) throw noSuchWorkGroup(group);
+      await printLines(output.terminal, deadLines(workGroup, output.json));
+      return 0;
+    }
+    const jobs = await resolveDead(client, group, flags.revive ? "revive" : "drop");
+    if (jobs === null) throw noSuchWorkGroup(group);
+    const outcomeText = flags.revive ? "waiting again" : "finished";
+    await printResult(output, { group, jobs }, `${counted(jobs, "job")} ${outcomeText}`);
+    return 0;
+  });
+}
+
+/**
+ * Returns the form in which the managers store a group name. The stored form can differ from the
+ * name, because Kafka groups may have arbitrary names. An invalid name is returned unchanged, so
+ * that the managers refuse it.
+ */
+function storedName(group: string): string {
+  return storedGroupName(group) ?? group;
+}
+
+function targetOf({ to, by }: ResetOffsetsFlags): ResetTarget {
+  if ((to === undefined) === (by === undefined)) {
+    throw new TrilogError("usage", "Cannot reset: give either --to or --by");
+  }
+  return by === undefined ? requirePosition("reset to", to!) : { kind: "moved", by };
+}
+
+const STRATEGIES: Readonly<Record<GroupDescription["group"]["strategy"], string>> = {
+  range: "range",
+  round_robin: "round robin",
+  kafka: "assigned by Kafka clients",
+};
+
+function describeLines(
+  { group, members }: GroupDescription,
+  committedOffsets: readonly GroupProgress[],
+): string[] {
+  const lag = committedOffsets.reduce((sum, progress) => sum + progress.lag, 0);
+  const counts = `${counted(members.length, "member")}, ${counted(lag, "message")} behind`;
+  const name = displayGroupName(group.name);
+  const lines = [`group ${name} is ${group.state}: ${counts}, ${STRATEGIES[group.strategy]}`];
+  if (members.length > 0) lines.push("", ...memberLines(members, committedOffsets));
+  if (committedOffsets.length > 0) lines.push("", ...offsetLines(committedOffsets));
+  const missedMessageLines = committedOffsets.flatMap((progress) =>
+    missedLines(group.name, progress)
+  );
+  if (missedMessageLines.length > 0) lines.push("", ...missedMessageLines);
+  return lines;
+}
+
+/** Describes the skipped or lost messages that the lag does not show. */
+function missedLines(group: string, progress: GroupProgress): string[] {
+  const { topic, partition, beyondEnd, lost } = progress;
+  const partitionName = `${topic}/${partition}`;
+  const lines: string[] = [];
+  if (beyondEnd > 0) {
+    lines.push(
+      `${partitionName}: the group is beyond the end, and skips the next ${
+        counted(beyondEnd, "message")
+      }:`,
+      `  trilog group reset ${group} --topic ${topic} --partition ${partition} --to latest`,
+    );
+  }
+  return [...lines, ...lost.map((range) => lossText({ topic, partition, ...range }))];
+}
+
+function memberLines(
+  members: GroupDescription["members"],
+  committedOffsets: readonly GroupProgress[],
+): string[] {
+  return tableLines(
+    [
+      "MEMBER",
+      "CLIENT",
+      "HOST",
+      "INSTANCE",
+      right("PARTITIONS"),
+      right("SESSION"),
+      right("LAST HEARTBEAT"),
+    ],
+    members.map(({ id, client, host, instance, sessionTimeoutMs, lastHeardMs: lastContactMs }) => [
+      id,
+      client || "-",
+      host ?? "-",
+      instance ?? "-",
+      committedOffsets.filter(({ owner }) => owner === id).length,
+      roundedDuration(sessionTimeoutMs),
+      ago(lastContactMs),
+    ]),
+  );
+}
+
+function offsetLines(committedOffsets: readonly GroupProgress[]): string[] {
+  return tableLines(
+    ["TOPIC", right("PARTITION"), right("COMMITTED"), right("END"), right("LAG"), "MEMBER"],
+    committedOffsets.map(({ topic, partition, committed, end, lag, owner, target }) => [
+      topic,
+      partition,
+      committed === null ? "-" : groupedNumber(committed),
+      groupedNumber(end),
+      groupedNumber(lag),
+      owner === target ? owner ?? "-" : `${owner} (moving to ${target ?? "no member"})`,
+    ]),
+  );
+}

@@ -1,0 +1,115 @@
+/**
+ * This module gives `trilog inspect`, `trilog verify` and `trilog up` read-only access to data
+ * directories.
+ */
+
+import { existsSync } from "@std/fs";
+import { join } from "@std/path";
+import { TrilogError } from "../../base/errors.ts";
+import { listed } from "../../base/listed.ts";
+import { raftGroupName, readReplicaManifest } from "../../queue/broker/replica_manifest.ts";
+import { readUsers } from "../../queue/broker/user_cache.ts";
+import type { Disk } from "../../consensus/storage/disk.ts";
+import { DenoDisk, lockHolder } from "../../consensus/storage/deno_disk.ts";
+import type { Checks, Fault, GroupCheck } from "../../consensus/storage/inspect.ts";
+import { withJournal } from "../../consensus/storage/journal_view.ts";
+import {
+  GROUPS_DIRECTORY,
+  HOSTING_FILE,
+  IDENTITY_FILE,
+  joinPath,
+  LOCK_FILE,
+} from "../../consensus/storage/layout.ts";
+import { corrupt, CorruptFileError } from "../../consensus/storage/corrupt_file.ts";
+import { readIdentity } from "../../consensus/storage/identity.ts";
+
+/**
+ * Opens a data directory as a server would see it at its next start. That includes the recent
+ * writes in the journal, which is the write-ahead file that the Raft groups share. Throws
+ * `invalid_argument` if the path is not a data directory. This function never creates a directory.
+ */
+export function existingDataDirectory(directory: string): Disk {
+  const refuse = (reason: string) =>
+    new TrilogError("invalid_argument", `Cannot read ${directory}: ${reason}`);
+  try {
+    if (!Deno.statSync(directory).isDirectory) throw refuse("it is not a directory");
+  } catch (thrown) {
+    if (thrown instanceof Deno.errors.NotFound) throw refuse("there is no such directory");
+    throw thrown;
+  }
+  const disk = new DenoDisk(directory);
+  if (!disk.exists(IDENTITY_FILE) && !disk.exists(GROUPS_DIRECTORY)) {
+    const subdirectories = SERVER_SUBDIRECTORIES.map((part) => join(directory, part)).filter(
+      hasIdentity,
+    );
+    throw refuse(
+      subdirectories.length > 0
+        ? `it belongs to trilog server; use its subdirectories ${listed(subdirectories)}`
+        : "it is not the data directory of a node (use the path that was passed to --data)",
+    );
+  }
+  return withJournal(disk);
+}
+
+/** The subdirectories of the data directory of `trilog server`. */
+const SERVER_SUBDIRECTORIES = ["manager", "broker"];
+
+function hasIdentity(directory: string): boolean {
+  // `existsSync` throws for a path below a regular file.
+  return existsSync(directory, { isDirectory: true }) && existsSync(join(directory, IDENTITY_FILE));
+}
+
+/**
+ * Throws `data_directory_locked` if servers are running in subdirectories of `parent`. Servers are
+ * left running if the `trilog up` that started them was killed.
+ */
+export function refuseRunningServers(parent: string): void {
+  const running = [...Deno.readDirSync(parent)].map(({ name }) => name).sort()
+    .map((name) => ({ name, pid: lockHolder(join(parent, name, LOCK_FILE)) }))
+    .filter(({ pid }) => pid !== null);
+  if (running.length === 0) return;
+  const servers = running.map(({ name, pid }) => `${name} (process ${pid})`);
+  throw new TrilogError(
+    "data_directory_locked",
+    `Cannot use data directory ${parent}: servers of an earlier trilog up still run on it: ` +
+      `${listed(servers)}; stop them with: kill ${running.map(({ pid }) => pid).join(" ")}`,
+  );
+}
+
+/** Returns whether the server with this data directory is or was a member of a cluster. */
+export function belongsToCluster(directory: string): boolean {
+  try {
+    return (readIdentity(new DenoDisk(directory))?.cluster ?? null) !== null;
+  } catch (thrown) {
+    if (thrown instanceof CorruptFileError) return true;
+    throw thrown;
+  }
+}
+
+/**
+ * Checks that the metadata file of a broker's replica is readable, and names the same Raft group as
+ * the log in the same directory.
+ */
+const checkReplicaMetadata: GroupCheck = (disk, { directory, identity }) => {
+  const replicaMetadata = readReplicaManifest(disk, directory);
+  if (
+    replicaMetadata === null || identity === null ||
+    raftGroupName(replicaMetadata) === identity.group
+  ) return;
+  const reason =
+    `it belongs to group ${raftGroupName(replicaMetadata)}, but the log next to it belongs to ` +
+    `${identity.group}`;
+  throw corrupt(joinPath(directory, HOSTING_FILE), 0, reason);
+};
+
+/** The checks that run in addition to those of the storage layer. */
+export const checks: Checks = { groups: [checkReplicaMetadata], auxiliaryFiles: [readUsers] };
+
+/**
+ * Formats a problem that was found in a data directory. The file and offset are added only if the
+ * problem text does not include them.
+ */
+export function faultLine({ file, offset, problem }: Fault): string {
+  if (problem.includes(file)) return problem;
+  return `${offset === null ? file : `${file} at offset ${offset}`}: ${problem}`;
+}

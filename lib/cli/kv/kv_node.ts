@@ -1,0 +1,82 @@
+/** This module runs a node of the key-value store. */
+
+import { kvApp } from "../../apps/kv/application.ts";
+import { startExpirer } from "../../apps/kv/expirer.ts";
+import { KvMachine } from "../../apps/kv/machine.ts";
+import { WATCH_METHOD, WatchService } from "../../apps/kv/watch_service.ts";
+import { serveFirstReleaseClients } from "../../consensus/node/first_release_clients.ts";
+import { Node } from "../../consensus/node/node.ts";
+import { nodeOptions, serveGroup } from "../apps/app_node.ts";
+import { serve } from "../server/serving.ts";
+import { CLOCK_ERROR_RATIO, kv, type KvContext } from "./kv.ts";
+
+/** Runs the node until it stops, and returns the exit status. */
+export async function runNode(context: KvContext): Promise<number> {
+  const { terminal, signal } = context;
+  const options = kvNodeOptions(context);
+  return await serve(terminal, signal, (onFatal) => {
+    const node = Node.start({ ...options, onFatal });
+    const machine = node.machine as KvMachine;
+    const { clock, logger } = options;
+    const watchService = new WatchService({ clock, machine, replica: () => node.replica });
+    node.process.rpc.handle(
+      WATCH_METHOD,
+      (params, { signal }) => watchService.serve(params, signal),
+    );
+    serveFirstReleaseClients(node, WATCH_METHOD);
+    const expirer = startExpirer({
+      clock,
+      logger,
+      machine,
+      isLeader: () => node.replica?.isLeader === true,
+      logTimeMs: () => node.replica?.logTimeMs() ?? 0,
+      propose: (command) => node.service.command(command),
+    });
+    const page = serveGroup(node, { ...options, onFatal });
+    const stop = async () => {
+      expirer.cancel();
+      watchService.stop();
+      await page?.stop();
+      await node.stop();
+    };
+    return { address: node.address, stop };
+  });
+}
+
+function kvNodeOptions(context: KvContext) {
+  const { flags, terminal, words } = context;
+  if (words.length > 0) {
+    throw kv.usage("a node does not run commands; add --connect HOST:PORT to run a client");
+  }
+  kv.refuseFlags(context, ["base64", "timeout", "record"], (flag) => {
+    return `${flag} applies only to clients; add --connect HOST:PORT to run one`;
+  });
+  const writeLog = (line: string) => terminal.writeError(`${line}\n`);
+  return {
+    ...nodeOptions(kv, context, kvApp, flags.logLevel, writeLog),
+    machine: () => new KvMachine(),
+    reads: flags.reads,
+    // A lease lets a leader serve reads without contacting its followers. The lease options are set
+    // even without --reads lease, for two reasons. This node may have granted a lease before it was
+    // restarted with a different --reads, and other nodes may still ask this node for a lease.
+    lease: {
+      leaseMs: leaseOf(context),
+      clockErrorRatio: CLOCK_ERROR_RATIO,
+      formerLeaseMs: flags.electionTimeout,
+    },
+  };
+}
+
+/** Returns the duration of the leader's lease, or 0 if leases are disabled. */
+function leaseOf({ flags }: KvContext): number {
+  const { reads, lease, electionTimeout, raftHeartbeat } = flags;
+  if (reads !== "lease") {
+    if (lease !== undefined) throw kv.usage("--lease needs --reads lease");
+    return 0;
+  }
+  const leaseMs = lease ?? electionTimeout;
+  if (leaseMs < 2 * raftHeartbeat) {
+    throw kv.usage("--lease must be at least twice --raft-heartbeat");
+  }
+  return leaseMs;
+}

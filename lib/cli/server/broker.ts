@@ -1,0 +1,102 @@
+/** This module implements `trilog broker`, which runs a broker until it is stopped. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { parseAddress } from "../../consensus/net/address.ts";
+import { prepareBroker, startBroker } from "../../server/broker.ts";
+import { ClusterHttp } from "../../server/cluster_http.ts";
+import { parentExited } from "../../terminal/children.ts";
+import type { Context } from "../../terminal/command.ts";
+import { nodeFlags } from "../../terminal/common_flags.ts";
+import { printError } from "../../terminal/terminal.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
+import { descriptorBudget, processOptions } from "./deno_server_setup.ts";
+import {
+  brokerFlags,
+  brokerSettings,
+  httpAddressFlags,
+  httpSettings,
+  publicFlags,
+  publicSettings,
+  rackFlag,
+} from "./server_flags.ts";
+import { serve } from "./serving.ts";
+
+const PARENT_EXITED = "Cannot continue: the server that started this broker has exited";
+
+export const brokerCommandFlags = {
+  id: { type: "name", required: true, help: "name of this broker, such as b1" },
+  listen: {
+    type: "address",
+    required: true,
+    help: "address to listen on for brokers and clients; port 0 picks a free port",
+  },
+  managers: {
+    type: "addresses",
+    required: true,
+    help: "addresses of one or more of the cluster's managers",
+  },
+  data: { type: "path", required: true, help: "directory for this broker's data" },
+  rack: rackFlag,
+  server: {
+    type: "name",
+    help: "name of another broker or server on this machine; a partition never gets replicas on " +
+      "both that one and this broker",
+  },
+  siblings: {
+    type: "string",
+    help: "address pairs ADVERTISED=LISTEN,... of other trilog processes on this machine; this " +
+      "broker connects to LISTEN instead of ADVERTISED",
+  },
+  ...publicFlags,
+  ...httpAddressFlags,
+  ...brokerFlags,
+  ...nodeFlags,
+} as const;
+
+export function runBroker(
+  { flags, terminal, signal }: Context<typeof brokerCommandFlags>,
+): Promise<number> {
+  refuseOtherKind("broker", flags.data);
+  const addresses = {
+    ...publicSettings("trilog broker", flags),
+    siblings: parseSiblings(flags.siblings),
+  };
+  const descriptorShares = descriptorBudget(flags);
+  const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares);
+  const { managers, rack = "", data } = flags;
+  return serve(terminal, signal, async (onFatal) => {
+    const settings = brokerSettings(flags, data);
+    const server = flags.server ?? "";
+    const startOptions = { ...options, ...settings, ...addresses, onFatal, managers, rack, server };
+    await prepareBroker(startOptions);
+    const broker = startBroker(startOptions);
+    const http = flags.http === undefined ? null : new ClusterHttp({
+      ...httpSettings(flags, descriptorShares, options.tls),
+      process: broker.process,
+      access: broker.access,
+      managers,
+      isRegistered: () => broker.registering === null,
+    });
+    parentExited(terminal).then(() => onFatal(new TrilogError("cancelled", PARENT_EXITED)));
+    return {
+      address: broker.address,
+      async stop() {
+        await http?.stop();
+        await broker.stop();
+      },
+    };
+  });
+}
+
+/** Parses `--siblings`. Throws `usage` or `invalid_argument`. */
+function parseSiblings(text: string | undefined): Map<string, string> {
+  return new Map((text?.split(",") ?? []).map((pair) => {
+    const addresses = pair.split("=");
+    if (addresses.length !== 2) {
+      const reason = `${JSON.stringify(pair)} in --siblings is not ADVERTISED=LISTEN`;
+      throw new TrilogError("usage", `Cannot run trilog broker: ${reason}`);
+    }
+    addresses.forEach(parseAddress);
+    return [addresses[0], addresses[1]];
+  }));
+}

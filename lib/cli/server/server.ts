@@ -1,0 +1,168 @@
+/**
+ * This module implements `trilog server`. It runs a manager and a broker on one port, and one more
+ * broker process for each additional core.
+ */
+
+import { join as joinPath } from "@std/path";
+import { TrilogError } from "../../base/errors.ts";
+import { randomIdentity } from "../../base/system_random.ts";
+import { isWildcard } from "../../consensus/net/address.ts";
+import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
+import { readIdentity } from "../../consensus/storage/identity.ts";
+import { prepareBroker } from "../../server/broker.ts";
+import { ClusterHttp } from "../../server/cluster_http.ts";
+import { checkPorts, coreAddresses, Cores } from "../../server/deno_cores.ts";
+import { nameOfAddress, startServer } from "../../server/server.ts";
+import type { Context } from "../../terminal/command.ts";
+import { nodeFlags } from "../../terminal/common_flags.ts";
+import { forwardedFlags } from "../../terminal/flags.ts";
+import { printError } from "../../terminal/terminal.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
+import { descriptorBudget, processOptions, serverDisk } from "./deno_server_setup.ts";
+import {
+  brokerFlags,
+  brokerSettings,
+  httpAddressFlags,
+  httpSettings,
+  managerFlags,
+  managerSettings,
+  publicFlags,
+  publicSettings,
+  rackFlag,
+} from "./server_flags.ts";
+import { serve } from "./serving.ts";
+
+/** The maximum number of open files for the manager. The broker gets the rest. */
+const MANAGER_FILES = 64;
+
+const { advertise: _, ...sharedFlags } = nodeFlags;
+/** The flags that are forwarded to the additional broker processes. */
+const forwardableFlags = { ...brokerFlags, ...sharedFlags, rack: rackFlag } as const;
+
+export const serverCommandFlags = {
+  listen: {
+    type: "address",
+    default: "127.0.0.1:9001",
+    help: "address to listen on for other servers and all kinds of clients",
+  },
+  join: {
+    type: "addresses",
+    help: "servers of the cluster to join; if the list includes this server, the listed servers " +
+      "form a new cluster together",
+  },
+  data: { type: "path", default: "./trilog-data", help: "directory for this server's data" },
+  id: {
+    type: "name",
+    help: "name of this server (default: derived from its address at the first start)",
+  },
+  rack: rackFlag,
+  cores: {
+    type: "integer",
+    min: 1,
+    max: 64,
+    default: "1",
+    help: "number of processes to run; each additional process is a broker, whose port is 100 " +
+      "higher than that of the previous process",
+  },
+  ...publicFlags,
+  ...httpAddressFlags,
+  http: { type: "address", help: "an additional address that serves only HTTP (default: none)" },
+  ...managerFlags,
+  ...brokerFlags,
+  ...nodeFlags,
+} as const;
+
+export function runServer(
+  { flags, rawFlags, terminal, signal }: Context<typeof serverCommandFlags>,
+): Promise<number> {
+  const { listen, advertise, join = [], rack = "", cores: count } = flags;
+  const { publicAddress, publicListen } = publicSettings("trilog server", flags);
+  checkAddresses(flags);
+  refuseOtherKind("server", flags.data);
+  const manager = managerSettings("trilog server", flags);
+  const data = { manager: joinPath(flags.data, "manager"), broker: joinPath(flags.data, "broker") };
+  const id = flags.id ?? storedName(data) ?? nameOfAddress(advertise ?? listen);
+  const descriptorShares = descriptorBudget({ ...flags, http: flags.http ?? listen });
+  // With port 0 the system picks the port, so the address is unknown before the bind.
+  const knownListenAddress = listen.endsWith(":0") ? undefined : listen;
+  const managerProcessFlags = {
+    ...flags,
+    id,
+    data: data.manager,
+    advertise: advertise ?? knownListenAddress,
+  };
+  const managerFiles = Math.min(MANAGER_FILES, Math.floor(descriptorShares.files / 4));
+  const { disk, syncTimes, ...options } = processOptions(
+    managerProcessFlags,
+    (line) => printError(terminal, line),
+    { ...descriptorShares, files: managerFiles },
+  );
+  const files = descriptorShares.files - managerFiles;
+  return serve(terminal, signal, async (onFatal) => {
+    const brokerDisk = serverDisk(data.broker, { files }, options.logger);
+    await prepareBroker({ ...options, disk: brokerDisk.disk });
+    const siblings = new Map<string, string>();
+    const { address, broker, stop } = startServer({
+      ...options,
+      publicListen,
+      siblings,
+      onFatal,
+      disks: { manager: { disk, syncTimes }, broker: brokerDisk },
+      join,
+      manager,
+      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress },
+      openHttp: (host) =>
+        new ClusterHttp({
+          ...httpSettings(flags, descriptorShares, options.tls),
+          ...host,
+          isShared: true,
+        }),
+    });
+    // The addresses of the additional brokers are derived from the address that the server has
+    // bound, so they cannot be computed earlier.
+    const layout = { count, data: flags.data, listen: address, advertise: broker.address };
+    for (const pair of coreAddresses(layout)) siblings.set(...pair);
+    const cores = new Cores({
+      ...options,
+      ...layout,
+      publicAddress,
+      publicListen,
+      extraArguments: forwardedFlags(rawFlags, forwardableFlags),
+      managers: broker.queue.managers,
+      newRequestId: randomIdentity,
+    });
+    cores.start();
+    options.tls?.onRenewal(() => cores.reload());
+    return {
+      address,
+      async stop() {
+        await cores.stop();
+        await stop();
+      },
+    };
+  });
+}
+
+/**
+ * Throws `usage` if an address leaves no valid ports for the additional brokers. Also throws if the
+ * advertised address is a wildcard although other servers must connect to it or a certificate must
+ * match it.
+ */
+function checkAddresses(flags: Context<typeof serverCommandFlags>["flags"]): void {
+  const { listen, advertise = listen, join = [], cores } = flags;
+  for (const address of [listen, advertise, flags.public, flags.publicListen]) {
+    if (address !== undefined) checkPorts(address, cores);
+  }
+  if (!isWildcard(advertise) || (join.length === 0 && flags.tlsCert === undefined)) return;
+  const reason = join.length > 0
+    ? `other servers cannot connect to ${advertise}: set --advertise to an address of this ` +
+      "machine"
+    : `no certificate can match ${advertise}: set --advertise to a host name in --tls-cert`;
+  throw new TrilogError("usage", `Cannot run trilog server: ${reason}`);
+}
+
+/** Returns the server's name as stored in its data directories, if any. */
+function storedName(data: Readonly<Record<string, string>>): string | undefined {
+  return Object.values(data).map((directory) => readIdentity(new DenoDisk(directory))?.name)
+    .find((name) => name !== undefined);
+}

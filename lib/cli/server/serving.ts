@@ -1,0 +1,37 @@
+/** This module runs a server command until it receives a signal to stop. */
+
+import { unlessAborted } from "../../base/abort.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { denoHeap, keepHeapSmall } from "../../terminal/deno_heap.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
+
+interface RunningServer {
+  readonly address: string;
+  stop(): Promise<void>;
+  /**
+   * Runs the server's interactive terminal, if it has one. When the terminal session ends, the
+   * server stops with the session's exit status.
+   */
+  terminal?(): Promise<number>;
+}
+
+/**
+ * Runs a server until the signal aborts or the server fails, and returns the exit status. After
+ * `start` has bound the port, it prints the line `listening on ADDRESS`, which scripts wait for.
+ */
+export async function serve(
+  terminal: Terminal,
+  signal: AbortSignal,
+  start: (onFatal: (error: unknown) => void) => RunningServer | Promise<RunningServer>,
+): Promise<number> {
+  const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
+  const server = await start(onFatal);
+  printError(terminal, `listening on ${server.address}`);
+  const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
+  const heap = denoHeap();
+  const collectionTimer = heap && keepHeapSmall(systemClock, heap);
+  const status = await unlessAborted(ended, signal).finally(() => collectionTimer?.cancel());
+  await server.stop();
+  return status ?? exitStatus.done;
+}

@@ -1,0 +1,248 @@
+/** This module formats the status of a cluster as text and as JSON. */
+
+import {
+  brokerState,
+  closedTopicsText,
+  type ClusterState,
+  clusterState,
+  isOutOfContact,
+  isUserPartition,
+  lowReplicationOf,
+  neededBrokers,
+  partitionRows,
+  type PartitionState,
+} from "../../monitor/explain/cluster_state.ts";
+import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
+import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
+import { growthOf } from "../../monitor/explain/growth.ts";
+import { right, tableLines } from "../../terminal/table.ts";
+import type { Terminal } from "../../terminal/terminal.ts";
+import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/units.ts";
+import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
+
+/**
+ * Returns the status as lines of at most `width` columns. `stale` is true if the status comes from
+ * a manager without a quorum. `outage` describes what is unavailable, and is shown first.
+ */
+export function statusLines(
+  status: ClusterStatus,
+  stale: boolean,
+  width: number,
+  outage: string | null = null,
+): string[] {
+  const { clusterId, version, term } = status;
+  const parts = summary(status, stale);
+  return [
+    ...(outage === null
+      ? [`${HEADLINES[clusterState(status, stale)]}: ${parts}`]
+      : [`${HEADLINES.trouble}: ${outage}.`, parts]),
+    `cluster ${clusterId}, metadata version ${version}, managers' term ${term}`,
+    "",
+    ...tableLines(
+      ["MANAGER", "ADDRESS", "ROLE", right("BEHIND"), right("LAST CONTACT")],
+      status.managers.map((manager) => [
+        manager.id,
+        manager.address,
+        stale ? "unknown" : isOutOfContact(manager) ? "SILENT" : manager.role,
+        manager.behind ?? "-",
+        ago(manager.lastHeardMs),
+      ]),
+      width,
+    ),
+    "",
+    ...tableLines(
+      ["BROKER", "ADDRESS", "RACK", "STATE", right("HEARTBEAT"), right("LEADS"), right("REPLICAS")],
+      status.brokers.map((broker) => [
+        broker.id,
+        broker.address,
+        broker.rack || "-",
+        brokerStateText(broker, status, stale) + (broker.draining ? ", draining" : ""),
+        ago(broker.lastHeartbeatMs),
+        broker.led,
+        broker.hosted,
+      ]),
+      width,
+    ),
+    ...topicLines(status, stale, width),
+  ];
+}
+
+export type PartitionRow = ReturnType<typeof partitionRows>[number];
+
+/**
+ * Returns the partitions to show. Coordinator partitions are included only if one of them has a
+ * problem.
+ */
+function visiblePartitionRows(status: ClusterStatus, stale: boolean): PartitionRow[] {
+  const rows = partitionRows(status, null, stale);
+  const hideCoordinators = stale || rows.every((row) => isUserPartition(row) || row.state === "ok");
+  return hideCoordinators ? rows.filter(isUserPartition) : rows;
+}
+
+function brokerStateText(broker: BrokerStatus, status: ClusterStatus, stale: boolean): string {
+  const state = brokerState(broker, status, stale);
+  if (state === "slow") return `SLOW (${roundedDuration(broker.commitMs!)} per commit)`;
+  return state === "late" || state === "dead" ? state.toUpperCase() : state;
+}
+
+/**
+ * Returns the status as one JSON object, in which brokers are identified by name. The key `homes`
+ * lists the coordinator partitions, which store the state of groups and transactions.
+ */
+export function statusObject(
+  status: ClusterStatus,
+  stale: boolean,
+  outage: string | null = null,
+  contacts: Evidence["contacts"] = new Map(),
+) {
+  const { brokers, partitions: _, ...otherFields } = status;
+  const rows = partitionRows(status, null, stale);
+  return {
+    state: outage === null ? clusterState(status, stale) : "trouble",
+    stale,
+    outage,
+    faultTolerance: faultToleranceOf(evidenceOf(status, { stale, contacts })),
+    ...otherFields,
+    brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
+    partitions: rows.filter(isUserPartition),
+    homes: rows.filter((row) => !isUserPartition(row)),
+  };
+}
+
+const HEADLINES: Readonly<Record<ClusterState, string>> = {
+  healthy: "HEALTHY",
+  busy: "BUSY",
+  suspect: "SUSPECT",
+  trouble: "TROUBLE",
+  no_quorum: "TROUBLE",
+};
+
+function summary(status: ClusterStatus, stale: boolean): string {
+  const { managers, brokers, partitions } = status;
+  if (stale) {
+    const userPartitions = counted(partitions.filter(isUserPartition).length, "partition");
+    return `NO QUORUM of the ${managers.length} managers answers; ` +
+      `the state of ${counted(brokers.length, "broker")} and ${userPartitions} is unknown, ` +
+      "this is the last state that one manager has";
+  }
+  const underReplicated = lowReplicationOf(partitions);
+  const growth = growthOf(status);
+  const closed = closedTopicsText(status);
+  return [
+    ...(growth === null ? [] : [growth.text]),
+    ...(closed === null ? [] : [closed]),
+    ...fractionText(managers.filter(isOutOfContact), `${managers.length} managers SILENT`),
+    brokersPart(status),
+    partitionsPart(visiblePartitionRows(status, false)),
+    ...underReplicated === null ? [] : [
+      `${
+        underReplicated.count === partitions.length ? "all" : underReplicated.count
+      } have ${underReplicated.text}`,
+    ],
+  ].join("; ");
+}
+
+/**
+ * Returns text such as `1 of 3 brokers DEAD (b2)` as a one-element list, or an empty list if
+ * `servers` is empty. `all` is the text after "of".
+ */
+function fractionText(servers: readonly { readonly id: string }[], all: string): string[] {
+  if (servers.length === 0) return [];
+  return [`${servers.length} of ${all} (${servers.map(({ id }) => id).join(", ")})`];
+}
+
+function brokersPart(status: ClusterStatus): string {
+  const { brokers } = status;
+  const parts = (["dead", "late", "slow"] as const).flatMap((state) => {
+    const found = brokers.filter((broker) => brokerState(broker, status, false) === state);
+    return fractionText(found, `${brokers.length} brokers ${state.toUpperCase()}`);
+  });
+  if (parts.length === 0) parts.push(`${counted(brokers.length, "broker")} alive`);
+  const requiredBrokerCount = neededBrokers(status);
+  if (brokers.length < requiredBrokerCount) {
+    parts.push(`topics need ${counted(requiredBrokerCount, "broker")}`);
+  }
+  return parts.join(", ");
+}
+
+function unhealthyByState(rows: readonly PartitionRow[]): [PartitionState, PartitionRow[]][] {
+  return [...Map.groupBy(rows.filter(({ state }) => state !== "ok"), ({ state }) => state)];
+}
+
+function partitionsPart(rows: readonly PartitionRow[]): string {
+  const unhealthy = unhealthyByState(rows).map(([state, groupRows]) =>
+    `${groupRows.length} ${state}`
+  );
+  const all = counted(rows.length, "partition");
+  return unhealthy.length === 0 ? `${all} ok` : `${all}: ${unhealthy.join(", ")}`;
+}
+
+function topicLines(status: ClusterStatus, stale: boolean, width: number): string[] {
+  const rows = visiblePartitionRows(status, stale);
+  if (rows.length === 0) return ["", "no topics yet"];
+  const table = [...Map.groupBy(rows, ({ topic }) => topic)].map(([topic, groupRows]) => {
+    const messages = groupRows.reduce((sum, row) => sum + row.messages, 0);
+    const sizeBytes = groupRows.reduce((sum, row) => sum + row.sizeBytes, 0);
+    const size = stale ? "-" : roundedSize(sizeBytes);
+    return [
+      topic,
+      groupRows.length,
+      groupedNumber(messages),
+      size,
+      stale ? "unknown" : topicState(groupRows),
+    ];
+  });
+  const columns = ["TOPIC", right("PARTITIONS"), right("MESSAGES"), right("SIZE"), "STATE"];
+  return ["", ...tableLines(columns, table, width)];
+}
+
+/**
+ * Returns `ok`, or lists the partitions in each other state, as in `degraded: 0-2, 7; moving: 5`.
+ */
+function topicState(rows: readonly PartitionRow[]): string {
+  const replicasWith = (field: "quarantined" | "repairing") =>
+    rows.flatMap((row) => row[field].map((broker) => `${row.partition} on ${broker}`));
+  const [quarantined, repairing] = [replicasWith("quarantined"), replicasWith("repairing")];
+  const texts = unhealthyByState(rows).map(([state, groupRows]) => {
+    const isAll = groupRows.length === rows.length && groupRows.length > 1;
+    return `${state}: ${isAll ? "all" : ranges(groupRows.map(({ partition }) => partition))}`;
+  });
+  if (quarantined.length > 0) texts.push(`quarantined: ${abbreviatedList(quarantined)}`);
+  if (repairing.length > 0) texts.push(`repairing corruption: ${abbreviatedList(repairing)}`);
+  return texts.join("; ") || "ok";
+}
+
+/** The maximum number of ranges or replicas to list. The rest are only counted. */
+const MAX_LISTED = 6;
+
+/** Formats ascending numbers as ranges, such as `0-2, 7`. Only the first few ranges are listed. */
+function ranges(numbers: readonly number[]): string {
+  const all: [from: number, to: number][] = [];
+  for (const number of numbers) {
+    const last = all.at(-1);
+    if (last !== undefined && last[1] === number - 1) last[1] = number;
+    else all.push([number, number]);
+  }
+  const listedRanges = all.slice(0, MAX_LISTED);
+  const omitted = all.slice(MAX_LISTED).reduce((sum, [from, to]) => sum + to - from + 1, 0);
+  const texts = listedRanges.map(([from, to]) => from === to ? `${from}` : `${from}-${to}`);
+  return texts.join(", ") + (omitted === 0 ? "" : ` and ${omitted} more`);
+}
+
+function abbreviatedList(texts: readonly string[]): string {
+  const omitted = texts.length - MAX_LISTED;
+  return texts.slice(0, MAX_LISTED).join(", ") + (omitted > 0 ? ` and ${omitted} more` : "");
+}
+
+export function ago(durationMs: number | null): string {
+  return durationMs === null ? "-" : `${roundedDuration(durationMs)} ago`;
+}
+
+/** Lines are not truncated on a terminal narrower than this, or one whose width is unknown. */
+const MIN_TRUNCATION_WIDTH = 40;
+
+/** Returns the width to truncate lines to. Output to a file or a pipe is never truncated. */
+export function outputWidth(terminal: Terminal): number {
+  if (!terminal.stdoutIsTerminal || terminal.columns() < MIN_TRUNCATION_WIDTH) return Infinity;
+  return terminal.columns();
+}

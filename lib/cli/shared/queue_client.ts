@@ -1,0 +1,66 @@
+/** This module connects the commands that are clients of the queue to a cluster. */
+
+import { unlessAborted } from "../../base/abort.ts";
+import type { Timer } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { listed } from "../../base/listed.ts";
+import { every } from "../../base/periodic.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { Client } from "../../queue/client/client.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
+import { clientAccess } from "../credentials/caller.ts";
+
+/** How long a command waits without a response before it prints what it is waiting for. */
+const NOTICE_MS = 2_000;
+
+/** The options for waiting for a cluster that is not available yet. */
+export interface ConnectOptions {
+  /** The maximum time to wait for the first response. The default is 5 s. */
+  readonly connectMs?: number;
+  /** The terminal on which to report the wait, or null to report nothing. */
+  readonly terminal?: Terminal | null;
+  /** Aborts the wait. Commands that handle Ctrl-C themselves pass their signal here. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Connects, calls `run`, and always closes the client. Rejects with `cancelled` if the signal
+ * aborts while it is connecting.
+ */
+export async function withClient<T>(
+  flags: QueueFlags,
+  run: (client: Client) => Promise<T>,
+  { connectMs, terminal = null, signal }: ConnectOptions = {},
+): Promise<T> {
+  const options = { bootstrap: flags.bootstrap, ...clientAccess(flags), name: "trilog" };
+  const noticeTimer = terminal && systemClock.after(NOTICE_MS, () => {
+    printError(terminal, `waiting for the managers at ${listed(flags.bootstrap)}`);
+  });
+  const connecting = Client.connect(options, connectMs);
+  const connected = signal === undefined ? connecting : unlessAborted(connecting, signal);
+  const client = await connected.finally(() => noticeTimer?.cancel());
+  if (client === null) {
+    connecting.then((lateClient) => lateClient.close(), () => {});
+    throw new TrilogError("cancelled", "Cannot connect: interrupted");
+  }
+  try {
+    return await run(client);
+  } finally {
+    client.close();
+  }
+}
+
+/**
+ * Prints why the cluster is unavailable, once per outage, so that a waiting command does not seem
+ * idle.
+ */
+export function reportOutages(client: Client, terminal: Terminal): Timer {
+  let failedCheckCount = 0;
+  return every(client.clock, NOTICE_MS, () => {
+    const { trouble } = client;
+    failedCheckCount = trouble === null ? 0 : failedCheckCount + 1;
+    // Wait for the second check, so that a normal election is not reported.
+    if (failedCheckCount === 2) printError(terminal, `waiting: ${trouble}`);
+  });
+}

@@ -1,0 +1,44 @@
+/**
+ * This module reports the progress of commands that read topics. It also reports why a command is
+ * waiting, and any messages that were lost.
+ */
+
+import { listed } from "../../base/listed.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Client } from "../../queue/client/client.ts";
+import type { Loss } from "../../queue/client/consumer_options.ts";
+import { Progress } from "../../terminal/progress.ts";
+import type { ResultOutput } from "../../terminal/terminal.ts";
+import { groupedNumber } from "../../base/units.ts";
+
+export function lossText({ topic, partition, from, to }: Loss): string {
+  return `${topic}/${partition}: messages from offset ${groupedNumber(from)} on were lost in a ` +
+    `recovery; reading continues at ${groupedNumber(to)}`;
+}
+
+/**
+ * Returns a progress line, and the `onWaiting` and `onLoss` callbacks to pass to a consumer. `verb`
+ * is the word with which the progress line counts messages, such as "consumed".
+ */
+export function readingProgress(
+  client: Client,
+  { topics, follow, verb }: { topics: readonly string[]; follow: boolean; verb: string },
+  { terminal, json }: ResultOutput,
+) {
+  let waitReason: string | null = null;
+  const stallReason = () => client.trouble ?? waitReason;
+  const idle = follow ? { idle: `there are no new messages in ${listed(topics)} yet` } : {};
+  const progress = new Progress({
+    terminal,
+    clock: systemClock,
+    verb,
+    silent: json,
+    stallReason,
+    ...idle,
+  });
+  const onLoss = (loss: Loss) => {
+    const text = lossText(loss);
+    progress.printLine(json ? JSON.stringify({ warning: text, ...loss }) : `warning: ${text}`);
+  };
+  return { progress, onLoss, onWaiting: (state: string | null) => void (waitReason = state) };
+}

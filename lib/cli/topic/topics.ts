@@ -1,0 +1,310 @@
+/** This module implements the subcommands of `trilog topic`, and formats topics for display. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import {
+  alterTopicMethod,
+  AUTO_CREATE,
+  compactedMethod,
+  compactionOf,
+  configureTopicMethod,
+  deleteTopicMethod,
+  isUntilDone,
+  metadataMethod,
+  type ResponseOf,
+  type TopicMetadata,
+  type TopicOption,
+  type TopicSettings,
+  UNTIL_DONE,
+} from "../../queue/protocol/mod.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { right, tableLines } from "../../terminal/table.ts";
+import { printResult, printResults } from "../../terminal/terminal.ts";
+import {
+  counted,
+  formatDuration,
+  formatSize,
+  groupedNumber,
+  roundedSize,
+} from "../../base/units.ts";
+import { partitionRows } from "../../monitor/explain/cluster_state.ts";
+import {
+  type ManagerCall,
+  newRequestId,
+  optionsByTopic,
+  readCurrentStatus,
+  requestTopicCreation,
+} from "../shared/managers_client.ts";
+import { withClient } from "../shared/queue_client.ts";
+import type { PartitionRow } from "../shared/cluster_view.ts";
+
+/** The deadline of a request to a broker for optional details. */
+const DETAILS_DEADLINE_MS = 3_000;
+
+const autoCreate = {
+  type: "choice",
+  choices: ["on", "off"],
+  help: "whether the topic is recreated if a Kafka client uses it after it was deleted",
+} as const;
+
+export const createFlags = {
+  partitions: {
+    type: "integer",
+    min: 1,
+    max: limits.topicPartitions,
+    default: "1",
+    help: "number of partitions",
+  },
+  retentionBytes: {
+    type: "size",
+    default: "0",
+    help: "maximum size of each partition, beyond which the oldest messages are deleted; 0 means " +
+      "no limit",
+  },
+  retentionTime: {
+    type: "duration",
+    default: "0",
+    help: "how long to keep messages; deletion can be late by 12.5 % of this time plus 10s; 0 " +
+      "means no limit",
+  },
+  compact: {
+    type: "boolean",
+    help: "compact the topic, keeping only the latest message for each key",
+  },
+  autoCreate: { ...autoCreate, default: "on" },
+  untilDone: { type: "boolean", help: "delete messages once every group has finished them" },
+} as const;
+
+export async function createTopic(
+  { flags, args: { name }, ...output }: Invocation<
+    FlagValues<typeof createFlags>,
+    RequiredArgs<"name">
+  >,
+  callManager: ManagerCall,
+): Promise<void> {
+  const { partitions } = flags;
+  const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
+  const isLimited = settings.retentionBytes + settings.retentionMs > 0;
+  const policy = { name: "cleanup.policy", value: isLimited ? "compact,delete" : "compact" };
+  const options = [
+    ...(flags.compact ? [policy] : []),
+    ...(flags.autoCreate === "on" ? [] : [{ name: AUTO_CREATE, value: "false" }]),
+    ...(flags.untilDone ? [{ name: UNTIL_DONE, value: "true" }] : []),
+  ];
+  await requestTopicCreation(
+    callManager,
+    name,
+    partitions,
+    settings,
+    options.length === 0 ? null : options,
+  );
+  const text = `created topic ${name} with ${counted(partitions, "partition")}`;
+  await printResult(output, { topic: name, partitions, ...settings }, text);
+}
+
+export async function listTopics(output: Invocation, callManager: ManagerCall): Promise<void> {
+  const topics = await readTopics(callManager);
+  await printResults(output, topics.map(topicObject), topics.map(({ name }) => name));
+}
+
+export async function describeTopic(
+  { flags, args: { name }, ...output }: Invocation<QueueFlags, RequiredArgs<"name">>,
+  callManager: ManagerCall,
+): Promise<void> {
+  const topic = await readTopic(callManager, "describe", name);
+  const status = await readCurrentStatus(callManager);
+  const partitions = await withOffsets(flags, partitionRows(status, name));
+  const options = await readOptions(callManager, name);
+  const partitionObjects = partitions.map(({ topic: _, ...row }) => row);
+  const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
+  await printResult(output, { ...topicObject(topic), settings, partitions: partitionObjects }, [
+    `topic ${name}: ${counted(partitions.length, "partition")}, ${
+      retentionText(topic.settings, options)
+    }`,
+    ...optionLines(options),
+    ...partitionTable(partitions),
+    ...compactionLines(partitions),
+  ]);
+}
+
+export const alterFlags = {
+  partitions: {
+    type: "integer",
+    min: 1,
+    max: limits.topicPartitions,
+    help: "new number of partitions, which can only be increased",
+  },
+  retentionBytes: {
+    type: "size",
+    help: "maximum size of each partition, beyond which the oldest messages are deleted; 0 means " +
+      "no limit",
+  },
+  retentionTime: {
+    type: "duration",
+    help: "how long to keep messages; deletion can be late by 12.5 % of this time plus 10s; 0 " +
+      "means no limit",
+  },
+  autoCreate,
+  untilDone: {
+    type: "choice",
+    choices: ["on", "off"],
+    help: "whether to delete messages once every group has finished them",
+  },
+} as const;
+
+export async function alterTopic(
+  { flags, args: { name }, ...output }: Invocation<
+    FlagValues<typeof alterFlags>,
+    RequiredArgs<"name">
+  >,
+  callManager: ManagerCall,
+): Promise<void> {
+  const partitions = flags.partitions ?? null;
+  const retentionBytes = flags.retentionBytes ?? null;
+  const retentionMs = flags.retentionTime ?? null;
+  const changesSizeOrRetention = partitions !== null || retentionBytes !== null ||
+    retentionMs !== null;
+  const options: { name: string; value: string | null }[] = [];
+  const { autoCreate, untilDone } = flags;
+  // A null value removes the option.
+  if (autoCreate) options.push({ name: AUTO_CREATE, value: autoCreate === "on" ? null : "false" });
+  if (untilDone) options.push({ name: UNTIL_DONE, value: untilDone === "on" ? "true" : null });
+  if (!changesSizeOrRetention && options.length === 0) {
+    throw new TrilogError(
+      "usage",
+      `Cannot alter topic ${name}: give at least one setting to change; see --help`,
+    );
+  }
+  if (changesSizeOrRetention) {
+    const request = { requestId: newRequestId(), name, partitions, retentionBytes, retentionMs };
+    await callManager(alterTopicMethod, request);
+  }
+  if (options.length > 0) {
+    const unchangedRetention = { retentionBytes: null, retentionMs: null };
+    await callManager(configureTopicMethod, {
+      requestId: newRequestId(),
+      name,
+      ...unchangedRetention,
+      options,
+    });
+  }
+  const topic = await readTopic(callManager, "alter", name);
+  const size = counted(topic.partitions.length, "partition");
+  const retention = retentionText(topic.settings, await readOptions(callManager, name));
+  await printResult(output, topicObject(topic), `topic ${name} now has ${size}, ${retention}`);
+}
+
+export async function deleteTopic(
+  { args: { name }, ...output }: Invocation<unknown, RequiredArgs<"name">>,
+  callManager: ManagerCall,
+): Promise<void> {
+  await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
+  await printResult(output, { topic: name }, `deleted topic ${name}`);
+}
+
+async function readTopics(callManager: ManagerCall) {
+  const request = { topics: null, consistency: "linearizable" } as const;
+  return (await callManager(metadataMethod, request)).topics;
+}
+
+async function readTopic(
+  callManager: ManagerCall,
+  operation: string,
+  name: string,
+): Promise<TopicMetadata> {
+  const topic = (await readTopics(callManager)).find((topic) => topic.name === name);
+  if (topic !== undefined) return topic;
+  const reason = `there is no such topic; create it with trilog topic create ${name}`;
+  throw new TrilogError("no_such_topic", `Cannot ${operation} topic ${name}: ${reason}`);
+}
+
+async function readOptions(
+  callManager: ManagerCall,
+  name: string,
+): Promise<readonly TopicOption[]> {
+  return (await optionsByTopic(callManager)).get(name) ?? [];
+}
+
+function optionLines(options: readonly TopicOption[]): string[] {
+  const kafkaOptions = options.filter(({ name }) => name !== AUTO_CREATE && name !== UNTIL_DONE);
+  return [
+    ...(kafkaOptions.length === 0
+      ? []
+      : [`Kafka settings: ${kafkaOptions.map(({ name, value }) => `${name}=${value}`).join(" ")}`]),
+    ...(options.some(({ name }) => name === AUTO_CREATE)
+      ? ["once deleted, it is not recreated when a Kafka client uses it"]
+      : []),
+  ];
+}
+
+type Row = PartitionRow & {
+  /** The most recent compaction, if there has been one. */
+  readonly compacted?: NonNullable<ResponseOf<typeof compactedMethod>["last"]>;
+};
+
+function compactionLines(partitions: readonly Row[]): string[] {
+  return partitions.flatMap(({ partition, compacted }) => {
+    if (compacted === undefined) return [];
+    const { to, timeMs, dropped } = compacted;
+    const time = new Date(timeMs).toISOString();
+    const removedText = `${counted(dropped, "message")} removed`;
+    return [`partition ${partition} was compacted up to offset ${to} at ${time}: ${removedText}`];
+  });
+}
+
+/**
+ * Fetches the current offsets from the partition leaders, because the managers know only the
+ * offsets that were reported in the last heartbeat.
+ */
+function withOffsets(flags: QueueFlags, rows: readonly Row[]): Promise<Row[]> {
+  return withClient(flags, (client) =>
+    Promise.all(rows.map(async (row) => {
+      const { topic, partition } = row;
+      const offsetAt = (at: "earliest" | "latest") => client.offset(topic, partition, at);
+      try {
+        const [startOffset, endOffset] = await Promise.all([
+          offsetAt("earliest"),
+          offsetAt("latest"),
+        ]);
+        const bounds = { deadlineMs: DETAILS_DEADLINE_MS };
+        const { last } = await client
+          .partitionRequest(topic, partition, compactedMethod, {}, bounds)
+          // Brokers of earlier releases do not support compaction.
+          .catch(() => ({ last: null }));
+        return { ...row, startOffset, endOffset, ...(last === null ? {} : { compacted: last }) };
+      } catch {
+        return row;
+      }
+    })));
+}
+
+function topicObject({ name, partitions, settings }: TopicMetadata) {
+  return { topic: name, partitions: partitions.length, ...settings };
+}
+
+function partitionTable(partitions: readonly Row[]): string[] {
+  return tableLines(
+    [right("PARTITION"), "STATE", "LEADER", "REPLICAS", "OFFSETS", right("SIZE")],
+    partitions.map((row) => [
+      row.partition,
+      row.state,
+      row.leader ?? "-",
+      row.replicas.join(" "),
+      `${groupedNumber(row.startOffset)} to ${groupedNumber(row.endOffset)}`,
+      roundedSize(row.sizeBytes),
+    ]),
+  );
+}
+
+function retentionText(settings: TopicSettings, options: readonly TopicOption[]): string {
+  const { retentionBytes, retentionMs } = settings;
+  const bounds = [
+    ...(compactionOf(options) === null ? [] : ["the last message of each key"]),
+    ...(retentionBytes > 0 ? [`${formatSize(retentionBytes)} per partition`] : []),
+    ...(retentionMs > 0 ? [`for ${formatDuration(retentionMs)}`] : []),
+    ...(isUntilDone(options) ? ["until every group has finished it"] : []),
+  ];
+  return bounds.length === 0 ? "no retention limit" : `kept: ${bounds.join(", ")}`;
+}

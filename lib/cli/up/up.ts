@@ -1,0 +1,97 @@
+/**
+ * This module implements `trilog up`, which runs a whole cluster on this machine and reports when
+ * it is ready.
+ */
+
+import { join } from "@std/path";
+import { unlessAborted } from "../../base/abort.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
+import { LOCK_FILE } from "../../consensus/storage/layout.ts";
+import { ManagerChanges } from "../cluster/managers.ts";
+import type { Context } from "../../terminal/command.ts";
+import { right, tableLines } from "../../terminal/table.ts";
+import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
+import { clientAccess } from "../credentials/caller.ts";
+import { belongsToCluster, refuseRunningServers } from "../inspect/deno_data_directory.ts";
+import { withManagers } from "../shared/managers_client.ts";
+import { forwardableFlags, type Plan, planCluster } from "./deno_cluster_plan.ts";
+import { refuseOtherKind } from "../server/deno_directory_kind.ts";
+import { LocalCluster, whenReady } from "./local_cluster.ts";
+
+export const upFlags = {
+  data: {
+    type: "path",
+    default: "./trilog-data",
+    help: "directory for the data and logs of all servers",
+  },
+  managers: { type: "integer", min: 1, max: 9, default: "3", help: "number of managers" },
+  brokers: { type: "integer", min: 1, max: 90, default: "3", help: "number of brokers" },
+  basePort: {
+    type: "integer",
+    min: 1_024,
+    max: 65_000,
+    default: "9000",
+    help: "base port; manager N listens on this port + N, and broker N on this port + 100 + N",
+  },
+  restart: { type: "boolean", help: "restart a server if it dies" },
+  ...forwardableFlags,
+} as const;
+
+export async function runCluster(
+  { flags, rawFlags, ...output }: Context<typeof upFlags>,
+): Promise<number> {
+  const { json, terminal, signal } = output;
+  refuseOtherKind("up", flags.data);
+  const plan = planCluster(flags, rawFlags);
+  const lock = new DenoDisk(flags.data).lock(LOCK_FILE);
+  const cluster = new LocalCluster(terminal, flags.restart);
+  try {
+    refuseRunningServers(flags.data);
+    const emptyManagers = plan.managers.filter(({ id }) => !belongsToCluster(join(flags.data, id)));
+    const startedMs = systemClock.monotonicMs();
+    const report = (text: string) => printError(terminal, text);
+    if (!json) report(`data and logs: ${flags.data}`);
+    const ready = cluster.start([...plan.managers, ...plan.brokers], report)
+      .catch(rethrowWithPortHint)
+      .then(() => whenReady(plan, clientAccess(flags), report, startedMs));
+    if (await unlessAborted(ready, signal) === null) return 0;
+    // An earlier run may have created the cluster with fewer managers. The new managers, whose data
+    // directories are empty, must then be added to the cluster.
+    const newMembers = emptyManagers.map(({ id, address }) => ({ name: id, address }));
+    const areAdded = await withManagers(
+      { ...flags, bootstrap: plan.bootstrap },
+      (callManager, _, managers) =>
+        new ManagerChanges(callManager, managers, output).addMissing(newMembers),
+    );
+    if (!areAdded) return 0;
+    await showReady(plan, cluster, output);
+    await unlessAborted(new Promise(() => {}), signal);
+    return 0;
+  } finally {
+    await cluster.stop();
+    lock.release();
+  }
+}
+
+/** Rethrows an error, and adds a hint about `--base-port` if a port is in use. */
+function rethrowWithPortHint(thrown: unknown): never {
+  const { code, message } = toTrilogError(thrown);
+  if (!message.includes("the address is in use")) throw thrown;
+  throw new TrilogError(code, `${message}; use --base-port to choose other ports`, {
+    cause: thrown,
+  });
+}
+
+async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {
+  const processes = [...plan.managers, ...plan.brokers]
+    .map(({ role, id, address, http }) => ({ role, id, address, http, pid: cluster.pidOf(id) }));
+  const bootstrap = plan.bootstrap.join(",");
+  const rows = processes.map((
+    server,
+  ) => [server.role, server.id, server.address, server.http ?? "", server.pid]);
+  const titles = ["ROLE", "ID", "ADDRESS", "HTTP", right("PID")];
+  await printResult(output, { bootstrap, processes }, [...tableLines(titles, rows), "ready"]);
+  await output.terminal.flush();
+}

@@ -1,0 +1,191 @@
+/**
+ * This module implements `trilog work`, which takes jobs from a work group and runs a command for
+ * them until it is stopped.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { every } from "../../base/periodic.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { RunningTime } from "../../base/running_time.ts";
+import type { WorkOptions } from "../../queue/client/work_options.ts";
+import type { Worker } from "../../queue/client/worker.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import { queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { printError } from "../../terminal/terminal.ts";
+import { counted, parseDuration } from "../../base/units.ts";
+import { reportOutages, withClient } from "../shared/queue_client.ts";
+import { type JobHandlerOptions, type JobOutcome, runJobs } from "./deno_job_handling.ts";
+
+const IDLE_CHECK_INTERVAL_MS = 100;
+
+export const workFlags = {
+  group: { type: "name", required: true, help: "work group to join; its workers share the jobs" },
+  parallel: {
+    type: "integer",
+    min: 1,
+    max: 1_024,
+    default: "1",
+    help: "number of commands to run concurrently",
+  },
+  batch: {
+    type: "integer",
+    min: 1,
+    max: 10_000,
+    default: "1",
+    help: "pass up to N jobs to each command, one per line; its exit status applies to all of " +
+      "them",
+  },
+  retries: {
+    type: "integer",
+    min: 0,
+    help: "number of retries after the first attempt (default for a new group: 12)",
+  },
+  backoff: {
+    type: "string",
+    placeholder: "TIME..TIME",
+    help: "delay before the first retry, and the maximum delay (default for a new group: 1s..10m)",
+  },
+  deadLetters: {
+    type: "name",
+    help: "existing topic to which dead jobs are copied",
+    completion: "topic",
+  },
+  rejectStatus: {
+    type: "integer",
+    min: 1,
+    max: 255,
+    help: "exit status with which the command rejects a job, making it dead without retries",
+  },
+  ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
+  lease: {
+    type: "duration",
+    help: "how long a worker may miss heartbeats before its jobs go to others (default for a new " +
+      "group: 30s)",
+  },
+  max: { type: "integer", min: 1, help: "stop after this many jobs" },
+  idle: { type: "duration", help: "stop after this long without a job" },
+  ...queueFlags,
+} as const;
+
+type WorkFlags = FlagValues<typeof workFlags>;
+
+export function workOnTopic(
+  { flags, args: { topic }, words, json, terminal, signal }: Invocation<
+    WorkFlags,
+    RequiredArgs<"topic">
+  >,
+): Promise<number> {
+  if (words.length === 0) {
+    throw new TrilogError("usage", "Cannot work: the command is missing; put it after --");
+  }
+  const options = workOptions(flags);
+  return withClient(flags, async (client) => {
+    // Fail immediately if the topic does not exist or the client has no permission to use it.
+    await client.topic(topic);
+    const handlerOptions = {
+      command: words,
+      rejectStatus: flags.rejectStatus ?? null,
+      lines: flags.batch > 1,
+      reportFailure: (text: string) => printError(terminal, text),
+    };
+    const outageReportTimer = reportOutages(client, terminal);
+    const counts = await workAll(client.work(topic, options), flags, handlerOptions, signal)
+      .finally(() => outageReportTimer.cancel());
+    if (json) await terminal.print(JSON.stringify(counts));
+    else printError(terminal, summaryOf(counts));
+    return signal.aborted ? 130 : 0;
+  }, { signal });
+}
+
+function workOptions(flags: WorkFlags): WorkOptions {
+  const { group, retries, backoff, deadLetters, lease, ordered, parallel, batch, max } = flags;
+  const [first, longest] = backoff === undefined ? [] : backoffOf(backoff);
+  const settings = {
+    retries,
+    backoffMs: first,
+    longestBackoffMs: longest,
+    deadLetters,
+    leaseMs: lease,
+    ordered: ordered || undefined,
+  };
+  const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);
+  const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
+  return { group, name: "trilog-work", prefetch, ...Object.fromEntries(definedSettings) };
+}
+
+function backoffOf(text: string): [first: number, longest: number] {
+  const [first, longest = first, ...extraParts] = text.split("..").map(parseDuration);
+  if (first == null || longest == null || extraParts.length > 0 || longest < first) {
+    const expected = "expected a first and a maximum delay, such as 1s..10m";
+    throw new TrilogError("usage", `Cannot use --backoff ${JSON.stringify(text)}: ${expected}`);
+  }
+  return [first, longest];
+}
+
+type Counts = Record<JobOutcome, number>;
+
+async function workAll(
+  worker: Worker,
+  { parallel, batch, max = Infinity, idle }: WorkFlags,
+  handlerOptions: JobHandlerOptions,
+  signal: AbortSignal,
+): Promise<Counts> {
+  // "put back" counts released jobs, and "given up" counts rejected jobs.
+  const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
+  signal.addEventListener("abort", () => void worker.stop(), { once: true });
+  let reservedJobCount = 0;
+  let inFlight = 0;
+  let failure: unknown = null;
+  // Time during which this process was paused does not count as idle, because jobs may have arrived
+  // in the meantime.
+  const runningTime = new RunningTime(systemClock);
+  let lastActiveMs = runningTime.nowMs();
+  const isIdle = () => {
+    const nowMs = runningTime.nowMs();
+    if (!worker.isConnected || inFlight > 0) lastActiveMs = nowMs;
+    return nowMs - lastActiveMs >= (idle ?? Infinity);
+  };
+  const work = async () => {
+    while (reservedJobCount < max && failure === null) {
+      // Jobs are counted towards `--max` before they arrive. Otherwise every parallel loop would
+      // wait for the last job, although only one loop can receive it.
+      const batchSize = Math.min(batch, max - reservedJobCount);
+      reservedJobCount += batchSize;
+      const jobs = await worker.nextBatch(batchSize);
+      reservedJobCount -= batchSize - jobs.length;
+      if (jobs.length === 0) return;
+      inFlight += 1;
+      const outcome = await runJobs(jobs, handlerOptions).finally(() => inFlight -= 1);
+      counts[outcome] += jobs.length;
+    }
+  };
+  const idleTimer = idle === undefined
+    ? null
+    : every(systemClock, IDLE_CHECK_INTERVAL_MS, () => isIdle() && void worker.stop());
+  try {
+    await Promise.all(Array.from({ length: parallel }, () =>
+      work().catch((thrown) => {
+        failure ??= thrown;
+        // The other loops finish the jobs that they have started.
+        return worker.stop();
+      })));
+  } finally {
+    idleTimer?.cancel();
+    await worker.stop();
+  }
+  if (failure !== null) throw failure;
+  return counts;
+}
+
+function summaryOf(counts: Counts): string {
+  const parts = Object.entries(counts).filter(([outcome, count]) =>
+    outcome === "done" || count > 0
+  );
+  const [[, done], ...others] = parts;
+  return [
+    `${counted(done, "job")} done`,
+    ...others.map(([outcome, count]) => `${count} ${outcome}`),
+  ]
+    .join(", ");
+}

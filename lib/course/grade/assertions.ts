@@ -1,0 +1,29 @@
+/**
+ * This module replaces `@std/assert` in the course's scenarios when they are bundled for the
+ * grader.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+
+/**
+ * The comparison is captured before a submission is loaded, because a submission could replace it.
+ */
+const isEqual = isDeepStrictEqual;
+
+export function assert(condition: unknown, message = "an assertion failed"): asserts condition {
+  if (!condition) throw new Error(message);
+}
+
+export function assertEquals(actual: unknown, expected: unknown, message?: string): void {
+  if (isEqual(actual, expected)) return;
+  const mismatch = `expected ${formatValue(expected)}, but got ${formatValue(actual)}`;
+  throw new Error(message === undefined ? mismatch : `${message}: ${mismatch}`);
+}
+
+export function fail(message = "the scenario failed"): never {
+  throw new Error(message);
+}
+
+function formatValue(value: unknown): string {
+  return (JSON.stringify(value) ?? String(value)).slice(0, 200);
+}

@@ -1,0 +1,102 @@
+/** This module defines the results of grading, and formats them as CSV and for Gradescope. */
+
+import type { Recording } from "../../verify/failure/recording.ts";
+
+/**
+ * The input of the player, which is the child process that runs the scenarios. A path is null if
+ * the submission has no such file.
+ */
+export interface PlayRequest {
+  readonly token: string;
+  readonly raft: string | null;
+  readonly keyValue: string | null;
+  readonly scenarios: readonly { readonly name: string; readonly seeds: number }[];
+}
+
+export interface ScenarioResult {
+  readonly name: string;
+  readonly seeds: number;
+  /** The seeds that failed. */
+  readonly failed: readonly number[];
+  /** The error message, the source location and the recording of the first failed seed. */
+  readonly message: string | null;
+  readonly where: string | null;
+  readonly recording: Recording | null;
+}
+
+/** Returns the result for a scenario that did not finish. `message` gives the reason. */
+export function unfinishedScenario(
+  { name, seeds }: PlayRequest["scenarios"][number],
+  message: string,
+): ScenarioResult {
+  return { name, seeds, failed: [], message, where: null, recording: null };
+}
+
+/** The grade of one submission for one scenario. */
+export interface ScenarioGrade extends Omit<ScenarioResult, "recording"> {
+  readonly assignment: string;
+  /**
+   * Whether every seed passed. The grader computes this, and does not trust the player to report
+   * it.
+   */
+  readonly passed: boolean;
+  /** The relative path of the page that replays the failed run, or null if there is none. */
+  readonly page: string | null;
+}
+
+export interface GradedSubmission {
+  readonly name: string;
+  readonly marks: readonly ScenarioGrade[];
+}
+
+export function passedCount({ marks }: GradedSubmission): number {
+  return marks.filter(({ passed }) => passed).length;
+}
+
+/**
+ * Returns a CSV table with one row per submission. A row has 1 or 0 for each scenario (passed or
+ * failed), and the sum of those numbers.
+ */
+export function csvOf(graded: readonly GradedSubmission[]): string {
+  const names = graded[0]?.marks.map(({ name }) => name) ?? [];
+  const rows = graded.map((submission) => {
+    const marks = names.map((name) =>
+      Number(submission.marks.some((mark) => mark.name === name && mark.passed))
+    );
+    return [submission.name, ...marks, passedCount(submission)];
+  });
+  return csvText([["submission", ...names, "passed"], ...rows]);
+}
+
+/**
+ * Formats rows as spreadsheets expect them, with CR LF line endings and a UTF-8 byte order mark.
+ */
+export function csvText(rows: readonly (readonly (string | number)[])[]): string {
+  return "\uFEFF" + rows.map((row) => `${row.map(csvCell).join(",")}\r\n`).join("");
+}
+
+/** A spreadsheet would interpret a cell that begins with one of these characters as a formula. */
+const FORMULA = /^[=+\-@\t\r]/;
+
+function csvCell(value: string | number): string {
+  const text = typeof value === "string" && FORMULA.test(value) ? `'${value}` : String(value);
+  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+/** Returns the contents of the `results.json` file that Gradescope's autograder reads. */
+export function gradescopeOf({ marks }: GradedSubmission): object {
+  return {
+    tests: marks.map(({ assignment, name, seeds, failed, message, where, passed }) => ({
+      name: `${assignment}: ${name}`,
+      score: passed ? 1 : 0,
+      max_score: 1,
+      status: passed ? "passed" : "failed",
+      output: passed ? `${seeds} seeds passed` : [
+        message,
+        where && `at ${where}`,
+        failed.length > 0 && `failed seeds: ${failed.join(", ")}`,
+      ]
+        .filter(Boolean).join("\n"),
+    })),
+  };
+}

@@ -1,0 +1,46 @@
+/** This module extracts the source lines of a submission that caused a failure. */
+
+import { pathToFileURL } from "node:url";
+import type { Excerpt } from "../../verify/failure/recording.ts";
+
+const MAX_EXCERPTS = 3;
+const LINES_BEFORE = 4;
+const LINES_AFTER = 1;
+const MAX_LINE_CHARACTERS = 160;
+
+/**
+ * Returns excerpts for the submission's frames in a stack trace, innermost first. The result starts
+ * at the first excerpt that matches `relevant`. That skips helper functions, such as those that
+ * persist state or set a timer.
+ */
+export function excerptsOf(stack: string, relevant: RegExp = /./): Excerpt[] {
+  const frames = stack.matchAll(/(file:\S*?\/submission\/[^\s():]+):(\d+)/g);
+  const all = [...frames].flatMap(([, url, line]) => excerptAt(url, () => Number(line)));
+  const first = Math.max(0, all.findIndex(({ lines }) => relevant.test(lines.join())));
+  return all.slice(first, first + MAX_EXCERPTS);
+}
+
+/**
+ * Returns the start of the server's `handle` method. This excerpt is shown if no stack trace was
+ * captured for a faulty response.
+ */
+export function handlerIn(path: string): Excerpt[] {
+  const isHandleDeclaration = (text: string) => /^\s*(?:public |async )*handle\s*\(/.test(text);
+  return excerptAt(pathToFileURL(path).href, (lines) => lines.findIndex(isHandleDeclaration) + 1);
+}
+
+function excerptAt(url: string, lineIn: (lines: readonly string[]) => number): Excerpt[] {
+  let all: string[];
+  try {
+    all = Deno.readTextFileSync(new URL(url)).split(/\r?\n/);
+  } catch {
+    // The path may be invalid, because a submission can write its own stack traces.
+    return [];
+  }
+  const line = lineIn(all);
+  if (line < 1) return [];
+  const first = Math.max(1, line - LINES_BEFORE);
+  const lines = all.slice(first - 1, line + LINES_AFTER)
+    .map((text) => text.slice(0, MAX_LINE_CHARACTERS));
+  return [{ file: url.replace(/^.*?\/submission\//, ""), line, first, lines }];
+}

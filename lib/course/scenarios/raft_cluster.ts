@@ -1,0 +1,240 @@
+/**
+ * This module provides a Raft cluster whose service is simply the list of applied commands. It
+ * continuously checks that all servers apply the same command at each index, and that none skips an
+ * index.
+ *
+ * `lib/verify/failure/stall.ts` recognises the timeout messages by their first words.
+ */
+
+import { assert, fail } from "@std/assert";
+import { textOf, utf8 } from "../../base/bytes.ts";
+import type { ApplyMessage } from "../../consensus/embedded/mod.ts";
+import { Fleet, TIME_UNIT_MS } from "./fleet.ts";
+import type { World } from "./world.ts";
+
+/** The timeout of `commitCommand`. */
+const AGREEMENT_TIMEOUT_MS = 10_000;
+/** The number of commands between two snapshots, if snapshots are enabled. */
+export const SNAPSHOT_INTERVAL = 10;
+
+interface Member {
+  /**
+   * The commands that the server has applied, with command 1 at position 0. A snapshot supplies all
+   * commands up to its index.
+   */
+  applied: string[];
+  /** The number of snapshots that the server has received from other servers. */
+  installedSnapshots: number;
+}
+
+export interface ClusterOptions {
+  readonly snapshots?: boolean;
+  readonly reliable?: boolean;
+  readonly leaseMs?: number;
+}
+
+export class RaftCluster extends Fleet {
+  readonly members: Member[];
+  /** Every command that any server has ever applied. */
+  private readonly history: string[] = [];
+  private nextServer = 0;
+
+  constructor(world: World, size: number, private readonly options: ClusterOptions = {}) {
+    super(world, size, options.reliable ?? true);
+    this.members = this.ids.map(() => ({ applied: [], installedSnapshots: 0 }));
+    this.restart(...this.ids);
+  }
+
+  /** Starts and connects the given servers, one after another. */
+  restart(...ids: number[]): void {
+    for (const id of ids) {
+      this.start(id);
+      this.connect(id);
+    }
+  }
+
+  /** Starts or restarts a server with its persisted state. The server is not connected yet. */
+  start(id: number): void {
+    this.crash(id);
+    this.members[id].applied = [];
+    let first = true;
+    this.launch(id, (message) => {
+      this.world.guard(() => this.apply(id, message, first));
+      first = false;
+      this.takeSnapshot(id, message);
+    }, this.options.leaseMs);
+  }
+
+  private apply(id: number, message: ApplyMessage, first: boolean): void {
+    const member = this.members[id];
+    if (message.kind === "snapshot") {
+      const commands = JSON.parse(textOf(message.snapshot)) as string[];
+      assert(
+        commands.length === message.index,
+        `server ${id} applies a snapshot whose contents do not match its index`,
+      );
+      assert(
+        message.index > member.applied.length,
+        `server ${id} applies a snapshot at index ${message.index}, which it has already reached`,
+      );
+      if (!first) member.installedSnapshots += 1;
+      member.applied = commands;
+      commands.forEach((command, at) => this.checkCommand(id, at + 1, command));
+      return;
+    }
+    const { index } = message;
+    const command = textOf(message.command);
+    const previous = member.applied.length;
+    assert(index === previous + 1, `server ${id} applies index ${index} after index ${previous}`);
+    member.applied.push(command);
+    this.checkCommand(id, index, command);
+  }
+
+  private checkCommand(id: number, index: number, command: string): void {
+    this.history[index - 1] ??= command;
+    const expectedCommand = this.history[index - 1];
+    assert(
+      expectedCommand === command,
+      `server ${id} applies ${command} at index ${index}, but others applied ${expectedCommand}`,
+    );
+  }
+
+  private takeSnapshot(id: number, message: ApplyMessage): void {
+    if (this.options.snapshots !== true || message.kind !== "command") return;
+    if (message.index % SNAPSHOT_INTERVAL !== 0) return;
+    const { applied } = this.members[id];
+    this.raft(id).snapshot(message.index, utf8(JSON.stringify(applied)));
+  }
+
+  /** Returns whether a server currently allows its service to answer reads locally. */
+  mayRead(id: number): boolean {
+    const raft = this.raft(id);
+    return raft.mayRead?.() ?? fail("the server does not implement mayRead");
+  }
+
+  /**
+   * Asserts that every server that may read locally has applied all commands. A command that any
+   * server has applied may already have been acknowledged.
+   */
+  checkReaders(): void {
+    for (const id of this.ids) {
+      if (!this.isUp(id) || !this.mayRead(id)) continue;
+      const { length } = this.members[id].applied;
+      const newest = this.history.length;
+      assert(
+        length >= newest,
+        `server ${id} may read locally, but has applied only ${length} of ${newest} commands`,
+      );
+    }
+  }
+
+  checkNoLeader(): void {
+    for (const id of this.ids) {
+      if (!this.isConnected(id)) continue;
+      assert(!this.raft(id).getState().isLeader, `server ${id} leads without a majority`);
+    }
+  }
+
+  /** Asserts that all connected servers are in the same term, and returns it. */
+  checkTerms(): number {
+    const terms = this.ids.filter((id) => this.isConnected(id))
+      .map((id) => this.raft(id).getState().term);
+    assert(terms.every((term) => term === terms[0]), `the servers' terms are ${terms.join()}`);
+    return terms[0];
+  }
+
+  /** Returns the command at `index` and the number of servers that have applied it. */
+  committed(index: number): { readonly count: number; readonly command: string | null } {
+    const count = this.members.filter(({ applied }) => applied.length >= index).length;
+    return { count, command: this.history[index - 1] ?? null };
+  }
+
+  checkNotCommitted(index: number): void {
+    const { count } = this.committed(index);
+    assert(count === 0, `${count} servers committed index ${index} without a majority`);
+  }
+
+  /**
+   * Submits a command to a server that must be the leader, and checks the index that the command
+   * gets.
+   */
+  submitTo(id: number, command: string, ...expected: number[]): number {
+    const { index, isLeader } = this.raft(id).start(utf8(command));
+    assert(isLeader, `server ${id} refuses a command`);
+    assert(
+      expected.length === 0 || expected.includes(index),
+      `the command got index ${index} instead of ${expected.join(" or ")}`,
+    );
+    return index;
+  }
+
+  /**
+   * Submits a command to any connected server that accepts it. Returns its index, or 0 if none
+   * does.
+   */
+  private submitToAny(command: string): number {
+    for (let attempts = 0; attempts < this.size; attempts += 1) {
+      this.nextServer = (this.nextServer + 1) % this.size;
+      if (!this.isConnected(this.nextServer) || !this.isUp(this.nextServer)) continue;
+      const { index, isLeader } = this.raft(this.nextServer).start(utf8(command));
+      if (isLeader) return index;
+    }
+    return 0;
+  }
+
+  /**
+   * Submits `command`, waits up to 10 s until `servers` servers have applied it, and returns its
+   * index. With `retry`, a command that was lost with its leader is submitted again.
+   */
+  async commitCommand(command: string, servers: number, retry = false): Promise<number> {
+    const { world } = this;
+    const deadlineMs = world.nowMs + AGREEMENT_TIMEOUT_MS;
+    while (world.nowMs < deadlineMs) {
+      const index = this.submitToAny(command);
+      if (index === 0) {
+        await world.sleep(50);
+        continue;
+      }
+      const attemptDeadlineMs = world.nowMs + 2 * TIME_UNIT_MS;
+      while (world.nowMs < attemptDeadlineMs) {
+        const { count, command: found } = this.committed(index);
+        if (count >= servers && found === command) return index;
+        await world.sleep(20);
+      }
+      if (!retry) break;
+    }
+    return fail(`no agreement on ${command} by ${servers} servers`);
+  }
+
+  /** Returns a new random command. */
+  randomCommand(): string {
+    return `${this.world.random.nextUint32()}`;
+  }
+
+  /**
+   * Waits until `servers` servers have applied the command at `index`, and returns that command.
+   * Returns null if `term` ends first.
+   */
+  async waitForIndex(
+    index: number,
+    servers: number,
+    term: number | null = null,
+  ): Promise<string | null> {
+    let delayMs = 10;
+    for (let attempts = 0; attempts < 30; attempts += 1) {
+      const { count, command } = this.committed(index);
+      if (count >= servers) return command;
+      await this.world.sleep(delayMs);
+      delayMs = Math.min(TIME_UNIT_MS, 2 * delayMs);
+      const hasTermChanged = this.ids.some((id) =>
+        term !== null && this.isUp(id) && this.raft(id).getState().term > term
+      );
+      if (hasTermChanged) return null;
+    }
+    return fail(`index ${index} was not applied by ${servers} servers`);
+  }
+
+  get installedSnapshots(): number {
+    return this.members.reduce((sum, { installedSnapshots }) => sum + installedSnapshots, 0);
+  }
+}

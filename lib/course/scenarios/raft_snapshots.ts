@@ -1,0 +1,113 @@
+/**
+ * This module defines the snapshot scenarios, in which servers compact their logs after every tenth
+ * command.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { RaftCluster, SNAPSHOT_INTERVAL } from "./raft_cluster.ts";
+import type { Scenario, World } from "./world.ts";
+
+/** The size that a server's persistent Raft state must stay below. */
+const MAX_STATE_BYTES = 2000;
+
+interface Faults {
+  readonly reliable: boolean;
+  /** The fault that affects one server in each round. */
+  readonly victim: "nothing" | "disconnect" | "crash";
+}
+
+async function snapshots(world: World, { reliable, victim }: Faults): Promise<void> {
+  const cluster = new RaftCluster(world, 3, { snapshots: true, reliable });
+  await cluster.commitCommand(cluster.randomCommand(), 3, true);
+  let leader = await cluster.checkOneLeader();
+  for (let round = 0; round < 30; round += 1) {
+    // Two of every three rounds affect a follower, and the third affects the leader.
+    const target = round % 3 === 1 ? leader : (leader + 1) % 3;
+    let available = 3;
+    if (victim !== "nothing") {
+      if (victim === "crash") cluster.crash(target);
+      else cluster.disconnect(target);
+      available = 2;
+      await cluster.commitCommand(cluster.randomCommand(), available, true);
+      leader = await cluster.checkOneLeader();
+    }
+    const count = world.random.between(SNAPSHOT_INTERVAL / 2, 3 * SNAPSHOT_INTERVAL / 2 - 1);
+    for (let number = 0; number < count; number += 1) {
+      const { isLeader } = cluster.raft(leader).getState();
+      if (isLeader) cluster.submitTo(leader, cluster.randomCommand());
+    }
+    await cluster.commitCommand(cluster.randomCommand(), available, true);
+    checkState(cluster);
+    if (victim === "nothing") continue;
+    if (victim === "crash") cluster.start(target);
+    cluster.connect(target);
+    await cluster.commitCommand(cluster.randomCommand(), 3, true);
+    leader = await cluster.checkOneLeader();
+  }
+  if (victim !== "nothing") {
+    assert(cluster.installedSnapshots >= 10, "lagging servers must catch up from snapshots");
+  }
+}
+
+function checkState(cluster: RaftCluster): void {
+  const { stateBytes } = cluster;
+  assert(stateBytes < MAX_STATE_BYTES, `the persistent state has ${stateBytes} bytes`);
+}
+
+function restartAll(cluster: RaftCluster): void {
+  for (const id of cluster.ids) cluster.crash(id);
+  cluster.restart(...cluster.ids);
+}
+
+async function allCrash(world: World): Promise<void> {
+  const cluster = new RaftCluster(world, 3, { snapshots: true });
+  await cluster.commitCommand(cluster.randomCommand(), 3, true);
+  for (let round = 0; round < 5; round += 1) {
+    const count = world.random.between(SNAPSHOT_INTERVAL / 2, 3 * SNAPSHOT_INTERVAL / 2 - 1);
+    for (let number = 0; number < count; number += 1) {
+      await cluster.commitCommand(cluster.randomCommand(), 3, true);
+    }
+    const before = await cluster.commitCommand(cluster.randomCommand(), 3, true);
+    restartAll(cluster);
+    const after = await cluster.commitCommand(cluster.randomCommand(), 3, true);
+    assert(
+      after > before,
+      `a command got index ${after} after the restart, but index ${before} was already ` +
+        "committed",
+    );
+    checkState(cluster);
+  }
+}
+
+async function restartAfterSnapshot(world: World): Promise<void> {
+  const cluster = new RaftCluster(world, 3, { snapshots: true });
+  for (let number = 0; number < SNAPSHOT_INTERVAL + 2; number += 1) {
+    await cluster.commitCommand(cluster.randomCommand(), 3, true);
+  }
+  const before = cluster.members.map(({ applied }) => [...applied]);
+  for (const round of [1, 2]) {
+    restartAll(cluster);
+    const command = cluster.randomCommand();
+    const index = await cluster.commitCommand(command, 3, true);
+    assertEquals(index, before[0].length + 1, `restart ${round}`);
+    before.forEach((applied) => applied.push(command));
+    assertEquals(cluster.members.map(({ applied }) => applied), before, `restart ${round}`);
+  }
+}
+
+const faults: Readonly<Record<string, Faults>> = {
+  basic: { reliable: true, victim: "nothing" },
+  disconnect: { reliable: true, victim: "disconnect" },
+  unreliable: { reliable: false, victim: "disconnect" },
+  crash: { reliable: true, victim: "crash" },
+  both: { reliable: false, victim: "crash" },
+};
+
+export const raftSnapshots: readonly Scenario[] = [
+  ...Object.entries(faults).map(([name, fault]) => ({
+    name: `snapshots: ${name}`,
+    run: (world: World) => snapshots(world, fault),
+  })),
+  { name: "all crash", run: allCrash },
+  { name: "restart after snapshot", run: restartAfterSnapshot },
+];

@@ -1,0 +1,149 @@
+/**
+ * This module streams data to all open dashboard pages of a manager, first as a snapshot and then
+ * as changes. While no page is open, no data is collected or kept.
+ */
+
+import { unlessAborted } from "../../base/abort.ts";
+import { sleep } from "../../base/clock.ts";
+import type { Json } from "../../queue/http/message.ts";
+import { ChangeTracker } from "./changes.ts";
+import { Observer, type ObserverOptions, type Point } from "./observer.ts";
+import { dashboardStateOf, type Observation } from "./state.ts";
+
+/** The minimum interval between updates. */
+const MIN_INTERVAL_MS = 250;
+/**
+ * The maximum fraction of the manager's time that is spent on updates, however many partitions
+ * there are.
+ */
+const MAX_TIME_FRACTION = 0.1;
+/**
+ * The maximum interval between updates. Without this limit, a suspension of the process would count
+ * as time spent on an update, and the next update would be delayed by ten times the length of the
+ * suspension.
+ */
+const MAX_INTERVAL_MS = 10_000;
+/**
+ * The time for which collection continues after the last page has closed, in case that page is
+ * being reloaded.
+ */
+const LINGER_MS = 60_000;
+/** The number of chart points that are kept, one per poll of the managers. */
+const MAX_POINTS = 300;
+/** The number of updates that are kept for pages that reconnect. */
+const MAX_EVENTS = 40;
+
+export interface FeedOptions extends ObserverOptions {
+  /** The name of the manager that serves the page. */
+  readonly name: string;
+  /** Whether the page may run operations that change the cluster. */
+  readonly operations: boolean;
+}
+
+export class Feed {
+  private changeTracker = new ChangeTracker();
+  private currentState = new Map<string, Json>();
+  private readonly points: Point[] = [];
+  /** The newest updates with their event ids. */
+  private readonly events: { readonly id: number; readonly text: string }[] = [];
+  private lastId = 0;
+  /** Resolves with the next event. */
+  private nextEvent = Promise.withResolvers<void>();
+  private watchers = 0;
+  private lastDisconnectMs = -Infinity;
+  private running = false;
+
+  constructor(private readonly options: FeedOptions) {}
+
+  /**
+   * Yields the events for one page until it disconnects. The stream starts with the changes after
+   * `lastId` if they are still kept, and otherwise with a snapshot. A page that falls behind
+   * receives another snapshot.
+   */
+  async *watch(lastId: number | null, signal: AbortSignal): AsyncGenerator<string, void, void> {
+    this.watchers += 1;
+    if (!this.running) void this.run();
+    try {
+      for (let deliveredId = lastId; !signal.aborted;) {
+        const newest = this.currentState.size > 0 ? this.lastId : null;
+        const missed = this.events.filter(({ id }) => id > (deliveredId ?? Infinity));
+        const canResume = missed.length > 0 && missed[0].id === deliveredId! + 1;
+        if (canResume) yield missed.map(({ text }) => text).join("");
+        else if (deliveredId !== this.lastId && this.currentState.size > 0) yield this.snapshot();
+        deliveredId = newest;
+        // More events may have arrived, or the page may have disconnected, while it consumed the
+        // last event.
+        const isCaughtUp = deliveredId === null || deliveredId === this.lastId;
+        if (isCaughtUp && !signal.aborted) await unlessAborted(this.nextEvent.promise, signal);
+      }
+    } finally {
+      this.watchers -= 1;
+      this.lastDisconnectMs = this.options.clock.monotonicMs();
+    }
+  }
+
+  private snapshot(): string {
+    const { points, options: { name: by, clock } } = this;
+    const entries = Object.fromEntries(this.currentState);
+    return event("snapshot", this.lastId, { by, nowMs: clock.wallMs(), entries, points });
+  }
+
+  private async run(): Promise<void> {
+    const { clock } = this.options;
+    this.running = true;
+    // Ids start at the current time, so that they differ from those of other processes and earlier
+    // runs.
+    this.lastId = clock.wallMs();
+    const observer = new Observer(this.options);
+    let lastObservationMs = 0;
+    while (this.watchers > 0 || clock.monotonicMs() - this.lastDisconnectMs < LINGER_MS) {
+      const startMs = clock.monotonicMs();
+      observer.poll();
+      const observation = observer.takeObservation();
+      if (observation !== null) {
+        this.send(
+          observation,
+          observation.atMs === lastObservationMs ? null : observer.point(observation),
+        );
+        lastObservationMs = observation.atMs;
+      }
+      const delayMs = Math.max(
+        MIN_INTERVAL_MS,
+        (clock.monotonicMs() - startMs) / MAX_TIME_FRACTION,
+      );
+      await sleep(clock, Math.min(delayMs, MAX_INTERVAL_MS));
+    }
+    this.reset();
+  }
+
+  private reset(): void {
+    this.running = false;
+    this.changeTracker = new ChangeTracker();
+    this.currentState.clear();
+    this.points.length = 0;
+    this.events.length = 0;
+  }
+
+  /** Publishes an update. `point` is a new chart point, or null. */
+  private send(observation: Observation, point: Point | null): void {
+    const { clock, name, operations } = this.options;
+    const state = dashboardStateOf(observation, name, operations);
+    this.currentState = new Map(state);
+    const changes = this.changeTracker.diff(state);
+    if (point !== null) this.points.push(point);
+    if (this.points.length > MAX_POINTS) this.points.shift();
+    if (changes === null && point === null) return;
+    this.lastId += 1;
+    const { set, gone } = changes ?? { set: {}, gone: [] };
+    const text = event("changes", this.lastId, { nowMs: clock.wallMs(), set, gone, point });
+    this.events.push({ id: this.lastId, text });
+    if (this.events.length > MAX_EVENTS) this.events.shift();
+    this.nextEvent.resolve();
+    this.nextEvent = Promise.withResolvers();
+  }
+}
+
+/** Formats one server-sent event. */
+function event(name: string, id: number, data: Json): string {
+  return `event: ${name}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`;
+}

@@ -1,0 +1,78 @@
+/** This module serves the dashboard's static files, which are embedded in the program. */
+
+import app from "./page/app.js" with { type: "text" };
+import findings from "./page/findings.js" with { type: "text" };
+import frame from "./page/frame.js" with { type: "text" };
+import group_app from "./page/group_app.js" with { type: "text" };
+import style from "./page/dashboard.css" with { type: "text" };
+import feed_worker from "./page/feed_worker.js" with { type: "text" };
+import groups from "./page/groups.js" with { type: "text" };
+import icon from "./page/icon.svg" with { type: "text" };
+import page from "./page/index.html" with { type: "text" };
+import messages from "./page/messages.js" with { type: "text" };
+import server from "./page/server.js" with { type: "text" };
+import table from "./page/table.js" with { type: "text" };
+import topic_bars from "./page/topic_bars.js" with { type: "text" };
+import history from "./page/history.js" with { type: "text" };
+import past from "./page/past.js" with { type: "text" };
+import timeline from "./page/timeline.js" with { type: "text" };
+import operations from "./page/operations.js" with { type: "text" };
+import overview from "./page/overview.js" with { type: "text" };
+import parts from "./page/parts.js" with { type: "text" };
+import preact from "./page/preact.js" with { type: "text" };
+import raft from "./page/raft.js" with { type: "text" };
+import store from "./page/store.js" with { type: "text" };
+import topics from "./page/topics.js" with { type: "text" };
+import work from "./page/work.js" with { type: "text" };
+import type { Route } from "../../queue/http/exchange.ts";
+import { SHARED_FILES } from "../web/files.ts";
+
+/** The browser modules by file name: the application shell, the views, and shared components. */
+const SHELL = { app, group_app, frame, feed_worker, store, preact };
+const VIEWS = { overview, server, topics, groups, work, messages, raft, history, operations };
+const PARTS = { parts, table, findings, past, timeline, topic_bars };
+
+const TYPES: Readonly<Record<string, string>> = {
+  css: "text/css; charset=utf-8",
+  js: "text/javascript; charset=utf-8",
+  svg: "image/svg+xml",
+  html: "text/html; charset=utf-8",
+};
+
+/**
+ * The content security policy. The page may load from and connect to this server only, and may not
+ * be framed.
+ */
+const POLICY = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; " +
+  "img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/**
+ * The entry module: `app.js` for a queue's dashboard, or `group_app.js` for a single Raft group.
+ */
+export type PageModule = "app.js" | "group_app.js";
+
+/**
+ * Returns the routes of all files. The first is the HTML page that loads `module`, which also
+ * answers a browser's `GET /`.
+ */
+export function fileRoutes(module: PageModule = "app.js"): Route[] {
+  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS });
+  return [
+    fileRoute("/dashboard", page.replace("app.js", module), "html"),
+    fileRoute("/dashboard/dashboard.css", style),
+    fileRoute("/dashboard/icon.svg", icon),
+    ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, text)),
+    ...modules.map(([name, text]) => fileRoute(`/dashboard/${name}.js`, text)),
+  ];
+}
+
+function fileRoute(path: string, body: string, extension = path.split(".").at(-1)!): Route {
+  const headers = {
+    "content-type": TYPES[extension],
+    "content-security-policy": POLICY,
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+  };
+  const response = { status: 200, headers, body };
+  return { method: "GET", path, open: true, run: () => Promise.resolve(response) };
+}

@@ -1,0 +1,45 @@
+/**
+ * This module serves the page of a bank or key-value node, which shows its Raft group as each of
+ * its nodes sees it.
+ */
+
+import { type CallServer, explainMembers } from "../explain/collect_evidence.ts";
+import type { NodeState } from "../explain/group.ts";
+import { CLUSTER } from "../../queue/access/access.ts";
+import type { Route } from "../../queue/http/exchange.ts";
+import { fileRoutes } from "./files.ts";
+import { raftRoute } from "./raft.ts";
+import { viewRoute } from "./route.ts";
+
+export interface GroupPageOptions {
+  /** The Raft group id, such as `atm`. */
+  readonly group: string;
+  /** Returns this node's current view of the group. */
+  readonly status: () => NodeState;
+  /** Fetches the view of the node at an address. */
+  readonly statusAt: (address: string, timeoutMs: number) => Promise<NodeState>;
+  readonly callServer: CallServer;
+}
+
+/** Returns the page's routes. The first is the HTML page. */
+export function groupPageRoutes(
+  { group, status, statusAt, callServer }: GroupPageOptions,
+): Route[] {
+  const locateGroup = () => {
+    const servers = status().members.map(({ name, address }) => ({ name, address }));
+    return Promise.resolve({ group, topic: CLUSTER, servers });
+  };
+  return [
+    ...fileRoutes("group_app.js"),
+    raftRoute(locateGroup, callServer),
+    viewRoute("group_state", async () => {
+      const localStatus = status();
+      const findings = await explainMembers(localStatus, statusAt);
+      return {
+        node: localStatus.name,
+        group,
+        findings: findings.map((finding) => ({ ...finding })),
+      };
+    }),
+  ];
+}

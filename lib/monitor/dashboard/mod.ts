@@ -1,0 +1,153 @@
+/**
+ * This module serves a manager's dashboard: its static files, one event stream, and the data routes
+ * of the individual views.
+ */
+
+import { delegatedPartitions } from "../../queue/access/delegation.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { groupProgress } from "../../queue/client/group_offsets.ts";
+import type { Route } from "../../queue/http/exchange.ts";
+import {
+  auditMethod,
+  describeGroupMethod,
+  historyMethod,
+  noSuchWorkGroup,
+} from "../../queue/protocol/mod.ts";
+import { Feed, type FeedOptions } from "./feed.ts";
+import { fileRoutes } from "./files.ts";
+import { messagesRoute, searchRoute } from "./messages.ts";
+import { operationsRoute } from "./operations.ts";
+import { queueGroupLocator, raftRoute } from "./raft.ts";
+import { viewRoute } from "./route.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { describeWork, oldestAtMs } from "../../queue/client/work_groups.ts";
+import { limits } from "../../base/limits.ts";
+
+export interface DashboardOptions extends FeedOptions {
+  /** The managers' Raft group id. */
+  readonly managersGroup: string;
+}
+
+/** Returns the dashboard's routes. The first is the HTML page. */
+export function dashboardRoutes(options: DashboardOptions): Route[] {
+  const { client, operations } = options;
+  return [
+    ...fileRoutes(),
+    eventsRoute(new Feed(options)),
+    historyRoute(client),
+    messagesRoute(client),
+    searchRoute(client),
+    topicRoute(client),
+    groupRoute(options),
+    workRoute(options),
+    raftRoute(queueGroupLocator(client, options.managersGroup), client.askServer.bind(client)),
+    ...(operations ? [operationsRoute(client)] : []),
+  ];
+}
+
+function eventsRoute(feed: Feed): Route {
+  return {
+    method: "GET",
+    path: "/dashboard/events",
+    run({ headers, signal }) {
+      const lastId = Number(headers["last-event-id"] ?? NaN);
+      const parts = feed.watch(Number.isSafeInteger(lastId) ? lastId : null, signal);
+      const type = { "content-type": "text/event-stream" };
+      return Promise.resolve({ status: 200, headers: type, body: "retry: 1000\n\n", parts });
+    },
+  };
+}
+
+/** Serves a topic's settings. The rest of its state is in the cluster status. */
+function topicRoute(client: Client): Route {
+  return viewRoute("topic", async ({ parameters }) => {
+    const { settings } = await client.topic(parameters.text("topic"));
+    return { ...settings };
+  });
+}
+
+/**
+ * Serves a consumer group: its members, with the time of their last heartbeat (`heardMs`), and its
+ * committed offsets (`positions`).
+ */
+function groupRoute(
+  { client, clock }: FeedOptions,
+): Route {
+  return viewRoute("group", async ({ parameters, managers, remainingMs }) => {
+    const request = { group: parameters.text("group") };
+    const description = await managers.request(describeGroupMethod, request, remainingMs());
+    const positions = await groupProgress(client, description);
+    return {
+      generation: description.group.generation,
+      members: description.members.map((
+        { id, client, host, instance, lastHeardMs: lastContactMs },
+      ) => ({
+        id,
+        client,
+        host,
+        instance,
+        heardMs: lastContactMs === null ? null : clock.wallMs() - lastContactMs,
+      })),
+      positions: positions.map(({ lost, ...offset }) => ({
+        ...offset,
+        lost: lost.map((range) => ({ ...range })),
+      })),
+    };
+  });
+}
+
+/**
+ * Serves a work group: its workers, and the job counts of each share partition (`lanes`). `heardMs`
+ * is the time of a worker's last heartbeat.
+ */
+function workRoute({ client, clock }: FeedOptions): Route {
+  return viewRoute("work", async ({ parameters, principal, from, mayReadLog }) => {
+    const group = parameters.text("group");
+    const work = await describeWork(delegatedPartitions(client, principal, from), group);
+    if (work === null) throw noSuchWorkGroup(group);
+    // The permission is checked here because a coordinator of an earlier release does not check it.
+    const forbiddenPartition = work.lanes.find(({ topic }) => !mayReadLog(topic));
+    if (forbiddenPartition !== undefined) {
+      const reason = `you lack the consume permission for ${forbiddenPartition.topic}`;
+      throw new TrilogError("not_authorized", `Cannot show work group ${group}: ${reason}`);
+    }
+    const nowMs = clock.wallMs();
+    return {
+      oldestAtMs: await oldestAtMs(client, work),
+      workers: work.workers.map(({ oldestMs, lastHeardMs: lastContactMs, ...worker }) => ({
+        ...worker,
+        sinceMs: worker.jobs === 0 ? null : nowMs - oldestMs,
+        heardMs: nowMs - lastContactMs,
+      })),
+      lanes: work.lanes.map((sharePartition) => ({ ...sharePartition })),
+    };
+  });
+}
+
+/**
+ * Serves the cluster's recorded states of the last day for the timeline. `after` is the timestamp
+ * of the newest record that the page already has. In the response, `moments` holds the samples of
+ * the cluster's state, and `acts` holds the entries of the audit log.
+ */
+function historyRoute(
+  { managers: serverManagers, clock }: Pick<Client, "managers" | "clock">,
+): Route {
+  return viewRoute("history", async ({ parameters, managers, remainingMs }) => {
+    const afterMs = parameters.optionalWhole("after") ?? 0;
+    const { moments } = await serverManagers.request(historyMethod, { afterMs }, remainingMs());
+    const oldestMs = Math.max(afterMs, clock.wallMs() - limits.historyMs);
+    // The audit log is read with the permissions of the user who views the page.
+    const actions = await managers.request(auditMethod, { consistency: "stale" }, remainingMs())
+      .then(
+        ({ entries }) => entries.filter(({ timeMs }) => timeMs > oldestMs),
+        (thrown) => {
+          if (toTrilogError(thrown).code === "not_authorized") return null;
+          throw thrown;
+        },
+      );
+    return {
+      moments: moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) })),
+      acts: actions,
+    };
+  });
+}

@@ -1,0 +1,272 @@
+/**
+ * This module polls a cluster once per second for the managers' status and each server's metrics.
+ * An observer lives only while a dashboard page is open.
+ */
+
+import { BackgroundTasks } from "../../base/background_tasks.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Logger } from "../../base/logger.ts";
+import { raftGroupName } from "../../queue/broker/replica_manifest.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { workGroups } from "../../queue/client/work_groups.ts";
+import type { JsonFields } from "../../queue/http/message.ts";
+import {
+  type ClusterStatus,
+  type GroupSummary,
+  listGroupsMethod,
+  messagesBetween,
+  metricsMethod,
+} from "../../queue/protocol/mod.ts";
+import { type Contact, type Evidence, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import { lagsIn, lagsOfActiveGroups } from "../explain/lagging.ts";
+import { readRecentHistory } from "../explain/recent_history.ts";
+import { groupsMissingMessagesOf } from "../explain/missed_messages.ts";
+import { contactFailure, directoryOf, httpOf, readStatus } from "../explain/collect_evidence.ts";
+import { readStuck } from "../explain/stuck.ts";
+import { type Counters, countersOf, percentileMs } from "./counters.ts";
+import { GroupLags } from "./group_lags.ts";
+import type { Observation, ServerMetrics } from "./state.ts";
+
+/** The polling interval, which is also the timeout of each request. */
+const POLL_INTERVAL_MS = 1_000;
+/**
+ * The interval at which the cluster's history (the samples of its state that the managers store) is
+ * read again.
+ */
+const HISTORY_INTERVAL_MS = 60_000;
+/**
+ * The number of samples over which percentiles are computed, because some seconds have no commits.
+ */
+const MAX_SAMPLES = 15;
+
+/** One sample of a server's metrics, with the time of the response. */
+interface Sample {
+  readonly atMs: number;
+  readonly counters: Counters;
+}
+
+/** A chart point, which holds the totals of all servers at one moment. */
+export type Point = JsonFields;
+
+export interface ObserverOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class Observer {
+  private lastPollMs = -Infinity;
+  private readonly polls: BackgroundTasks;
+  /** Whether any poll has finished since the last call of {@link takeObservation}. */
+  private hasUpdate = false;
+
+  private status: ClusterStatus | null = null;
+  private stale = false;
+  private statusMs = 0;
+  private groups: readonly GroupSummary[] = [];
+  private work: Observation["work"] = [];
+  private stuck: Evidence["stuck"] = new Map();
+  private readonly contacts = new Map<string, Contact & { readonly atMs: number }>();
+  /** The recent samples of each server, oldest first. */
+  private readonly samples = new Map<string, readonly Sample[]>();
+  private readonly lags = new GroupLags();
+  private readonly directories = new Map<string, string>();
+  /** The HTTP addresses of the managers, by name. */
+  private readonly pages = new Map<
+    string,
+    string
+  >();
+  private historyReadMs = -Infinity;
+  private readonly endOffsets = new Map<
+    string,
+    { readonly atMs: number; readonly offset: number }
+  >();
+  private readonly rates = new Map<string, number>();
+
+  constructor(private readonly options: ObserverOptions) {
+    this.polls = new BackgroundTasks(options.logger, "the dashboard could not poll the cluster");
+  }
+
+  /** Starts another poll if one is due. */
+  poll(): void {
+    const { clock } = this.options;
+    if (this.polls.isBusy() || clock.monotonicMs() - this.lastPollMs < POLL_INTERVAL_MS) return;
+    this.lastPollMs = clock.monotonicMs();
+    this.polls.start(() => this.pollManagers());
+    const { managers, brokers } = this.status ?? { managers: [], brokers: [] };
+    for (const { id, address } of [...managers, ...brokers]) {
+      this.polls.start(() => this.pollServer(id, address), id);
+    }
+  }
+
+  /** Returns the current observation, or null if nothing has changed since the last call. */
+  takeObservation(): Observation | null {
+    const { status, stale, stuck, rates, groups, work, statusMs: atMs } = this;
+    if (status === null || !this.hasUpdate) return null;
+    this.hasUpdate = false;
+    const nowMs = this.options.clock.monotonicMs();
+    const contacts = new Map(
+      [...this.contacts].map(([id, contact]) => [id, { ...contact, ageMs: nowMs - contact.atMs }]),
+    );
+    const lags = this.lags.current(nowMs, this.partitionsWithLeader(status));
+    const { directories, pages } = this;
+    const collected = { stale, contacts, stuck, directories, pages };
+    const evidence = evidenceOf(status, { ...collected, lags: lagsOfActiveGroups(lags, groups) });
+    const serverMetrics = this.serverMetrics();
+    return {
+      evidence,
+      atMs,
+      groups,
+      work,
+      lags,
+      figures: serverMetrics,
+      raftGroupIdOf: raftGroupName,
+      rates,
+    };
+  }
+
+  private async pollManagers(): Promise<void> {
+    const { client, clock } = this.options;
+    const callManagers = client.managers.request.bind(client.managers);
+    const [status, stale] = await readStatus(callManagers);
+    this.status = status;
+    this.stale = stale;
+    this.statusMs = clock.wallMs();
+    this.forgetRemoved(status);
+    this.measureRates(status);
+    const { groups } = await callManagers(
+      listGroupsMethod,
+      { consistency: "stale" },
+      POLL_INTERVAL_MS,
+    );
+    this.groups = groups;
+    // Listing work groups queries all coordinator partitions, so it is done only if a work group
+    // exists.
+    const hasWork = [...this.samples.values()].some((samples) =>
+      samples.at(-1)!.counters.leadsWorkGroup
+    );
+    this.work = hasWork ? await workGroups(client) : [];
+    this.hasUpdate = true;
+    if (clock.monotonicMs() - this.historyReadMs > HISTORY_INTERVAL_MS) {
+      this.historyReadMs = clock.monotonicMs();
+      const history = await readRecentHistory(callManagers, clock.wallMs());
+      for (const [id, directory] of history.directories) this.directories.set(id, directory);
+      for (const [id, http] of history.pages) this.pages.set(id, http);
+    }
+    this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
+  }
+
+  /** Discards the samples of servers that are no longer members. */
+  private forgetRemoved({ managers, brokers }: ClusterStatus): void {
+    const members = new Set([...managers, ...brokers].map(({ id }) => id));
+    for (const collected of [this.contacts, this.samples]) {
+      for (const id of collected.keys()) if (!members.has(id)) collected.delete(id);
+    }
+  }
+
+  /** Returns the partitions whose leader responds, as `TOPIC/PARTITION`. */
+  private partitionsWithLeader({ brokers, partitions }: ClusterStatus): Set<string> {
+    const reachable = brokers.filter(({ id }) => this.contacts.get(id)?.failure === null);
+    const reachableReplicaIds = new Set(reachable.map(({ replicaId }) => replicaId));
+    const led = partitions.filter(({ leader }) =>
+      leader !== null && reachableReplicaIds.has(leader)
+    );
+    return new Set(led.map(({ topic, partition }) => `${topic}/${partition}`));
+  }
+
+  private measureRates({ partitions }: ClusterStatus): void {
+    const nowMs = this.options.clock.monotonicMs();
+    for (const { topic, partition, endOffset, epoch } of partitions) {
+      const key = `${topic}/${partition}`;
+      const before = this.endOffsets.get(key);
+      this.endOffsets.set(key, { atMs: nowMs, offset: endOffset });
+      if (before === undefined) continue;
+      const added = messagesBetween(before.offset, endOffset, epoch);
+      const perSecond = added * 1_000 / Math.max(1, nowMs - before.atMs);
+      this.rates.set(key, Math.max(0, Math.round(perSecond)));
+    }
+  }
+
+  /** Fetches one server's metrics. A process that has exited refuses the connection immediately. */
+  private async pollServer(id: string, address: string): Promise<void> {
+    const { client, clock } = this.options;
+    let failure: string | null = null;
+    let freeBytes: number | null = null;
+    let groups: Contact["groups"] = [];
+    try {
+      const request = { asker: "dashboard" };
+      const { families } = await client.askServer(
+        address,
+        metricsMethod,
+        request,
+        POLL_INTERVAL_MS,
+      );
+      const now = { atMs: clock.monotonicMs(), counters: countersOf(families) };
+      freeBytes = now.counters.freeBytes;
+      groups = groupsMissingMessagesOf(families);
+      const [directory, http] = [directoryOf(families), httpOf(families)];
+      if (directory !== null) this.directories.set(id, directory);
+      if (http !== null) this.pages.set(id, http);
+      this.lags.record(lagsIn(families), now.atMs);
+      this.samples.set(id, [...(this.samples.get(id) ?? []).slice(1 - MAX_SAMPLES), now]);
+    } catch (thrown) {
+      failure = contactFailure(thrown);
+      this.samples.delete(id);
+    }
+    this.contacts.set(id, { failure, freeBytes, groups, ageMs: 0, atMs: clock.monotonicMs() });
+    this.hasUpdate = true;
+  }
+
+  private serverMetrics(): Map<string, ServerMetrics> {
+    return new Map([...this.samples].map(([id, samples]) => {
+      const [before, now] = [samples[0].counters, samples.at(-1)!.counters];
+      const p99 = (name: "syncs" | "commits") =>
+        percentileMs([{ before: before[name], now: now[name] }], 0.99);
+      return [id, { ...now, syncP99Ms: p99("syncs"), commitP99Ms: p99("commits") }];
+    }));
+  }
+
+  /** Returns a chart point with the activity of all servers since the previous sample. */
+  point({ lags, evidence }: Observation): Point {
+    const samples = [...this.samples.values()].map((all) => [all.at(-2) ?? all[0], all.at(-1)!]);
+    const sum = (valueOf: (before: Sample, now: Sample) => number) =>
+      samples.reduce((sum, [before, now]) => sum + Math.max(0, valueOf(before, now)), 0);
+    const perSecond = (name: "producedMessages" | "producedBytes" | "fetchedBytes") =>
+      Math.round(sum((before, now) => {
+        const increase = now.counters[name] - before.counters[name];
+        return increase * 1_000 / Math.max(1, now.atMs - before.atMs);
+      }));
+    const commits = samples.map(([before, now]) => ({
+      before: before.counters.commits,
+      now: now.counters.commits,
+    }));
+    return {
+      atMs: this.options.clock.wallMs(),
+      messages: perSecond("producedMessages"),
+      bytesIn: perSecond("producedBytes"),
+      bytesOut: perSecond("fetchedBytes"),
+      commitP99Ms: percentileMs(commits, 0.99),
+      leaderChanges: sum((before, now) =>
+        now.counters.leaderChanges - before.counters.leaderChanges
+      ),
+      waitedMs: longestLagMs(evidence.lags ?? []),
+      waits: lagMsByGroup(lags),
+    };
+  }
+}
+
+/**
+ * Returns the longest time by which any of the groups lags, or null if no server reports such a
+ * time.
+ */
+function longestLagMs(lags: readonly GroupLag[]): number | null {
+  const waits = lags.flatMap(({ waitedMs }) => waitedMs === null ? [] : [Math.round(waitedMs)]);
+  return waits.length === 0 && lags.length > 0 ? null : Math.max(0, ...waits);
+}
+
+function lagMsByGroup(lags: readonly GroupLag[]): Record<string, number | null> {
+  const groups = Map.groupBy(lags, ({ group }) => group);
+  return Object.fromEntries(
+    [...groups].map(([group, groupLags]) => [group, longestLagMs(groupLags)]),
+  );
+}

@@ -1,0 +1,59 @@
+// This module shows the findings of `trilog explain`, worst first: each problem, its cause and its
+// remedy.
+
+import { html } from "./preact.js";
+import { store } from "./store.js";
+import { ago, Badge, Command } from "./parts.js";
+
+export const SEVERITY_LABELS = {
+  fine: "Healthy",
+  busy: "Busy",
+  suspect: "Suspect",
+  trouble: "Trouble",
+};
+
+/** Shows a `trilog` command for the cluster of this page. `words` holds the command's arguments. */
+export function ClientCommand({ words }) {
+  const { bootstrap = "" } = store.entries.get("cluster") ?? {};
+  return html`<${Command} text=${`trilog ${words}${bootstrap}`} />`;
+}
+
+/**
+ * Shows the findings, with `children` after the first finding. `level` is the overall severity,
+ * which may be worse than that of the findings.
+ */
+export function Findings({ findings: [first, ...otherFindings], level = first.level, children }) {
+  return html`
+    <section class="card headline ${level}" aria-live="polite">
+      <h2>
+        <${Badge} state=${level}>${SEVERITY_LABELS[level]}<//> ${first.text}.</h2>
+      <${Reason} ...${first} />
+      ${children}
+      ${otherFindings.length > 0 && html`<ul class="findings">${
+        otherFindings.map((finding) =>
+          html`
+            <li key=${finding.text}>
+              <${Badge} state=${finding.level}>${SEVERITY_LABELS[finding.level]}<//>${" "}
+              ${finding.text}.<${Reason} ...${finding} /></li>
+          `
+        )
+      }</ul>`}
+    </section>
+  `;
+}
+
+/**
+ * Shows the observation that supports a finding (`fact`), and the finding's advice. `seenMs` is the
+ * time of the observation, and is omitted if the observation is current.
+ */
+export function Reason({ fact, seenMs, advice, command }) {
+  return html`<p class="soft small">Because ${fact}${
+    seenMs === undefined ? "" : ` (seen ${ago(seenMs)})`
+  }.</p>
+    ${
+    advice !== null &&
+    html`<p class="small">${advice}${command === null ? "." : ": "}${
+      command !== null && html`<${Command} text=${command} />`
+    }</p>`
+  }`;
+}

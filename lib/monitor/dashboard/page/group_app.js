@@ -1,0 +1,50 @@
+// This module is the page of a bank or key-value node. It shows a diagnosis of the node's Raft
+// group (the findings), and that group's internal state.
+
+import { html, render, useEffect } from "./preact.js";
+import { checkToken, store, useStore } from "./store.js";
+import { useResponse, Waiting } from "./parts.js";
+import { SignIn, ThemeButton } from "./frame.js";
+import { Findings } from "./findings.js";
+import { Raft } from "./raft.js";
+
+const POLL_INTERVAL_MS = 1_000;
+
+function App() {
+  useStore();
+  const { answer: response, failure } = useResponse("/dashboard/group_state", POLL_INTERVAL_MS);
+  useEffect(() => {
+    if (failure !== null) void checkToken();
+  }, [failure]);
+  const name = response === null ? "trilog" : `${response.node} · ${response.group}`;
+  useEffect(() => {
+    document.title = `${name} · trilog`;
+  }, [name]);
+  return html`
+    <header class="top">
+      <a class="brand"
+        href="/"><img src="/dashboard/icon.svg" alt="" width="24" height="24" />${name}</a>
+      <span class="push"><${ThemeButton} /></span>
+    </header>
+    ${response !== null && failure !== null && html`
+      <div class="banner" role="alert"><strong>${response.node} does not answer.</strong>
+        The data below is out of date. This page reconnects automatically. Other nodes serve the
+        same page if they were started with --http.</div>
+    `}
+    <main class=${failure === null ? "live" : "lost"}>
+      <h1 class="hidden">Raft group</h1>
+      ${store.needsToken
+        ? html`<${SignIn} />`
+        : response === null
+        ? html`<${Waiting} failure=${failure} text="Loading the nodes' state …" />`
+        : html`
+          <${Findings} findings=${response.findings} />
+          <${Raft} segments=${[]} subjects=${[
+            response.group,
+          ]} />
+        `}
+    </main>
+  `;
+}
+
+render(html`<${App} />`, document.getElementById("app"));

@@ -1,0 +1,214 @@
+// This module holds the formatters, small components and hooks that several views share.
+
+import { html, useEffect, useRef, useState } from "./preact.js";
+import { callApi, store } from "./store.js";
+
+const integerFormat = new Intl.NumberFormat("en");
+const compactFormat = new Intl.NumberFormat("en", {
+  notation: "compact",
+  maximumFractionDigits: 1,
+});
+
+export const formatInteger = (value) =>
+  value === null || value === undefined ? "–" : integerFormat.format(value);
+export const formatCompact = (value) => value === null ? "–" : compactFormat.format(value);
+
+export function bytes(value) {
+  if (value === null) return "–";
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  let index = 0;
+  for (; value >= 1024 && index < units.length - 1; index += 1) value /= 1024;
+  return `${value >= 100 || index === 0 ? Math.round(value) : value.toFixed(1)} ${units[index]}`;
+}
+
+export function milliseconds(value) {
+  if (value === null || value === undefined) return "–";
+  return value >= 1_000 ? `${value / 1_000} s` : `${Number(value.toPrecision(3))} ms`;
+}
+
+export const time = (atMs) => new Date(atMs).toLocaleTimeString("en-GB");
+
+/**
+ * Formats a time in the browser's time zone, with milliseconds, in a form that the search form
+ * accepts.
+ */
+export function formatTimestamp(atMs) {
+  const local = new Date(atMs - new Date(atMs).getTimezoneOffset() * 60_000);
+  // A message's timestamp can be any number.
+  if (Number.isNaN(local.getTime())) return String(atMs);
+  return local.toISOString().replace("T", " ").replace("Z", "");
+}
+
+/**
+ * Parses a time such as `2030-01-31 12:00` in the browser's time zone. Returns NaN if it is
+ * invalid.
+ */
+export function parseTime(text) {
+  // A date without a time would be parsed as UTC.
+  return new Date(/^\d+-\d+-\d+$/.test(text.trim()) ? `${text} 00:00` : text).getTime();
+}
+
+/** Formats how long ago a time on the server's clock was. */
+export function ago(atMs) {
+  if (atMs === null) return "never";
+  const seconds = (Date.now() + store.offsetMs - atMs) / 1_000;
+  if (seconds < 1.5) return "now";
+  if (seconds < 90) return `${Math.round(seconds)} s ago`;
+  return seconds < 5_400
+    ? `${Math.round(seconds / 60)} min ago`
+    : `${Math.round(seconds / 3_600)} h ago`;
+}
+
+/** Formats a duration in milliseconds with the largest suitable unit. */
+export function duration(value) {
+  if (value === null || value === undefined) return "–";
+  const seconds = Math.round(value / 1_000);
+  if (seconds < 90) return `${seconds} s`;
+  const minutes = Math.round(seconds / 60);
+  if (minutes < 90) return `${minutes} min`;
+  const hours = Math.round(minutes / 60);
+  return hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`;
+}
+
+/** Formats the duration since a time on the server's clock. */
+export const durationSince = (atMs) => duration(Math.max(0, Date.now() + store.offsetMs - atMs));
+
+/**
+ * The badge style for each state of a server, partition or group. `../../explain/outage.ts` defines
+ * the server states `gone`, `silent`, `unheard` and `full`. `work` marks a work group.
+ */
+const BADGE_STYLES = {
+  alive: "fine",
+  ok: "fine",
+  stable: "fine",
+  fine: "fine",
+  work: "fine",
+  suspect: "suspect",
+  late: "suspect",
+  slow: "suspect",
+  degraded: "suspect",
+  full: "suspect",
+  unheard: "suspect",
+  dead: "trouble",
+  gone: "trouble",
+  silent: "trouble",
+  stalled: "trouble",
+  trouble: "trouble",
+  unknown: "unknown",
+};
+const SIGNS = { fine: "✓", suspect: "!", trouble: "✕", unknown: "?" };
+
+export function Badge({ state, children }) {
+  const style = BADGE_STYLES[state] ?? "";
+  return html`<span class="badge ${style}"><span aria-hidden="true">${SIGNS[style] ?? "…"} </span>${
+    children ?? state
+  }</span>`;
+}
+
+/** Draws a chart of the last minutes, with its newest value as text. */
+export function Sparkline({ title, name, format, from }) {
+  const values = store.points.slice(-121).map((point) => from?.(point) ?? point[name]);
+  const present = values.filter((value) => value !== null && value !== undefined);
+  const last = values.at(-1) ?? null;
+  const maximum = Math.max(...present, 1e-9);
+  const x = (index) => 200 - (values.length - 1 - index) * (200 / 120);
+  const parts = [];
+  let continuesLine = false;
+  values.forEach((value, index) => {
+    if (value === null || value === undefined) return void (continuesLine = false);
+    parts.push(
+      `${continuesLine ? "L" : "M"}${x(index).toFixed(1)} ${
+        (38 - 34 * value / maximum).toFixed(1)
+      }`,
+    );
+    continuesLine = true;
+  });
+  const text = `${title}: ${format(last)} now, at most ${format(present.length ? maximum : null)}`;
+  return html`
+    <figure class="spark">
+      <figcaption><span class="soft small">${title}</span><strong>${format(
+        last,
+      )}</strong></figcaption>
+      <svg viewBox="0 0 200 40" preserveAspectRatio="none" role="img" aria-label=${text}>
+        <title>${text}</title>
+        <path d=${parts.join("")} />
+      </svg>
+      <p class="scale soft" aria-hidden="true"><span>2 min ago</span><span>max: ${format(
+        present.some(Boolean) ? maximum : null,
+      )}</span></p>
+    </figure>
+  `;
+}
+
+/**
+ * Renders the options of a select. Each needs an explicit value, or the form would submit nothing.
+ */
+export const options = (values) =>
+  values.map((value) => html`<option key=${value} value=${value}>${value}</option>`);
+
+export function Command({ text }) {
+  const [copied, setCopied] = useState(false);
+  const copy = async () => {
+    await navigator.clipboard?.writeText(text).catch(() => {});
+    setCopied(true);
+    setTimeout(() => setCopied(false), 1_500);
+  };
+  return html`<span class="command"><code>${text}</code>
+    <button type="button" onClick=${copy} aria-label=${`Copy ${text}`}>${
+    copied ? "copied" : "copy"
+  }</button></span>`;
+}
+
+/** Shows a note. The kinds `empty`, `loading` and `failed` are styled differently. */
+export function Note({ kind, children }) {
+  return html`<p class="note ${kind}" role=${
+    kind === "failed" ? "alert" : "status"
+  }>${children}</p>`;
+}
+
+/** Shows an error, or nothing if `text` is null. */
+export function Failure({ text }) {
+  return text !== null && html`<${Note} kind="failed">${text}<//>`;
+}
+
+/** Shows the error of a pending request, or `text` if there is none. */
+export function Waiting({ failure, text }) {
+  return html`<${Note} kind=${failure === null ? "loading" : "failed"}>${failure ?? text}<//>`;
+}
+
+/** Returns the URL of a view, for parts such as `"topics", "logs", 0`. */
+export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
+
+/**
+ * Fetches `path` now and then every `everyMs`, or only once if `everyMs` is null. Returns the last
+ * response (`answer`) and the last error (`failure`). `read` replaces the fetch if each response
+ * builds on the previous one.
+ */
+export function useResponse(path, everyMs = null, read = () => callApi(path)) {
+  const [state, setState] = useState({ path, answer: null, failure: null });
+  const newest = useRef(path);
+  newest.current = path;
+  useEffect(() => {
+    let response;
+    let timer = 0;
+    let isCancelled = false;
+    const run = async () => {
+      let next;
+      try {
+        response = await read(response);
+        next = { path, answer: response, failure: null };
+      } catch (error) {
+        next = { path, failure: error.message };
+      }
+      if (isCancelled || newest.current !== path) return;
+      setState((before) => ({ ...(before.path === path ? before : { answer: null }), ...next }));
+      if (everyMs !== null) timer = setTimeout(run, everyMs);
+    };
+    void run();
+    return () => {
+      isCancelled = true;
+      clearTimeout(timer);
+    };
+  }, [path, everyMs]);
+  return state.path === path ? state : { answer: null, failure: null };
+}

@@ -1,0 +1,145 @@
+// This module holds the state received from the server, which all views share, and makes the page's
+// HTTP requests.
+
+import { useEffect, useState } from "./preact.js";
+
+/** The connection counts as lost after this long without an update. */
+const CONNECTION_TIMEOUT_MS = 4_000;
+
+export const store = {
+  /** The values by key, such as `server/b1`. The server builds them in `dashboardStateOf`. */
+  entries: new Map(),
+  points: [],
+  /** The name of the manager that serves the page. */
+  by: null,
+  /** The state of the connection: `loading`, `live` or `lost`. */
+  link: "loading",
+  /** The time of the last update, on the browser's clock. */
+  newsMs: 0,
+  /** The server's clock minus this browser's. */
+  offsetMs: 0,
+  needsToken: false,
+};
+
+const listeners = new Set();
+let isRedrawScheduled = false;
+
+/** Schedules a redraw. There is at most one per animation frame. */
+function scheduleRedraw() {
+  if (isRedrawScheduled) return;
+  isRedrawScheduled = true;
+  const run = () => {
+    isRedrawScheduled = false;
+    for (const listener of listeners) listener();
+  };
+  document.hidden ? setTimeout(run, 250) : requestAnimationFrame(run);
+}
+
+/** Redraws the calling component on every update. */
+export function useStore() {
+  const [, draw] = useState(0);
+  useEffect(() => {
+    const listener = () => draw((count) => count + 1);
+    listeners.add(listener);
+    return () => listeners.delete(listener);
+  }, []);
+  return store;
+}
+
+/** Returns the entries whose key starts with `kind/`, each with the rest of its key as `id`. */
+export function entriesOf(kind) {
+  const entries = [];
+  for (const [key, value] of store.entries) {
+    if (key.startsWith(`${kind}/`)) entries.push({ ...value, id: key.slice(kind.length + 1) });
+  }
+  return entries;
+}
+
+function handleEvent({ name, data }) {
+  if (name === "lost") {
+    if (store.link === "live") store.link = "lost";
+    void checkToken();
+    return scheduleRedraw();
+  }
+  const update = JSON.parse(data);
+  if (name === "snapshot") {
+    store.entries = new Map(Object.entries(update.entries));
+    store.points = update.points;
+    store.by = update.by;
+  } else {
+    for (const [key, value] of Object.entries(update.set)) store.entries.set(key, value);
+    for (const key of update.gone) store.entries.delete(key);
+    if (update.point !== null) store.points = [...store.points.slice(-299), update.point];
+  }
+  store.link = "live";
+  store.needsToken = false;
+  store.newsMs = Date.now();
+  store.offsetMs = update.nowMs - store.newsMs;
+  scheduleRedraw();
+}
+
+/** Checks whether the event stream failed because the user must sign in. */
+export async function checkToken() {
+  const stop = new AbortController();
+  const response = await fetch("/dashboard/events", { signal: stop.signal }).catch(() => null);
+  stop.abort();
+  if (response?.status !== 401) return;
+  store.needsToken = true;
+  scheduleRedraw();
+}
+
+let connection = null;
+
+export function connect() {
+  setInterval(() => {
+    if (store.link === "live" && Date.now() - store.newsMs > CONNECTION_TIMEOUT_MS) {
+      store.link = "lost";
+    }
+    scheduleRedraw();
+  }, 1_000);
+  if (globalThis.SharedWorker !== undefined) {
+    connection = new SharedWorker("/dashboard/feed_worker.js", { name: "trilog" }).port;
+    connection.onmessage = ({ data }) => handleEvent(data);
+    addEventListener("pagehide", () => connection.postMessage("closed"));
+    addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
+    return;
+  }
+  const source = new EventSource("/dashboard/events");
+  for (const name of ["snapshot", "changes"]) {
+    source.addEventListener(name, ({ data }) => handleEvent({ name, data }));
+  }
+  source.addEventListener("error", () => handleEvent({ name: "lost" }));
+}
+
+/** Exchanges a token or password for a session cookie that scripts cannot read. */
+export async function signIn(user, secret) {
+  const login = new TextEncoder().encode(`${user}:${secret}`);
+  const authorization = user === ""
+    ? `Bearer ${secret}`
+    : `Basic ${btoa(String.fromCharCode(...login))}`;
+  const headers = { authorization, "content-type": "application/json" };
+  const response = await fetch("/session", { method: "POST", headers, body: "{}" });
+  if (!response.ok) throw new Error((await response.json()).message);
+  store.needsToken = false;
+  connection?.postMessage("again");
+  if (connection === null) location.reload();
+  scheduleRedraw();
+}
+
+/** Calls the API. Throws an error with the server's message on failure. */
+export async function callApi(path, body) {
+  const options = body === undefined ? {} : {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  };
+  let response;
+  try {
+    response = await fetch(path, options);
+  } catch {
+    throw new Error("Cannot reach this manager: the connection failed");
+  }
+  const fields = await response.json();
+  if (fields.status !== "success") throw new Error(fields.message);
+  return fields;
+}

@@ -1,0 +1,165 @@
+/**
+ * This module records a cluster's history, which is a series of samples of the cluster's state. The
+ * recorder runs on the leading manager and relies on the brokers' heartbeats. It also polls the
+ * brokers directly, once per minute or when their heartbeats are missing.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Logger } from "../../base/logger.ts";
+import { every } from "../../base/periodic.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
+import { brokerState, isUserPartition } from "../explain/cluster_state.ts";
+import { type Contact, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import { lagsByTopic, lagsOfActiveGroups } from "../explain/lagging.ts";
+import { type CallServer, readContacts } from "../explain/collect_evidence.ts";
+import {
+  FULL_SAMPLE_INTERVAL_MS,
+  type Moment,
+  type RecentHistory,
+  withTrends,
+} from "../explain/recent_history.ts";
+import { changedParts, isEvent, longestLags, momentOf } from "./history_records.ts";
+
+const POLL_INTERVAL_MS = 2_000;
+/**
+ * The polling interval per partition. Building the status of 10,000 partitions takes the leader
+ * about 50 ms.
+ */
+const POLL_MS_PER_PARTITION = 1;
+const METRICS_INTERVAL_MS = 60_000;
+/** The minimum interval between two records that are caused by changes of state. */
+const MIN_EVENT_INTERVAL_MS = 4_000;
+
+export interface RecorderOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** A client that reaches this manager and all servers. */
+  readonly client: Pick<Client, "managers" | "askServer">;
+  /**
+   * Returns this manager's Raft term if it is the leader and the cluster's feature level allows
+   * storing the history. Otherwise it returns null.
+   */
+  readonly term: () => number | null;
+  readonly status: () => Promise<ClusterStatus>;
+  readonly store: (term: number, sample: string) => Promise<unknown>;
+}
+
+export class Recorder {
+  private readonly timer: Timer;
+  private readonly callServer: CallServer;
+  private isPolling = false;
+  private partitionCount = 0;
+  private lastRecord: Moment | null = null;
+  private lastRecordMs = -Infinity;
+  private lastFullRecordMs = -Infinity;
+  private lastMetricsMs = -Infinity;
+  private contacts: ReadonlyMap<string, Contact> = new Map();
+  private readonly directories = new Map<string, string>();
+  /** The HTTP addresses of the managers, by name. */
+  private readonly pages = new Map<
+    string,
+    string
+  >();
+  private lags: readonly GroupLag[] = [];
+  private behind: RecentHistory["behind"] = null;
+  /** The end offsets of the users' partitions at `lastMetricsMs`, by Raft group. */
+  private endOffsets: ReadonlyMap<string, number> | null = null;
+
+  constructor(private readonly options: RecorderOptions) {
+    this.callServer = options.client.askServer.bind(options.client);
+    const intervalMs = () =>
+      Math.max(POLL_INTERVAL_MS, this.partitionCount * POLL_MS_PER_PARTITION);
+    this.timer = every(options.clock, intervalMs, () => this.startPoll());
+  }
+
+  stop(): void {
+    this.timer.cancel();
+  }
+
+  private startPoll(): void {
+    const term = this.options.term();
+    // Another leader may record changes meanwhile, so the next record must be complete.
+    if (term === null) this.lastRecord = null;
+    if (term === null || this.isPolling) return;
+    this.isPolling = true;
+    this.poll(term).catch((thrown) => {
+      this.lastRecord = null;
+      const reason = toTrilogError(thrown).message;
+      this.options.logger.debug("could not record the cluster's history", { reason });
+    }).finally(() => this.isPolling = false);
+  }
+
+  private async poll(term: number): Promise<void> {
+    const { clock, store } = this.options;
+    const status = await this.options.status();
+    this.partitionCount = status.partitions.length;
+    const nowMs = clock.monotonicMs();
+    // A new broker is polled at once, so that the path of its data directory is known even if the
+    // broker dies within its first minute.
+    const isNew = status.brokers.some(({ id }) => !this.contacts.has(id));
+    const collectsMetrics = isNew || nowMs - this.lastMetricsMs >= METRICS_INTERVAL_MS;
+    const metrics = collectsMetrics ? await this.collectMetrics(status, nowMs) : {};
+    const contacts = collectsMetrics ? this.contacts : await this.contactsNow(status);
+    const sample = momentOf(evidenceOf(status, { contacts, lags: this.lags }));
+    const directories = Object.fromEntries(this.directories);
+    const moment = { ...sample, directories, pages: Object.fromEntries(this.pages) };
+    if (nowMs - this.lastFullRecordMs >= FULL_SAMPLE_INTERVAL_MS) this.lastRecord = null;
+    const changes = changedParts(moment, this.lastRecord);
+    const isDue = isEvent(changes, this.lastRecord) &&
+      nowMs - this.lastRecordMs >= MIN_EVENT_INTERVAL_MS;
+    if (!collectsMetrics && !isDue) return;
+    if (this.lastRecord === null) this.lastFullRecordMs = nowMs;
+    this.lastRecordMs = nowMs;
+    await store(term, JSON.stringify({ ...changes, ...metrics }));
+    this.lastRecord = moment;
+  }
+
+  /** Returns the reachability of the brokers. Only those with missing heartbeats are polled. */
+  private async contactsNow(status: ClusterStatus): Promise<Map<string, Contact>> {
+    const hasHeartbeat = (broker: ClusterStatus["brokers"][number]) =>
+      !["dead", "late"].includes(brokerState(broker, status, false));
+    const reachable = status.brokers.filter(hasHeartbeat).map(({ id }) => {
+      const freeBytes = this.contacts.get(id)?.freeBytes ?? null;
+      return [id, { failure: null, ageMs: 0, freeBytes }] as const;
+    });
+    const unresponsive = status.brokers.filter((broker) => !hasHeartbeat(broker));
+    return new Map([
+      ...reachable,
+      ...await readContacts({ managers: [], brokers: unresponsive }, this.callServer),
+    ]);
+  }
+
+  /** Collects the metrics that are recorded once per minute. */
+  private async collectMetrics(status: ClusterStatus, nowMs: number): Promise<Moment> {
+    const request = { consistency: "stale" } as const;
+    const [contacts, { groups }] = await Promise.all([
+      readContacts(status, this.callServer),
+      this.options.client.managers.request(listGroupsMethod, request, POLL_INTERVAL_MS),
+    ]);
+    this.contacts = contacts;
+    const lags = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
+    const activeLags = lagsOfActiveGroups(lags, groups);
+    this.lags = withTrends(activeLags, { behind: this.behind }, nowMs);
+    const behind = longestLags(activeLags);
+    this.behind = { timeMs: nowMs, groups: behind };
+    for (const [id, { directory = null, http = null }] of contacts) {
+      if (http !== null) this.pages.set(id, http);
+      if (directory !== null) this.directories.set(id, directory);
+    }
+    const before = this.endOffsets;
+    const partitionCount = status.partitions.filter(isUserPartition);
+    this.endOffsets = new Map(
+      partitionCount.map(({ raftGroupId, endOffset }) => [raftGroupId, endOffset]),
+    );
+    const elapsedMs = nowMs - this.lastMetricsMs;
+    this.lastMetricsMs = nowMs;
+    if (before === null) return { behind };
+    let messages = 0;
+    for (const { raftGroupId, endOffset, epoch } of partitionCount) {
+      messages += Math.max(0, messagesBetween(before.get(raftGroupId) ?? 0, endOffset, epoch));
+    }
+    return { behind, rate: Number((messages * 1_000 / Math.max(1, elapsedMs)).toPrecision(3)) };
+  }
+}

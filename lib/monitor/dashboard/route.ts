@@ -1,0 +1,10 @@
+/** This module defines the routes from which the dashboard's views load their data. */
+
+import type { Exchange, Route } from "../../queue/http/exchange.ts";
+import { type JsonFields, success } from "../../queue/http/message.ts";
+
+/** Returns the route `GET /dashboard/NAME`, which responds with a JSON object. */
+export function viewRoute(name: string, read: (exchange: Exchange) => Promise<JsonFields>): Route {
+  const run = async (exchange: Exchange) => success(await read(exchange));
+  return { method: "GET", path: `/dashboard/${name}`, run };
+}

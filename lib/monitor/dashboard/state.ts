@@ -1,0 +1,233 @@
+/**
+ * PURE. This module builds the state that the dashboard shows from the managers' status and the
+ * servers' metrics.
+ *
+ * The page reads these JSON keys, among others: `reads` is a group's lag in each topic, `heardMs`
+ * is the time of the last contact with a server, `at` is a server's position in the list, `page` is
+ * the address of a manager's dashboard, and `more` is the number of omitted findings.
+ */
+
+import type { Json } from "../../queue/http/message.ts";
+import type {
+  ClusterStatus,
+  GroupSummary,
+  ManagerStatus,
+  PartitionStatus,
+  WorkSummary,
+} from "../../queue/protocol/mod.ts";
+import { explainCluster } from "../explain/cluster.ts";
+import { bootstrapFlagFor, withBootstrapFlag } from "../explain/format_findings.ts";
+import {
+  brokerState,
+  isOutOfContact,
+  isUserPartition,
+  partitionRows,
+} from "../explain/cluster_state.ts";
+import type { Evidence, GroupLag } from "../explain/evidence.ts";
+import { healthOfTopics } from "../explain/topic_health.ts";
+import { absenceOf } from "../explain/outage.ts";
+import type { DashboardState } from "./changes.ts";
+import type { Counters } from "./counters.ts";
+
+/** The recent metrics of one server. */
+export interface ServerMetrics extends Pick<Counters, "version" | "freeBytes" | "behind"> {
+  readonly syncP99Ms: number | null;
+  readonly commitP99Ms: number | null;
+}
+
+export interface Observation {
+  readonly evidence: Evidence;
+  /** The time at which the managers responded, in milliseconds since 1970. */
+  readonly atMs: number;
+  readonly groups: readonly GroupSummary[];
+  readonly work: readonly WorkSummary[];
+  readonly lags: readonly GroupLag[];
+  readonly figures: ReadonlyMap<string, ServerMetrics>;
+  /** Returns a partition's Raft group id. */
+  readonly raftGroupIdOf: (partition: PartitionStatus) => string;
+  /** The messages per second, by `TOPIC/PARTITION`. */
+  readonly rates: ReadonlyMap<string, number>;
+}
+
+const MAX_FINDINGS = 12;
+
+/**
+ * Builds the dashboard's state. `servedBy` is the manager that serves the page, and `operations` is
+ * whether it allows operations.
+ */
+export function dashboardStateOf(
+  observation: Observation,
+  servedBy: string,
+  operations: boolean,
+): DashboardState {
+  const { evidence, atMs, groups, work, lags } = observation;
+  const { status, stale } = evidence;
+  const dashboardState = new Map<string, Json>();
+  const findings = explainCluster(evidence);
+  const source = stale
+    ? `${servedBy}, which cannot reach a majority`
+    : status.managers.find(({ role }) => role === "leader")?.id ?? servedBy;
+  dashboardState.set("cluster", {
+    id: status.clusterId,
+    level: stale ? "trouble" : findings[0].level,
+    stale,
+    source,
+    operations,
+    bootstrap: bootstrapFlagFor(status.managers),
+    findings: findings.slice(0, MAX_FINDINGS).map(({ ageMs, command, ...finding }) => ({
+      command: command && withBootstrapFlag(command, status.managers),
+      ...finding,
+      seenMs: Math.round((atMs - ageMs) / 1_000) * 1_000,
+    })),
+    more: Math.max(0, findings.length - MAX_FINDINGS),
+  });
+  addServers(dashboardState, observation);
+  const behind = replicasBehind(observation);
+  for (const [at, row] of partitionRows(status, null, stale).entries()) {
+    const name = `${row.topic}/${row.partition}`;
+    if (!isUserPartition(row)) continue;
+    dashboardState.set(`partition/${name}`, {
+      ...row,
+      ...(stale ? { sizeBytes: null, rate: null } : { rate: observation.rates.get(name) ?? null }),
+      behind: behind.get(observation.raftGroupIdOf(status.partitions[at])) ?? {},
+    });
+  }
+  if (!stale) {
+    for (const [topic, health] of healthOfTopics(evidence)) {
+      dashboardState.set(`topic/${topic}`, { ...health });
+    }
+  }
+  for (const { name, born: _, ...group } of groups) {
+    const groupLags = lags.filter((lag) => lag.group === name);
+    const lag = groupLags.length === 0
+      ? null
+      : groupLags.reduce((sum, { messages }) => sum + messages, 0);
+    const topicLags = groupLags.map(({ topic, messages, waitedMs, trend }) => ({
+      topic,
+      messages,
+      sinceMs: messages === 0 || waitedMs === null ? null : roundedTime(atMs - waitedMs),
+      trend,
+    }));
+    dashboardState.set(`group/${name}`, { ...group, lag, reads: topicLags });
+  }
+  for (const { group, workers: members, ...summary } of work) {
+    dashboardState.set(`group/${group}`, {
+      ...summary,
+      members,
+      state: "work",
+      lag: null,
+      reads: [],
+    });
+  }
+  return dashboardState;
+}
+
+function addServers(dashboardState: Map<string, Json>, observation: Observation): void {
+  const { evidence, atMs } = observation;
+  const { status, stale } = evidence;
+  for (const [at, manager] of status.managers.entries()) {
+    dashboardState.set(`server/${manager.id}`, {
+      kind: "manager",
+      at,
+      address: manager.address,
+      page: dashboardAddressOf(manager, evidence),
+      role: stale ? "unknown" : manager.role,
+      state: !stale && isOutOfContact(manager) ? "dead" : contactState(observation, manager.id),
+      heardMs: lastContactAt(atMs, manager.role === "leader" ? 0 : manager.lastHeardMs),
+      behind: manager.behind,
+      ...metricsOf(observation, manager.id),
+    });
+  }
+  for (const [at, broker] of status.brokers.entries()) {
+    const reportedState = brokerState(broker, status, stale);
+    const state = !stale && absenceOf(broker.id, evidence) === "full" ? "full" : reportedState;
+    // A `trilog server` is both a manager and a broker, and gets one card.
+    const role = status.managers.find(({ id }) => id === broker.id)?.role;
+    dashboardState.set(`server/${broker.id}`, {
+      kind: "broker",
+      ...(role === undefined ? {} : { role: stale ? "unknown" : role }),
+      at: status.managers.length + at,
+      address: broker.address,
+      rack: broker.rack,
+      state: state === "alive" || stale ? contactState(observation, broker.id) : state,
+      heardMs: lastContactAt(atMs, broker.lastHeartbeatMs),
+      led: broker.led,
+      hosted: broker.hosted,
+      draining: broker.draining,
+      dataBytes: stale ? null : roundedBytes(storedBytesOf(broker.replicaId, status)),
+      ...metricsOf(observation, broker.id),
+    });
+  }
+}
+
+/** Returns the address at which a manager serves the dashboard, or null if none is known. */
+function dashboardAddressOf(
+  { id, address }: ManagerStatus,
+  { status, pages }: Evidence,
+): string | null {
+  if (status.brokers.some((broker) => broker.address === address)) return address;
+  // A wildcard host is replaced with the host at which the other servers reach that manager.
+  return pages?.get(id)?.replace(/^(0\.0\.0\.0|\[::\])?(?=:\d+$)/, address.replace(/:\d+$/, "")) ??
+    null;
+}
+
+/**
+ * Returns a server's state as seen from this manager. The server is `suspect` if the last poll
+ * failed, even if the managers still consider that server alive. Without a majority of managers,
+ * the state depends on the poll alone.
+ */
+function contactState({ evidence: { contacts, stale } }: Observation, id: string): string {
+  const contact = contacts.get(id);
+  if (contact === undefined) return stale ? "unknown" : "alive";
+  return contact.failure === null ? "alive" : "suspect";
+}
+
+function metricsOf({ figures: serverMetrics }: Observation, id: string) {
+  const { syncP99Ms = null, commitP99Ms = null, version = null, freeBytes = null } =
+    serverMetrics.get(id) ?? {};
+  return { syncP99Ms, commitP99Ms, version, freeBytes: roundedBytes(freeBytes) };
+}
+
+/** Returns the followers' lag in entries, by Raft group and broker name. */
+function replicasBehind({ figures: serverMetrics, evidence: { status } }: Observation) {
+  const names = new Map(status.brokers.map(({ id, replicaId }) => [replicaId, id]));
+  const lagsByGroup = new Map<string, Record<string, number>>();
+  for (const { behind } of serverMetrics.values()) {
+    for (const { group, replicaId, entries } of behind) {
+      const broker = names.get(replicaId);
+      if (broker === undefined) continue;
+      lagsByGroup.set(group, {
+        ...lagsByGroup.get(group),
+        [broker]: Number(entries.toPrecision(2)),
+      });
+    }
+  }
+  return lagsByGroup;
+}
+
+/** Returns the total size of the partitions of which a broker has a replica. */
+function storedBytesOf(replicaId: string, { partitions }: ClusterStatus): number {
+  return partitions.filter(({ voters, replicas }) => [...voters, ...replicas].includes(replicaId))
+    .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
+/**
+ * Rounds to three significant digits, so that the state changes only when the difference is
+ * visible.
+ */
+function roundedBytes<T extends number | null>(sizeBytes: T): T {
+  return (sizeBytes === null ? null : Number(sizeBytes.toPrecision(3))) as T;
+}
+
+/** Rounds to two seconds, so that the state changes only when a group makes progress. */
+function roundedTime(atMs: number): number {
+  return Math.round(atMs / 2_000) * 2_000;
+}
+
+/**
+ * Returns the time of the last contact, rounded to half a second so that the state changes only on
+ * new contact.
+ */
+function lastContactAt(atMs: number, elapsedMs: number | null): number | null {
+  return elapsedMs === null ? null : Math.round((atMs - elapsedMs) / 500) * 500;
+}

@@ -1,0 +1,654 @@
+/**
+ * PURE. This module diagnoses a queue cluster as a whole. Its input is the evidence, which is the
+ * observations collected from the cluster's servers (see `evidence.ts`). It returns findings, each
+ * of which states a problem, the observation that supports the statement, and a remedy.
+ */
+
+import { listed } from "../../base/listed.ts";
+import type {
+  BrokerStatus,
+  ClusterStatus,
+  ManagerStatus,
+  PartitionStatus,
+} from "../../queue/protocol/mod.ts";
+import { counted, roundedDuration, roundedSize } from "../../base/units.ts";
+import {
+  type BrokerState,
+  brokerState,
+  closedTopicsText,
+  isOutOfContact,
+  isUserPartition,
+  lowReplicationOf,
+  neededBrokers,
+  partitionState,
+} from "./cluster_state.ts";
+import {
+  clientCommand,
+  joinServerCommand,
+  resumeProcessCommand,
+  startBrokerCommand,
+  startManagerCommand,
+} from "./commands.ts";
+import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
+import { growthOf, isPartOfServer } from "./growth.ts";
+import { explainLags } from "./lagging.ts";
+import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
+import { explainGroups } from "./missed_messages.ts";
+
+/** A disk is reported as nearly full below the first limit, and as full below the second. */
+const LOW_DISK_BYTES = 2 ** 30;
+const FULL_BYTES = 16 * 2 ** 20;
+
+/**
+ * The advice for a server that responds to clients but cannot reach the managers. Such a server is
+ * running, so it must not be started a second time.
+ */
+const CHECK_NETWORK_ADVICE =
+  "Check the server's log and the network between the server and the managers";
+
+/** The advice for a cluster with fewer than three replicas per partition, by replication factor. */
+const REPLICATION_ADVICE: Readonly<Record<number, string>> = {
+  1: "A crash loses no data, but a disk failure loses all of it. Add a server to get a second " +
+    "replica",
+  2: "If the first server fails, the cluster stops. Add a third server so that any one server " +
+    "can fail",
+};
+
+const UNRESPONSIVE_ADVICE =
+  "Its process is suspended or hung, or its machine is unreachable. End a hung process and " +
+  "restart it with its data directory. To resume a suspended process, run this on its machine";
+
+/** The maximum number of partitions that a finding lists by name. The rest are only counted. */
+const MAX_LISTED_NAMES = 4;
+
+/** Returns all findings about a cluster, with the most severe first. The result is never empty. */
+export function explainCluster(evidence: Evidence): Finding[] {
+  if (evidence.stale) return [noMajorityFinding(evidence)];
+  const { status } = evidence;
+  const outage = outageOf(evidence);
+  const atRiskPartitions = partitionsAtRisk(evidence);
+  const alreadyReported = [
+    ...outage?.stopped ?? [],
+    ...[...atRiskPartitions.values()].flatMap((names) => [...names]),
+  ];
+  const findings = [
+    ...status.managers.flatMap((manager) => explainManager(manager, evidence)),
+    ...status.brokers.flatMap((broker) =>
+      explainBroker(broker, evidence, { outage, atRiskPartitions })
+    ),
+    ...fullDisks(evidence),
+    ...tooFewBrokers(evidence),
+    ...explainGrowth(evidence),
+    ...explainRestore(evidence),
+    ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
+    ...explainGroups(evidence),
+    ...explainLags(evidence),
+  ];
+  if (outage === null) {
+    return findings.length > 0 ? bySeverity(findings) : [healthyFinding(evidence)];
+  }
+  const isCause = ({ subject }: Finding) => outage.causes.has(subject);
+  return [
+    outageFinding(outage, evidence),
+    ...findings.filter(isCause),
+    ...damagedLogs(outage, evidence),
+    ...bySeverity(findings.filter((finding) => !isCause(finding))),
+  ];
+}
+
+/** Reports which servers must not fail yet while the cluster grows to three servers. */
+export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
+  const growth = growthOf(status);
+  if (growth === null) return [];
+  const [advice, command] = growth.needsServer
+    ? [REPLICATION_ADVICE[2], joinServerCommand(status)]
+    : [
+      "The other servers become voters when they have caught up. To wait for that",
+      clientCommand(status, "cluster status --wait"),
+    ];
+  return [{
+    level: "busy",
+    subject: "cluster",
+    text: growth.text.replace(/^the /, "The "),
+    fact: `${leaderName(status)}'s metadata and the brokers' heartbeats show this`,
+    ageMs,
+    advice,
+    command,
+  }];
+}
+
+/**
+ * Reports an unfinished restore. The cluster cannot distinguish a running restore from an
+ * interrupted one.
+ */
+function explainRestore({ status, ageMs }: Evidence): Finding[] {
+  const text = closedTopicsText(status);
+  if (text === null) return [];
+  return [{
+    level: "busy",
+    subject: "cluster",
+    text,
+    fact: `${leaderName(status)}'s metadata shows this`,
+    ageMs,
+    advice: "If the restore was interrupted, resume it with the same file, or add --abandon",
+    command: clientCommand(status, "cluster restore FILE"),
+  }];
+}
+
+/**
+ * Returns the finding that states the effect of an outage on users. The findings about its causes
+ * follow it.
+ */
+function outageFinding({ text, causes }: Outage, { status, contacts, ageMs }: Evidence): Finding {
+  const unreachable = [...causes.keys()].filter((id) =>
+    (contacts.get(id)?.failure ?? null) !== null
+  );
+  const failures = unreachable.map((id) => `${id}: ${contacts.get(id)!.failure}`).sort();
+  return {
+    level: "trouble",
+    subject: "cluster",
+    text,
+    fact: failures.length > 0
+      ? `direct requests failed (${failures.join("; ")})`
+      : `${leaderName(status)}'s metadata and the brokers' heartbeats show this`,
+    ageMs: Math.max(ageMs, ...unreachable.map((id) => contacts.get(id)!.ageMs)),
+    advice: null,
+    command: null,
+  };
+}
+
+/**
+ * Reports the damaged logs that contribute to an outage. If damaged logs are the outage's only
+ * cause, this returns nothing, because the findings about the partitions already name those logs.
+ */
+function damagedLogs({ causes }: Outage, { status, ageMs }: Evidence): Finding[] {
+  const damaged = [...causes].filter(([, absence]) => absence === "damaged").map(([id]) => id)
+    .sort();
+  if (damaged.length === causes.size) return [];
+  return damaged.map((id) => ({
+    level: "trouble",
+    subject: id,
+    text: `The log on ${id} is damaged`,
+    fact: `${id} reported the damage to ${leaderName(status)}`,
+    ageMs,
+    advice: "The replica is rebuilt automatically once the other replicas accept writes",
+    command: null,
+  }));
+}
+
+export function leaderName({ managers }: ClusterStatus): string {
+  return managers.find(({ role }) => role === "leader")?.id ?? "a manager";
+}
+
+function healthyFinding({ status, ageMs }: Evidence): Finding {
+  const { managers, brokers } = status;
+  const partitions = status.partitions.filter(isUserPartition);
+  const lowReplication = lowReplicationOf(partitions);
+  const count = lowReplication?.count ?? partitions.length;
+  const topics = count === 0
+    ? "there is no topic yet"
+    : `${counted(count, "partition")} ${count === 1 ? "has" : "have"} ` +
+      (lowReplication?.text ?? `all ${count === 1 ? "its" : "their"} replicas`);
+  const areServers = [...managers, ...brokers].every((candidate) =>
+    isPartOfServer(candidate, status)
+  );
+  const responding = areServers
+    ? `${counted(managers.length, "server")} ${managers.length === 1 ? "answers" : "answer"}`
+    : `${counted(managers.length, "manager")} and ${counted(brokers.length, "broker")} answer`;
+  const [advice, command] = count === 0
+    ? ["Create the first topic", clientCommand(status, "topic create NAME")]
+    : lowReplication !== null && isPartOfServer(managers[0], status)
+    ? [REPLICATION_ADVICE[lowReplication.copies], joinServerCommand(status)]
+    : [null, null];
+  return {
+    level: "fine",
+    subject: "cluster",
+    text: `${responding}, and ${topics}`,
+    fact: `${leaderName(status)} leads the managers and is in contact with every server`,
+    ageMs,
+    advice,
+    command,
+  };
+}
+
+/**
+ * Returns the finding for a cluster in which some managers respond but none can reach a majority.
+ */
+function noMajorityFinding(evidence: Evidence): Finding {
+  const { status, contacts, ageMs } = evidence;
+  const isUnreachable = ({ id }: ManagerStatus) => contacts.get(id)?.failure != null;
+  const voters = status.managers.filter(({ role }) => role !== "learner");
+  const needed = Math.floor(voters.length / 2) + 1;
+  const answering = voters.filter((manager) => !isUnreachable(manager)).length;
+  const unreachable = status.managers.filter(isUnreachable);
+  const reasons = unreachable.map(({ id, address }) =>
+    `${id} (${address}) is unreachable: ${contacts.get(id)!.failure}`
+  );
+  // Unclean recovery is advised only if too few managers respond to elect a leader. Otherwise the
+  // recovery would needlessly discard entries that the other managers have.
+  const isMajorityLost = answering < needed;
+  if (!isMajorityLost) {
+    reasons.push(
+      `${unreachable.length === 0 ? "the" : "the other"} managers respond but have not elected ` +
+        "a leader",
+    );
+  }
+  const trafficEffect =
+    status.brokers.some(({ id }) => hasEnded(contacts.get(id)?.failure ?? "")) ||
+      unreachable.some((candidate) => isPartOfServer(candidate, status))
+      ? "Partitions that need the missing servers for a majority have also stopped"
+      : "Producing and consuming continue";
+  return {
+    level: "trouble",
+    subject: "cluster",
+    text: `The managers have no majority: ${needed} of ${voters.length} ${isOrAre(needed)} ` +
+      `needed. Topics, replica placement and group membership cannot change. ${trafficEffect}`,
+    fact: reasons.join("; "),
+    ageMs,
+    advice: isMajorityLost
+      ? "If a majority is permanently lost, `trilog recover DIR` continues from one " +
+        "surviving manager. Otherwise bring back " +
+        unreachable.map(({ id }) => id).join(needed - answering === 1 ? " or " : " and ")
+      : "Check the network between the managers",
+    command: isMajorityLost ? reviveManagerCommand(unreachable[0], evidence) : null,
+  };
+}
+
+export function explainManager(manager: ManagerStatus, evidence: Evidence): Finding[] {
+  const { status, contacts, ageMs } = evidence;
+  const { id, lastHeardMs: lastContactMs } = manager;
+  const contact = contacts.get(id);
+  const failure = contact?.failure ?? null;
+  if (!isOutOfContact(manager) && failure === null) return [];
+  const observation = failure !== null
+    ? `a direct request to ${id} failed: ${failure}`
+    : `${leaderName(status)} has had no contact with it ` +
+      `${
+        lastContactMs === null ? "since becoming leader" : `for ${roundedDuration(lastContactMs)}`
+      }`;
+  const voters = status.managers.filter(({ role }) => role !== "learner");
+  const others = voters.filter((other) =>
+    other.id !== id && !isOutOfContact(other) &&
+    (contacts.get(other.id)?.failure ?? null) === null
+  ).length;
+  const needed = Math.floor(voters.length / 2) + 1;
+  const isRunning = contact?.failure === null;
+  const [advice, command] = isRunning
+    ? [CHECK_NETWORK_ADVICE, null]
+    : managerRemedy(manager, evidence);
+  const symptom = isRunning
+    ? `is running, but ${leaderName(status)} cannot reach it`
+    : "does not answer";
+  return [{
+    level: isOutOfContact(manager) || others < needed ? "trouble" : "suspect",
+    subject: id,
+    text:
+      `Manager ${id} ${symptom}; ${others} ${others === 1 ? "other is" : "others are"} left and ` +
+      `${needed} ${isOrAre(needed)} needed`,
+    fact: observation,
+    ageMs: contact?.ageMs ?? ageMs,
+    advice,
+    command,
+  }];
+}
+
+/** Returns the advice and the command for restarting or replacing a manager. */
+function managerRemedy(
+  manager: ManagerStatus,
+  evidence: Evidence,
+): [advice: string, command: string] {
+  const { status } = evidence;
+  const { id, role } = manager;
+  if (isSuspended(id, evidence)) {
+    return [UNRESPONSIVE_ADVICE, reviveManagerCommand(manager, evidence)];
+  }
+  const restartAdvice = `Restart ${id} with its data directory`;
+  if (role === "learner") {
+    const remove = clientCommand(status, `cluster remove-manager ${id}`);
+    return [`${restartAdvice}. It is not a voter. To remove it if it is permanently lost`, remove];
+  }
+  return isPartOfServer(manager, status)
+    ? [
+      `${restartAdvice}. If it is permanently lost, replace it with a new server`,
+      joinServerCommand(status, id),
+    ]
+    : [
+      `If its disk is lost, replace it with \`trilog cluster replace-manager ${id} ` +
+      `NEW=HOST:PORT\`. Otherwise restart ${id} with its data directory`,
+      reviveManagerCommand(manager, evidence),
+    ];
+}
+
+/**
+ * Returns whether a server accepts connections but does not respond, as a suspended process does.
+ */
+function isSuspended(id: string, { contacts }: Evidence): boolean {
+  const failure = contacts.get(id)?.failure ?? null;
+  return failure !== null && !hasEnded(failure);
+}
+
+function reviveManagerCommand(manager: ManagerStatus, evidence: Evidence): string {
+  if (!isSuspended(manager.id, evidence)) return startManagerCommand(manager, evidence);
+  const role = isPartOfServer(manager, evidence.status) ? "server" : "manager";
+  return resumeProcessCommand(role, manager.id, evidence.directories);
+}
+
+function isOrAre(count: number): string {
+  return count === 1 ? "is" : "are";
+}
+
+export function explainBroker(
+  broker: BrokerStatus,
+  evidence: Evidence,
+  { outage, atRiskPartitions }: Consequences = NO_CONSEQUENCES,
+): Finding[] {
+  const { status, contacts, ageMs } = evidence;
+  const { id, led, hosted, lastHeartbeatMs, commitMs } = broker;
+  const contact = contacts.get(id);
+  const state = brokerState(broker, status, false);
+  const failure = contact?.failure ?? null;
+  const heartbeat = lastHeartbeatMs === null
+    ? `${leaderName(status)} has received no heartbeat from it since becoming leader`
+    : `${leaderName(status)} received its last heartbeat ${roundedDuration(lastHeartbeatMs)} ` +
+      "ago";
+  const impact =
+    (!outage?.causes.has(id) && describeNextFailure(atRiskPartitions.get(id), status)) ||
+    `it leads ${counted(led, "partition")} and holds ${counted(hosted, "replica")}`;
+  const isRunning = contact?.failure === null;
+  const [restart, command] = brokerRemedy(broker, evidence);
+  const others = status.brokers.filter((other) =>
+    other.alive && !other.draining && other !== broker
+  );
+  // A broker can be drained only if enough other brokers can take its replicas. A broker that holds
+  // no replicas (`held` is 0) can be removed instead.
+  const drain = others.length < neededBrokers(status) || outage?.causes.has(id)
+    ? null
+    : clientCommand(status, `cluster drain ${id}`);
+  const [alternativeAdvice, other] = broker.held === 0
+    ? ["If it is permanently lost", clientCommand(status, `cluster remove ${id}`)]
+    : ["To rebuild its replicas on other brokers", drain];
+  const findingByState: Partial<Record<BrokerState, Finding>> = {
+    dead: {
+      level: "trouble",
+      subject: id,
+      text: `Broker ${id} is dead; ${impact}`,
+      fact: heartbeat,
+      ageMs,
+      advice: drain === null ? restart : `${restart}. ${alternativeAdvice}`,
+      command: drain === null ? command : other,
+    },
+    slow: {
+      level: "suspect",
+      subject: id,
+      text: `Broker ${id} is slow: a commit takes ${roundedDuration(commitMs ?? 0)}`,
+      fact: `${id} reported this in its last heartbeat`,
+      ageMs: ageMs + (lastHeartbeatMs ?? 0),
+      advice: `Check its disk and processor${
+        drain === null ? "" : ". To move its partitions elsewhere"
+      }`,
+      command: drain,
+    },
+  };
+  const finding = findingByState[state];
+  if (finding !== undefined) return [finding];
+  if (state === "alive" && failure === null) return [];
+  const isCause = outage?.causes.has(id) ?? false;
+  const isCertain = isRunning || isCause || (failure !== null && !hasEnded(failure));
+  return [{
+    level: isCause ? "trouble" : "suspect",
+    subject: id,
+    text: `Broker ${id} ${isCause ? "does not answer" : "may be down"}; ${impact}`,
+    fact: failure === null ? heartbeat : `a direct request to ${id} failed: ${failure}`,
+    ageMs: failure === null ? ageMs : contact!.ageMs,
+    advice: isCertain ? restart : `${restart} if its process has ended`,
+    command,
+  }];
+}
+
+/** The effects that the unavailable brokers have on partitions. */
+interface Consequences {
+  readonly outage: Outage | null;
+  /** The partitions that one more failure would stop, by unavailable broker; see `partitionsAtRisk`. */
+  readonly atRiskPartitions: ReadonlyMap<string, ReadonlySet<string>>;
+}
+const NO_CONSEQUENCES: Consequences = { outage: null, atRiskPartitions: new Map() };
+
+/** Describes the effect of one more failure, or returns null if it would stop no user partition. */
+function describeNextFailure(
+  atRiskPartitions: ReadonlySet<string> = new Set(),
+  { partitions }: ClusterStatus,
+): string | null {
+  const userPartitions = partitions.filter(isUserPartition);
+  const atRiskCount =
+    userPartitions.filter(({ topic, partition }) => atRiskPartitions.has(`${topic}/${partition}`))
+      .length;
+  return atRiskCount === 0
+    ? null
+    : `writes continue, but another failure would stop them for ${atRiskCount} of ${userPartitions.length} ` +
+      "partitions";
+}
+
+/** Returns the advice and the command for bringing a broker back. */
+function brokerRemedy(
+  broker: BrokerStatus,
+  { status, contacts, directories }: Evidence,
+): [advice: string, command: string | null] {
+  const failure = contacts.get(broker.id)?.failure;
+  if (failure === null) return [CHECK_NETWORK_ADVICE, null];
+  if (failure === undefined || hasEnded(failure)) {
+    return [
+      `Restart ${broker.id} with its data directory`,
+      startBrokerCommand(status, broker, directories?.get(broker.id)),
+    ];
+  }
+  const role = isPartOfServer(broker, status) ? "server" : "broker";
+  return [UNRESPONSIVE_ADVICE, resumeProcessCommand(role, broker.id, directories)];
+}
+
+/** Reports the servers whose disks are full or nearly full. */
+function fullDisks({ status, contacts }: Evidence): Finding[] {
+  return [...contacts].flatMap(([id, { freeBytes, ageMs }]): Finding[] => {
+    if (freeBytes === null || freeBytes >= LOW_DISK_BYTES) return [];
+    // A manager stores no messages, so shorter retention is advised only for a broker.
+    const broker = status.brokers.find((candidate) => candidate.id === id);
+    const largest = status.partitions.filter(({ voters }) =>
+      voters.includes(broker?.replicaId ?? "")
+    )
+      .reduce<PartitionStatus | null>(
+        (largestSoFar, candidate) =>
+          candidate.sizeBytes > (largestSoFar?.sizeBytes ?? 0) ? candidate : largestSoFar,
+        null,
+      );
+    return [{
+      level: freeBytes < FULL_BYTES ? "trouble" : "suspect",
+      subject: id,
+      text: `The disk of ${id} has ${roundedSize(freeBytes)} left, and the server refuses writes ` +
+        "when the disk is full",
+      fact: `${id} reported this in its metrics`,
+      ageMs,
+      advice: largest === null
+        ? "Free some disk space"
+        : `Free some disk space, or reduce the retention of ${largest.topic}, which has the ` +
+          "largest partition on this server",
+      command: largest === null
+        ? null
+        : clientCommand(status, `topic alter ${largest.topic} --retention-bytes SIZE`),
+    }];
+  });
+}
+
+function tooFewBrokers({ status, ageMs }: Evidence): Finding[] {
+  const { length } = status.brokers;
+  const needed = neededBrokers(status);
+  if (length >= needed) return [];
+  return [{
+    level: "trouble",
+    subject: "cluster",
+    text: `Topics need ${counted(needed, "broker")}, and ${length} ` +
+      `${isOrAre(length)} registered`,
+    fact: `${leaderName(status)}'s list of brokers shows this`,
+    ageMs,
+    advice: "Start another broker",
+    command: "trilog broker --id NAME --listen HOST:PORT --managers " +
+      `${status.managers.map(({ address }) => address).join()} --data DIR`,
+  }];
+}
+
+/**
+ * Returns the findings about unhealthy partitions. Partitions with the same problem share one
+ * finding.
+ */
+export function explainPartitions(
+  evidence: Evidence,
+  partitions: readonly PartitionStatus[],
+  alreadyReported: ReadonlySet<string> = new Set(),
+): Finding[] {
+  const groups = new Map<string, { first: PartitionStatus; names: string[] }>();
+  const internal = partitions.filter((partition) => !isUserPartition(partition));
+  for (const partition of [...partitions.filter(isUserPartition), ...internal]) {
+    const reason = partitionReason(partition, evidence);
+    if (reason === null) continue;
+    const name = `${partition.topic}/${partition.partition}`;
+    // The partition is skipped if another finding already covers it, unless it has lost its
+    // majority.
+    if (alreadyReported.has(name) && !reason.startsWith("no majority")) continue;
+    const group = groups.get(reason) ?? { first: partition, names: [] };
+    groups.set(reason, group);
+    // Coordinator partitions are not listed if user partitions have the same problem.
+    if (isUserPartition(partition) === isUserPartition(group.first)) group.names.push(name);
+  }
+  return [...groups].map(([reason, { first, names }]) => {
+    const omittedCount = names.length - MAX_LISTED_NAMES;
+    const namesText = !isUserPartition(first)
+      ? "The internal topic that stores consumer groups"
+      : omittedCount > 0
+      ? `${names.slice(0, MAX_LISTED_NAMES).join(", ")} and ${omittedCount} more`
+      : listed(names);
+    const finding = partitionFinding(first, evidence)!;
+    const isSingular = names.length === 1 || !isUserPartition(first);
+    const text = `${namesText} ${isSingular ? "has" : "have"} ${reason}`;
+    if (names.length === 1) return { ...finding, text };
+    const command = finding.command &&
+      clientCommand(evidence.status, "cluster recover --dry-run");
+    return { ...finding, subject: "cluster", text, command };
+  });
+}
+
+/**
+ * Describes a partition's problem as a phrase that follows "has". Returns null if the partition is
+ * healthy.
+ */
+function partitionReason(
+  partition: PartitionStatus,
+  { status: { brokers }, stuck }: Evidence,
+): string | null {
+  const nameOf = (id: string) => brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`;
+  const { voters, replicas, quarantined, leader } = partition;
+  const isMissing = (id: string) =>
+    quarantined.includes(id) || brokers.find(({ replicaId }) => replicaId === id)?.alive !== true;
+  // The list is computed lazily, because there may be thousands of partitions and most are healthy.
+  const missing = () => voters.filter(isMissing).map(nameOf).sort();
+  const needed = Math.floor(voters.length / 2) + 1;
+  const state = partitionState(partition, brokers);
+  const stuckPartition = stuck.get(`${partition.topic}/${partition.partition}`);
+  if (stuckPartition !== undefined) {
+    const missingMembers = stuckPartition.members.filter((name) =>
+      !stuckPartition.liveMembers.includes(name)
+    )
+      .sort();
+    return describeLostMajority(stuckPartition.members.length, missingMembers, state === "moving");
+  }
+  switch (state) {
+    case "ok":
+    case "unknown":
+      return null;
+    case "starting":
+      return "no leader yet: its replicas are being created";
+    case "moving":
+      return `replicas moving from ${listed(voters.map(nameOf).sort())} to ` +
+        listed(replicas.map(nameOf).sort());
+    case "degraded":
+      return `a majority without ${listed(missing())}: one more failure may stop writes`;
+    case "stalled":
+      return voters.length - missing().length >= needed
+        ? leader === null
+          ? "no leader: the replicas are electing one"
+          : `no leader since ${nameOf(leader)} died: the other replicas are electing one`
+        : describeLostMajority(voters.length, missing(), false);
+  }
+}
+
+/**
+ * Describes a lost majority. A name in parentheses is a replica id that no longer belongs to any
+ * broker.
+ */
+function describeLostMajority(voters: number, names: readonly string[], isMoving: boolean): string {
+  const brokerNames = names.filter((name) => !name.startsWith("("));
+  const lost = names.length - brokerNames.length;
+  const missing = lost === 0
+    ? brokerNames
+    : [...brokerNames, `${counted(lost, "replica")} whose data is gone`];
+  return `no majority${isMoving ? " in the middle of a move" : ""}: ` +
+    `${Math.floor(voters / 2) + 1} of ${voters} replicas are needed, and ` +
+    `${listed(missing)} ${isOrAre(names.length)} missing`;
+}
+
+/** Returns the finding about one partition, or null if the partition is healthy. */
+export function partitionFinding(partition: PartitionStatus, evidence: Evidence): Finding | null {
+  const { status, ageMs } = evidence;
+  const reason = partitionReason(partition, evidence);
+  if (reason === null) return null;
+  const state = partitionState(partition, status.brokers);
+  const subject = `${partition.topic}/${partition.partition}`;
+  const isMajorityLost = reason.startsWith("no majority");
+  const log = evidence.stuck.get(subject)?.log;
+  return {
+    level: !isMajorityLost && (state === "starting" || state === "moving") ? "busy" : "trouble",
+    subject,
+    text: `${subject} has ${reason}`,
+    fact: log === undefined
+      ? `${leaderName(status)}'s metadata and the brokers' heartbeats show this`
+      : `the log on ${log} lists these replicas as voters, and ${leaderName(status)} reports ` +
+        "them as unavailable",
+    ageMs,
+    advice: isMajorityLost || state === "degraded"
+      ? adviceFor(partition, evidence, isMajorityLost)
+      : null,
+    command: isMajorityLost ? clientCommand(status, `cluster recover ${subject} --dry-run`) : null,
+  };
+}
+
+/**
+ * Returns the advice for a partition with missing replicas. A replica with a corrupt log is missing
+ * although its broker is running, so a restart would not help.
+ */
+function adviceFor(
+  partition: PartitionStatus,
+  evidence: Evidence,
+  isMajorityLost: boolean,
+): string {
+  const { status: { brokers }, stuck } = evidence;
+  const { topic, partition: number, voters, quarantined } = partition;
+  const stuckPartition = stuck.get(`${topic}/${number}`);
+  // During a move, the missing replicas may differ from the voters that the managers have recorded.
+  const missing =
+    stuckPartition?.members.filter((name) => !stuckPartition.liveMembers.includes(name)) ??
+      voters.map((id) => brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`);
+  if (!missing.every((name) => brokers.some(({ id, alive }) => alive && id === name))) {
+    return isMajorityLost
+      ? "Restart the missing brokers with their data directories. If their data is " +
+        "permanently lost"
+      : "Restart the missing broker";
+  }
+  if (isMajorityLost) {
+    return "The brokers are running, but the logs of the missing replicas are damaged. To see " +
+      "what can be recovered";
+  }
+  const full = brokers.find(({ id, replicaId }) =>
+    quarantined.includes(replicaId) && absenceOf(id, evidence) === "full"
+  );
+  return full === undefined
+    ? "The broker is running and rebuilds its damaged replica automatically"
+    : `The log on ${full.id} is damaged, and its disk is full. Free some disk space so that ` +
+      "the replica can be rebuilt";
+}

@@ -1,0 +1,174 @@
+/**
+ * This module collects the evidence, which is the set of observations on which a diagnosis of the
+ * cluster is based. It queries the managers and the individual servers.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import { labelOf, type MetricFamily } from "../../base/metrics.ts";
+import {
+  type ClusterStatus,
+  clusterStatusMethod,
+  leadersMethod,
+  metadataMethod,
+  type Method,
+  metricsMethod,
+} from "../../queue/protocol/mod.ts";
+import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
+import { explainGroup, type NodeState } from "./group.ts";
+import { lagsIn } from "./lagging.ts";
+import { groupsMissingMessagesOf } from "./missed_messages.ts";
+
+/** Sends a request to any manager that can answer it. The promise rejects after `deadlineMs`. */
+export type CallManagers = <Request, Reply>(
+  method: Method<Request, Reply>,
+  request: Request,
+  deadlineMs: number,
+) => Promise<Reply>;
+
+type Server = Pick<ClusterStatus["managers"][number], "id" | "address">;
+
+/** Sends a request to the server at `address`. */
+export type CallServer = <Request, Reply>(
+  address: string,
+  method: Method<Request, Reply>,
+  request: Request,
+  deadlineMs: number,
+) => Promise<Reply>;
+
+/**
+ * The timeouts for reading the status. They are short so that a failing cluster is diagnosed
+ * quickly.
+ */
+const LINEARIZABLE_TIMEOUT_MS = 4_000;
+const STALE_TIMEOUT_MS = 2_000;
+/** The time after which a bank or key-value node counts as unresponsive. */
+const NODE_TIMEOUT_MS = 1_000;
+/**
+ * The time after which a server of a queue cluster counts as unresponsive. It is short enough to
+ * report an outage within a second.
+ */
+const SERVER_TIMEOUT_MS = 700;
+
+/**
+ * Returns the status from the leader of the managers, or a stale status from any manager if there
+ * is no quorum.
+ */
+export async function readStatus(
+  callManagers: CallManagers,
+): Promise<[status: ClusterStatus, stale: boolean]> {
+  try {
+    const request = { consistency: "linearizable" } as const;
+    return [await callManagers(clusterStatusMethod, request, LINEARIZABLE_TIMEOUT_MS), false];
+  } catch (thrown) {
+    const error = toTrilogError(thrown);
+    if (!error.retryable) throw error;
+    try {
+      return [
+        await callManagers(clusterStatusMethod, { consistency: "stale" }, STALE_TIMEOUT_MS),
+        true,
+      ];
+    } catch {
+      throw error;
+    }
+  }
+}
+
+/** Contacts every server of the cluster directly, and returns the results by server name. */
+export async function readContacts(
+  { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
+  callServer: CallServer,
+  deadlineMs: number = SERVER_TIMEOUT_MS,
+): Promise<Map<string, Contact>> {
+  const contact = async ({ id, address }: Server, probe: Promise<unknown>) => {
+    // Metrics are expensive with thousands of partitions, so a server that is slow to return them
+    // still counts as reachable.
+    const metrics = callServer(address, metricsMethod, { asker: "explain" }, deadlineMs).then(
+      ({ families }) => ({
+        freeBytes: freeBytesOf(families),
+        directory: directoryOf(families),
+        http: httpOf(families),
+        groups: groupsMissingMessagesOf(families),
+        lags: lagsIn(families),
+        replicaLags: replicaLagsOf(families),
+      }),
+      () => ({ freeBytes: null }),
+    );
+    const failure = await probe.then(() => null, contactFailure);
+    const reportedMetrics = failure === null ? await metrics : { freeBytes: null };
+    return [id, { failure, ageMs: 0, ...reportedMetrics }] as const;
+  };
+  const topics = { topics: [], consistency: "stale" } as const;
+  return new Map(
+    await Promise.all([
+      ...managers.map((server) =>
+        contact(server, callServer(server.address, metadataMethod, topics, deadlineMs))
+      ),
+      ...brokers.map((server) =>
+        contact(server, callServer(server.address, leadersMethod, { groups: [] }, deadlineMs))
+      ),
+    ]),
+  );
+}
+
+/** Returns the free space on a server's data disk, or null if its metrics do not include it. */
+export function freeBytesOf(families: readonly MetricFamily[]): number | null {
+  const family = families.find(({ name }) => name === "trilog_disk_free_bytes");
+  return family?.samples[0]?.value ?? null;
+}
+
+/** Returns the followers that a server reports as far behind, in the Raft groups that it leads. */
+export function replicaLagsOf(families: readonly MetricFamily[]): ReplicaLag[] {
+  const family = families.find(({ name }) => name === "trilog_replica_behind_entries");
+  return (family?.samples ?? []).map(({ labels, value }) => ({
+    group: labelOf(labels, "group"),
+    replicaId: labelOf(labels, "replica"),
+    entries: value,
+  }));
+}
+
+/** Returns a server's data directory, or null if its metrics do not include it. */
+export function directoryOf(families: readonly MetricFamily[]): string | null {
+  return infoLabel(families, "directory");
+}
+
+/**
+ * Returns a manager's `--http` address, or null if it has none or its metrics do not include it.
+ */
+export function httpOf(families: readonly MetricFamily[]): string | null {
+  return infoLabel(families, "http");
+}
+
+function infoLabel(families: readonly MetricFamily[], label: string): string | null {
+  const family = families.find(({ name }) => /^trilog_(data|manager)_info$/.test(name));
+  return family === undefined ? null : labelOf(family.samples[0].labels, label) || null;
+}
+
+/**
+ * Diagnoses the Raft group of the node that returned `status`, by contacting each member directly.
+ */
+export async function explainMembers(
+  status: NodeState,
+  statusAt: (address: string, timeoutMs: number) => Promise<NodeState>,
+): Promise<readonly Finding[]> {
+  const nodes = status.members.map(({ name, address }) =>
+    statusAt(address, NODE_TIMEOUT_MS).then(
+      (response) => ({ name, address, answer: response, failure: null }),
+      (thrown) => {
+        const failure = contactFailure(thrown) ?? toTrilogError(thrown).message;
+        return { name, address, answer: null, failure };
+      },
+    )
+  );
+  return explainGroup(status, await Promise.all(nodes));
+}
+
+/**
+ * Returns the reason why a server did not respond, without the description of the request. Returns
+ * null if the server responded, even with an error.
+ */
+export function contactFailure(thrown: unknown): string | null {
+  const { answered, code, message } = toTrilogError(thrown);
+  if (answered) return null;
+  if (code === "deadline_exceeded") return "no answer within a second";
+  return /[^:]*$/.exec(message)![0].trim().replace(/ \(os error \d+\)$/, "");
+}

@@ -1,0 +1,146 @@
+/**
+ * PURE. This module defines the input and the output of a diagnosis. Evidence is the set of
+ * observations collected from a cluster. A finding is one statement about the cluster, with the
+ * observation that supports it and a remedy.
+ */
+
+import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+
+/** The result of contacting one server directly. */
+export interface Contact {
+  /** The reason why the server did not respond, or null if it responded. */
+  readonly failure: string | null;
+  /** The age of this result, in milliseconds. */
+  readonly ageMs: number;
+  /** The free space on the server's data disk, or null if the server did not report it. */
+  readonly freeBytes: number | null;
+  /** The server's data directory and a manager's HTTP address, if the server reported them. */
+  readonly directory?: string | null;
+  readonly http?: string | null;
+  /** The consumer groups that will miss messages in the partitions that the server leads. */
+  readonly groups?: readonly GroupMissingMessages[];
+  /** The lag of consumer groups in the partitions that the server leads. */
+  readonly lags?: readonly PartitionLag[];
+  /** The followers that are far behind in the Raft groups that the server leads. */
+  readonly replicaLags?: readonly ReplicaLag[];
+}
+
+/** A follower that is behind the leader of its Raft group. */
+export interface ReplicaLag {
+  readonly group: string;
+  readonly replicaId: string;
+  /** The number of log entries that the follower lacks. */
+  readonly entries: number;
+}
+
+/** The lag of a consumer group in one partition. */
+export interface PartitionLag extends Omit<GroupLag, "trend"> {
+  readonly partition: string;
+}
+
+/**
+ * A consumer group that will miss messages of a partition; see `queue/protocol/epoch_offsets.ts`.
+ */
+export interface GroupMissingMessages {
+  readonly kind: "beyond_end" | "losses";
+  readonly group: string;
+  readonly topic: string;
+  readonly partition: number;
+  /**
+   * For `beyond_end`, the number of messages that the group will skip. For `losses`, the number of
+   * gaps from unclean recoveries that lie ahead of the group's committed offset.
+   */
+  readonly count: number;
+}
+
+/** The replication progress of one replica, as the partition's leader sees it. */
+export interface ReplicaProgress {
+  readonly replicaId: string;
+  /** The number of log entries that the replica lacks. */
+  readonly behind: number;
+  /** The milliseconds since the replica last responded to the leader, or null if it never has. */
+  readonly unresponsiveMs: number | null;
+}
+
+/** A partition that has no leader and whose live replicas cannot elect one. */
+export interface StuckPartition {
+  /** The names of the brokers in the voter set that has lost its majority. */
+  readonly members: readonly string[];
+  /** The names of the live brokers among `members`. */
+  readonly liveMembers: readonly string[];
+  /** The name of the broker whose log contains that voter set. */
+  readonly log: string;
+}
+
+/** The lag of a consumer group in a topic. */
+export interface GroupLag {
+  readonly group: string;
+  readonly topic: string;
+  readonly messages: number;
+  /** The age of the oldest unconsumed message, or null if no server reports it. */
+  readonly waitedMs: number | null;
+  /**
+   * The direction in which `waitedMs` changes, or null if it has not been observed for long enough.
+   */
+  readonly trend: "grows" | "steady" | "shrinks" | null;
+}
+
+export interface Evidence {
+  readonly status: ClusterStatus;
+  /** Whether the status comes from a manager that cannot reach a majority of the managers. */
+  readonly stale: boolean;
+  /** The milliseconds since the managers responded. */
+  readonly ageMs: number;
+  /**
+   * The results of direct requests, by server name. Servers that were not contacted have no entry.
+   */
+  readonly contacts: ReadonlyMap<string, Contact>;
+  /**
+   * The progress of replicas, by `TOPIC/PARTITION`. Partitions that were not queried have no entry.
+   */
+  readonly progress: ReadonlyMap<string, readonly ReplicaProgress[]>;
+  /** The stuck partitions, by `TOPIC/PARTITION`. Partitions that were not queried have no entry. */
+  readonly stuck: ReadonlyMap<string, StuckPartition>;
+  /** The lag of the consumer groups that have members. */
+  readonly lags?: readonly GroupLag[];
+  /** The data directories of the servers that have reported one, by server name. */
+  readonly directories?: ReadonlyMap<string, string>;
+  /** The HTTP addresses of the managers that have reported one, by name. */
+  readonly pages?: ReadonlyMap<string, string>;
+}
+
+/** Returns evidence that consists of a fresh status and any further observations in `observations`. */
+export function evidenceOf(status: ClusterStatus, observations: Partial<Evidence> = {}): Evidence {
+  const emptyObservations = { contacts: new Map(), progress: new Map(), stuck: new Map() };
+  return { status, stale: false, ageMs: 0, ...emptyObservations, ...observations };
+}
+
+/**
+ * The severity of a finding. `fine` means that there is no problem, `busy` that a change is in
+ * progress, `suspect` that there may be a problem, and `trouble` that there is one.
+ */
+export type Severity = "fine" | "busy" | "suspect" | "trouble";
+const SEVERITIES: readonly Severity[] = ["fine", "busy", "suspect", "trouble"];
+
+/** One statement about the cluster, with the observation that supports it. */
+export interface Finding {
+  readonly level: Severity;
+  /** A server name, `TOPIC/PARTITION`, or `cluster`. */
+  readonly subject: string;
+  readonly text: string;
+  /** The observation that supports the statement, including which server made it. */
+  readonly fact: string;
+  /** The age of the observation, in milliseconds. */
+  readonly ageMs: number;
+  /** The recommended action, or null if none is needed. */
+  readonly advice: string | null;
+  /** A command that performs the recommended action, or null if there is none. */
+  readonly command: string | null;
+}
+
+/** Sorts findings with the most severe first. Findings of equal severity keep their order. */
+export function bySeverity(findings: readonly Finding[]): Finding[] {
+  return findings.toSorted((left, right) =>
+    SEVERITIES.indexOf(right.level) - SEVERITIES.indexOf(left.level)
+  );
+}

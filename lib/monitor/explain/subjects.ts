@@ -1,0 +1,273 @@
+/**
+ * PURE. This module diagnoses a single server, topic or partition, and predicts what would stop if
+ * given servers failed. Its input is the evidence (the observations collected from the cluster),
+ * and its output is findings (statements with their causes and remedies).
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { listed } from "../../base/listed.ts";
+import type { BrokerStatus, ManagerStatus, PartitionStatus } from "../../queue/protocol/mod.ts";
+import { counted, roundedDuration } from "../../base/units.ts";
+import {
+  explainBroker,
+  explainCluster,
+  explainGrowth,
+  explainManager,
+  explainPartitions,
+  leaderName,
+  partitionFinding,
+} from "./cluster.ts";
+import { lowReplicationOf, neededBrokers } from "./cluster_state.ts";
+import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
+import { serverOf } from "./growth.ts";
+import { explainLags } from "./lagging.ts";
+import { explainGroups } from "./missed_messages.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+
+/**
+ * A replica that lacks more entries than this is reported as behind. A burst of traffic causes less
+ * lag.
+ */
+const BEHIND_ENTRIES = 100;
+
+/**
+ * Returns the findings about a subject, which is `cluster`, a server name, a topic or
+ * `TOPIC/PARTITION`. Throws `no_such_partition` or `invalid_argument` if the subject does not
+ * exist.
+ */
+export function explainSubject(subject: string, evidence: Evidence): Finding[] {
+  if (subject === "cluster" || evidence.stale) return explainCluster(evidence);
+  return bySeverity([...explainGrowth(evidence), ...explainPart(subject, evidence)]);
+}
+
+function explainPart(subject: string, evidence: Evidence): Finding[] {
+  const { status } = evidence;
+  if (subject.includes("/")) {
+    const partition = status.partitions.find((candidate) => partitionLabel(candidate) === subject);
+    if (partition !== undefined) return explainPartition(partition, evidence);
+    const reason = "there is no such partition";
+    throw new TrilogError("no_such_partition", `Cannot explain ${subject}: ${reason}`);
+  }
+  const manager = status.managers.find(({ id }) => id === subject);
+  const broker = status.brokers.find(({ id }) => id === subject);
+  // A `trilog server` is both a manager and a broker.
+  const serverFindings = [
+    ...(manager === undefined ? [] : explainOneManager(manager, evidence)),
+    ...(broker === undefined ? [] : explainOneBroker(broker, evidence)),
+  ];
+  if (serverFindings.length > 0) return bySeverity(serverFindings);
+  const partitions = status.partitions.filter(({ topic }) => topic === subject);
+  if (partitions.length > 0) return explainTopic(subject, partitions, evidence);
+  const reason = "no server, topic or TOPIC/PARTITION has this name";
+  throw new TrilogError("invalid_argument", `Cannot explain ${subject}: ${reason}`);
+}
+
+function explainOneManager(manager: ManagerStatus, evidence: Evidence): Finding[] {
+  const findings = explainManager(manager, evidence);
+  if (findings.length > 0) return findings;
+  const { id, role, lastHeardMs: lastContactMs, behind } = manager;
+  const lag = (behind ?? 0) === 0 ? "" : `, ${counted(behind!, "log record")} behind`;
+  const fact = role === "leader" ? "it is the leader" : lastContactText(lastContactMs);
+  return [healthyFinding(evidence, id, `Manager ${id} is healthy${lag}`, fact)];
+}
+
+function explainOneBroker(broker: BrokerStatus, evidence: Evidence): Finding[] {
+  const findings = explainBroker(broker, evidence);
+  if (findings.length > 0) return findings;
+  const { id, led, hosted, lastHeartbeatMs } = broker;
+  const text = `Broker ${id} is healthy: it leads ${counted(led, "partition")} and holds ` +
+    counted(hosted, "replica");
+  return [healthyFinding(evidence, id, text, lastContactText(lastHeartbeatMs))];
+}
+
+function explainTopic(
+  topic: string,
+  partitions: readonly PartitionStatus[],
+  evidence: Evidence,
+): Finding[] {
+  const { status } = evidence;
+  const voters = new Set(partitions.flatMap(({ voters }) => voters));
+  const findings = [
+    ...status.brokers.filter(({ replicaId }) => voters.has(replicaId))
+      .flatMap((broker) => explainBroker(broker, evidence)),
+    ...explainPartitions(evidence, partitions),
+    ...explainGroups(evidence, topic),
+    ...explainLags(evidence, topic),
+  ];
+  if (findings.length > 0) return bySeverity(findings);
+  const replicasText = lowReplicationOf(partitions)?.text;
+  const text = partitions.length === 1
+    ? `${topic} is healthy: its partition has a leader and ${replicasText ?? "all its replicas"}`
+    : `${topic} is healthy: all ${partitions.length} partitions have leaders and ` +
+      (replicasText ?? "all their replicas");
+  return [
+    healthyFinding(
+      evidence,
+      topic,
+      text,
+      `${leaderName(status)} receives heartbeats from all brokers that hold them`,
+    ),
+  ];
+}
+
+function explainPartition(partition: PartitionStatus, evidence: Evidence): Finding[] {
+  const { status } = evidence;
+  const subject = partitionLabel(partition);
+  const broker = (id: string) => status.brokers.find(({ replicaId }) => replicaId === id);
+  const trouble = partitionFinding(partition, evidence);
+  const leader = partition.leader === null ? undefined : broker(partition.leader);
+  const findings = [...(trouble === null ? [] : [trouble]), ...explainGroups(evidence, subject)];
+  for (const id of partition.voters) {
+    const voter = broker(id);
+    if (voter !== undefined) findings.push(...explainBroker(voter, evidence));
+  }
+  const progress = evidence.progress.get(subject) ?? [];
+  for (const { replicaId, behind, unresponsiveMs: sinceContactMs } of progress) {
+    if (behind <= BEHIND_ENTRIES) continue;
+    const name = broker(replicaId)?.id ?? replicaId;
+    findings.push({
+      level: "suspect",
+      subject: name,
+      text: `The replica on ${name} is ${counted(behind, "log record")} behind`,
+      fact: `the leader, ${leader?.id}, ` +
+        `${
+          sinceContactMs === null
+            ? "has never received a response from it"
+            : `last received a response from it ${roundedDuration(sinceContactMs)} ago`
+        }`,
+      ageMs: evidence.ageMs,
+      advice: `It catches up automatically while ${name} is running`,
+      command: null,
+    });
+  }
+  if (findings.length > 0) return bySeverity(findings);
+  const others = partition.replicas.flatMap((id) =>
+    id === partition.leader ? [] : [broker(id)!.id]
+  );
+  const replicasText = others.length > 1
+    ? `${listed(others.sort())} follow`
+    : others.length === 1
+    ? `${others[0]} has a non-voting replica`
+    : "and has the only replica";
+  const text = `${subject} is healthy: ${leader?.id} leads it in term ${partition.leaderTerm}, ` +
+    replicasText;
+  const maxLag = Math.max(0, ...progress.map(({ behind }) => behind));
+  const fact = progress.length === 0
+    ? `${leaderName(status)} receives heartbeats from all brokers that hold it`
+    : maxLag === 0
+    ? `${leader?.id} reports that no replica is behind`
+    : `${leader?.id} reports that no replica is more than ${counted(maxLag, "log record")} ` +
+      "behind";
+  return [healthyFinding(evidence, subject, text, fact)];
+}
+
+/**
+ * Predicts what would stop and what would continue if the named servers stopped now, in addition to
+ * the servers that are already unavailable. Throws `invalid_argument` for an unknown name.
+ */
+export function explainLoss(servers: readonly string[], evidence: Evidence): Finding[] {
+  const { status } = evidence;
+  const serverNames = [...status.managers, ...status.brokers].map(({ id }) => id);
+  const unknown = servers.find((name) => !serverNames.includes(name));
+  if (unknown !== undefined) {
+    throw new TrilogError("invalid_argument", `Cannot explain ${unknown}: no server has this name`);
+  }
+  // The extra brokers that a server runs with `--cores` stop together with that server.
+  const coreBrokers = status.brokers.filter((broker) => servers.includes(serverOf(broker, status)));
+  const names = [...servers, ...coreBrokers.map(({ id }) => id)];
+  const managers = explainManagerLoss(names, evidence);
+  const withoutMajority: PartitionStatus[] = [];
+  const needingElection: PartitionStatus[] = [];
+  for (const partition of status.partitions) {
+    const down = partition.voters.filter((id) => isDown(id, partition, names, evidence));
+    if (2 * (partition.voters.length - down.length) <= partition.voters.length) {
+      withoutMajority.push(partition);
+    } else if (partition.leader !== null && down.includes(partition.leader)) {
+      needingElection.push(partition);
+    }
+  }
+  const total = status.partitions.length;
+  const fact = `${leaderName(status)}'s metadata of ${counted(total, "partition")} shows this`;
+  const brokers = names.filter((name) => status.brokers.some(({ id }) => id === name));
+  const findings = [...managers];
+  const addFinding = (level: Finding["level"], text: string, advice: string | null = null) =>
+    findings.push({
+      level,
+      subject: "cluster",
+      text,
+      fact,
+      ageMs: evidence.ageMs,
+      advice,
+      command: null,
+    });
+  if (withoutMajority.length > 0) {
+    const topics = [...new Set(withoutMajority.map(({ topic }) => topic))];
+    const text =
+      `${withoutMajority.length} of ${counted(total, "partition")} would have no majority and ` +
+      `stop: ${withoutMajority.slice(0, 8).map(partitionLabel).join(", ")}${
+        withoutMajority.length > 8 ? ", ..." : ""
+      }`;
+    const remainingBrokers = status.brokers.filter(({ id, alive }) => alive && !names.includes(id));
+    const moveAdvice = remainingBrokers.length < neededBrokers(status)
+      ? ""
+      : `, or move replicas of ${listed(topics)} to other brokers first`;
+    addFinding("trouble", text, `Stop them one at a time${moveAdvice}`);
+  } else if (brokers.length > 0) {
+    addFinding("fine", "Every partition would keep a majority and stay available");
+  }
+  if (needingElection.length > 0) {
+    addFinding(
+      "busy",
+      `${counted(needingElection.length, "partition")} would elect another leader within a second`,
+    );
+  }
+  return bySeverity(findings);
+}
+
+function explainManagerLoss(names: readonly string[], evidence: Evidence): Finding[] {
+  const { managers } = evidence.status;
+  const stopped = managers.filter(({ id }) => names.includes(id));
+  if (stopped.length === 0) return [];
+  const voters = managers.filter(({ role }) => role !== "learner");
+  const remainingVoters = voters.filter((manager) =>
+    !names.includes(manager.id) && explainManager(manager, evidence).length === 0
+  );
+  const hasMajority = 2 * remainingVoters.length > voters.length;
+  const effect = hasMajority
+    ? "which is still a majority"
+    : "which is not a majority: topics, groups and replica placement could not change";
+  return [{
+    level: hasMajority ? "fine" : "trouble",
+    subject: "cluster",
+    text: `${remainingVoters.length} of ${voters.length} managers would be left, ${effect}`,
+    fact: remainingVoters.length === 0
+      ? "no other manager answers now"
+      : `${listed(remainingVoters.map(({ id }) => id))} ${
+        remainingVoters.length === 1 ? "answers" : "answer"
+      } now`,
+    ageMs: evidence.ageMs,
+    advice: null,
+    command: null,
+  }];
+}
+
+function isDown(
+  id: string,
+  { quarantined }: PartitionStatus,
+  names: readonly string[],
+  { status, contacts }: Evidence,
+): boolean {
+  const broker = status.brokers.find(({ replicaId }) => replicaId === id);
+  return broker === undefined || !broker.alive || names.includes(broker.id) ||
+    (contacts.get(broker.id)?.failure ?? null) !== null || quarantined.includes(id);
+}
+
+function lastContactText(sinceContactMs: number | null): string {
+  return sinceContactMs === null
+    ? "the leading manager has had no contact with it yet"
+    : `the leading manager was last in contact with it ${roundedDuration(sinceContactMs)} ago`;
+}
+
+function healthyFinding({ ageMs }: Evidence, subject: string, text: string, fact: string): Finding {
+  return { level: "fine", subject, text, fact, ageMs, advice: null, command: null };
+}

@@ -1,0 +1,117 @@
+/**
+ * This module implements a broker's part in an unclean recovery. After a partition has permanently
+ * lost its majority and an operator has accepted the loss of data, the log of one surviving replica
+ * continues in the next epoch. The new epoch is a separate Raft group whose only voter is this
+ * broker, and the other replicas join it with empty logs. The files of the old replicas are set
+ * aside.
+ *
+ * A crash at any point is safe. The log is copied under a temporary name and renamed when the copy
+ * is complete. The copy takes effect when it replaces the old replica in the identity file. After a
+ * crash before that point, the next start finds the replica of the old epoch and copies it again.
+ * After a crash past that point, it sets the old replica aside.
+ */
+
+import { sleep } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { levelOf } from "../../base/levels.ts";
+import { type AssignedReplica, COORDINATOR_TOPIC, type SurveyResponse } from "../protocol/mod.ts";
+import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
+import { copyLog } from "../../consensus/storage/log_copy.ts";
+import type { LogStore } from "../../consensus/storage/store.ts";
+import type { Entry } from "../../consensus/raft/types.ts";
+import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
+import { PartitionMachine } from "../partition/machine.ts";
+import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
+import { COMPACTION_LEVEL } from "./compaction.ts";
+import type { BrokerContext } from "./rebuilding.ts";
+import { type HostedReplica, ServedPartition } from "./served_partition.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
+
+/**
+ * The number of Raft terms that the new epoch skips. The lost replicas may have held elections that
+ * neither the survivor nor the managers know about, and Kafka clients ignore a leader whose epoch
+ * is lower than one that they have seen.
+ */
+const SKIPPED_TERMS = 1_000;
+
+/** Creates the replica of the assigned epoch from the replica of an older epoch. */
+export async function continueInNewEpoch(
+  { self, hosting, clock, node, assignments }: BrokerContext,
+  hosted: HostedReplica,
+  assigned: AssignedReplica,
+): Promise<void> {
+  const { topic, leaderTerm, recovery } = assigned;
+  const membership = { ...NO_MEMBERS, voters: [self], nodes: { [self]: node() } };
+  const offset = recovery?.endOffset ?? 0;
+  const fields = { assignedVersion: assignments.version, rejoinFence: { index: 0, term: 0 } };
+  const initial = { ...assigned, ...fields, bootstrap: membership };
+  await hosting.continueInNewEpoch(hosted, initial, (from, to) =>
+    copyLog(from, to, {
+      membership,
+      term: Math.max(leaderTerm, from.recovered.hardState.term) + SKIPPED_TERMS,
+      commands: topic === COORDINATOR_TOPIC ? [] : initialCommands(from, offset).map(encodeCommand),
+      yieldNow: () => sleep(clock, 0),
+    }));
+}
+
+/** Returns the commands that start the new epoch. They precede all writes of clients. */
+function initialCommands(from: LogStore, offset: number): PartitionCommand[] {
+  const { memberships, baseMembership, snapshot } = from.recovered;
+  const { membership } = memberships.at(-1) ?? { membership: baseMembership };
+  const index = Math.max(from.firstIndex(), (snapshot?.last.index ?? 0) + 1);
+  return [
+    // The replica may have been catching up with a compacted log when the other replicas were lost,
+    // so it may lack compacted batches. The `lose` command turns their offsets into gaps.
+    ...(levelOf(membership) >= COMPACTION_LEVEL ? [{ kind: "lose", index } as const] : []),
+    // The offsets of lost messages are never reused.
+    { kind: "advance", offset },
+  ];
+}
+
+const READ_BYTES = 1024 * 1024;
+
+/**
+ * Describes a replica's log, including entries that are not known to be committed. The managers use
+ * this "survey" to choose a replica for an unclean recovery, so the function must work without a
+ * leader.
+ */
+export function survey(served: ServedReplica): SurveyResponse {
+  if (served instanceof ServedPartition) return surveyPartition(served);
+  // The entries hold no messages, but reading them detects corruption.
+  forEachUnapplied(served.replica, () => {});
+  return { ...surveyLog(served.replica), committedOffset: 0, endOffset: 0, isPartial: false };
+}
+
+/** Surveys a message partition by applying the rest of its log to a copy of its state machine. */
+export function surveyPartition({ machine, replica, compaction }: ServedPartition): SurveyResponse {
+  const { term } = replica.status();
+  const copy = new PartitionMachine();
+  copy.restore(machine.snapshot());
+  const state = new AppliedState(copy, replica.applied.meta);
+  forEachUnapplied(replica, (entry) => state.apply(entry, term));
+  return {
+    ...surveyLog(replica),
+    committedOffset: machine.endOffset,
+    endOffset: copy.endOffset,
+    isPartial: compaction() !== null && copy.lowestIndex < replica.store.firstIndex(),
+  };
+}
+
+function surveyLog(replica: Replica): Pick<SurveyResponse, "lastTerm" | "lastIndex" | "quorums"> {
+  const { last, membership: { voters, outgoing } } = replica.status();
+  const quorums = [voters, outgoing].filter((voterSet) => voterSet.length > 0);
+  return { lastTerm: last.term, lastIndex: last.index, quorums };
+}
+
+function forEachUnapplied(replica: Replica, visit: (entry: Entry) => void): void {
+  for (let next = replica.appliedIndex + 1; next <= replica.store.lastIndex();) {
+    const entries = replica.repair.read(next, READ_BYTES);
+    if (entries === null) {
+      const reason = "corrupt entries are being repaired from another replica";
+      throw new TrilogError("unavailable", `Cannot survey ${replica.group} yet: ${reason}`);
+    }
+    for (const entry of entries) visit(entry);
+    next += entries.length;
+  }
+}

@@ -1,0 +1,388 @@
+/**
+ * This module handles a worker's communication with its group's coordinator. It prefetches jobs,
+ * reports their outcomes, and renews their leases while they are being processed.
+ */
+
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
+import { every } from "../../base/periodic.ts";
+import {
+  createCoordinatorTopicMethod,
+  type Delivery,
+  type Outcome,
+  type SettingsUpdate,
+  type WorkJob,
+  workMethod,
+  type WorkRequest,
+  type WorkResponse,
+  type WorkResult,
+} from "../protocol/mod.ts";
+import { callCoordinatorOf, isCoordinatorTopicMissing } from "./coordinators.ts";
+import { Job } from "./job.ts";
+import { integerOption, labelOption, nameOption } from "./options.ts";
+import type { WorkAccess, WorkOptions } from "./work_options.ts";
+
+interface PendingOutcome extends WorkResult {
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface JobWaiter {
+  readonly maxJobs: number;
+  readonly resolve: (jobs: readonly WorkJob[]) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface PrefetchedJob {
+  readonly job: WorkJob;
+  readonly sinceMs: number;
+}
+
+/** The fields of a request that fetches no jobs. */
+const NO_JOBS = { sequence: 0, maxJobs: 0, maxWaitMs: 0 };
+/** The long-poll time of a request for jobs. */
+const LONG_WAIT_MS = 10_000;
+/**
+ * The long-poll time of the first request. It is shorter because the response confirms that the
+ * group exists.
+ */
+const FIRST_WAIT_MS = 3_000;
+/** The timeout of a request in addition to its long-poll time. It allows for a leader change. */
+const REQUEST_TIMEOUT_MS = 15_000;
+/** The timeout of the request that a worker sends when it leaves. */
+const LEAVE_TIMEOUT_MS = 500;
+const MAX_FETCH_BYTES = 1024 * 1024;
+const MAX_RESULTS = 5_000;
+/**
+ * If prefetched jobs have waited this long without being started, the prefetch window (the number
+ * of jobs fetched at a time) is too large.
+ */
+const SHRINK_WINDOW_AFTER_MS = 200;
+/**
+ * Prefetched jobs are released after this time, because other workers may be idle. No lease is
+ * shorter than this.
+ */
+const RELEASE_UNSTARTED_AFTER_MS = 1_000;
+
+export class JobPrefetcher {
+  private readonly id: string;
+  private readonly settings: SettingsUpdate;
+  private readonly prefetch: number;
+  private readonly clock: Clock;
+  /** The jobs that have been fetched but not yet passed to the application. */
+  private fetched: PrefetchedJob[] = [];
+  /** All jobs that are leased to this worker, keyed by delivery. */
+  private readonly leasedJobs = new Map<string, WorkJob>();
+  private waiters: JobWaiter[] = [];
+  private pendingOutcomes: PendingOutcome[] = [];
+  private sequence = 0;
+  private isFetching = false;
+  private mayHaveMissedJobs = false;
+  private isReporting = false;
+  /**
+   * The number of jobs to fetch at a time. It doubles if the last jobs were used up quickly and
+   * halves otherwise, because prefetched jobs are unavailable to other workers. A window of 1
+   * disables prefetching.
+   */
+  private window = 1;
+  private fetchedMs = 0;
+  /** Whether the last fetch returned as many jobs as it requested. */
+  private wasLastFetchFull = false;
+  private isStopped = false;
+  private leaving: Promise<unknown> | null = null;
+  private failure: unknown = null;
+  private checkTimer: Timer | null = null;
+  /** The time at which the full list of leased jobs was last sent to the coordinator. */
+  private lastRenewalMs = 0;
+  private leaseMs = 30_000;
+  /** Whether the coordinator has responded at least once. */
+  isConnected = false;
+
+  constructor(
+    private readonly access: WorkAccess,
+    private readonly topics: readonly string[],
+    private readonly options: WorkOptions,
+  ) {
+    nameOption("group", options.group);
+    for (const topic of topics) nameOption("topics", topic);
+    this.clock = access.clock;
+    this.id = access.newRequestId();
+    this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 1);
+    if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
+    const optionalInteger = (
+      name: "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs",
+      min: number,
+    ) => options[name] === undefined ? null : integerOption(name, options[name], min);
+    this.settings = {
+      retries: optionalInteger("retries", 0),
+      backoffMs: optionalInteger("backoffMs", 0),
+      longestBackoffMs: optionalInteger("longestBackoffMs", 0),
+      leaseMs: optionalInteger("leaseMs", 1_000),
+      deadLetters: options.deadLetters ?? null,
+      ordered: options.ordered ?? null,
+      begins: null,
+    };
+    labelOption("name", options.name ?? "");
+  }
+
+  /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
+  async next(maxJobs: number): Promise<Job[]> {
+    const jobs = await this.take(maxJobs);
+    return jobs.map((job) =>
+      new Job(job, (outcome, delayMs) => this.reportOutcome(job, outcome, delayMs))
+    );
+  }
+
+  /**
+   * Stops delivering jobs, reports pending outcomes, and releases the jobs that were not started.
+   */
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    for (const { resolve } of this.waiters.splice(0)) resolve([]);
+    for (const { job } of this.fetched.splice(0)) this.release(job);
+    await this.flushOutcomes();
+    await this.leave();
+  }
+
+  /**
+   * Leaves the group, unless this worker still has leased jobs. Leaving earlier would end the
+   * leases of jobs that are still running.
+   */
+  private async leave(): Promise<void> {
+    if (this.leasedJobs.size > 0) return;
+    this.checkTimer?.cancel();
+    // Without this request, the group would list the worker until its lease expires.
+    if (this.isConnected) {
+      await (this.leaving ??= this.sendRequest(NO_JOBS, [], [], LEAVE_TIMEOUT_MS));
+    }
+  }
+
+  /** Resolves when all outcomes have been reported, or when no coordinator was found in time. */
+  private async flushOutcomes(): Promise<void> {
+    const endMs = this.clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    while (
+      (this.pendingOutcomes.length > 0 || this.isReporting) && this.clock.monotonicMs() < endMs
+    ) {
+      await sleep(this.clock, 5);
+    }
+  }
+
+  private take(maxJobs: number): Promise<readonly WorkJob[]> {
+    if (this.failure !== null) return Promise.reject(this.failure);
+    if (this.isStopped) return Promise.resolve([]);
+    this.checkTimer ??= every(this.clock, 100, () => this.check());
+    const nowMs = this.clock.monotonicMs();
+    this.releaseUnstarted(nowMs);
+    const jobs = this.fetched.splice(0, maxJobs).map(({ job }) => job);
+    if (nowMs - this.fetchedMs > SHRINK_WINDOW_AFTER_MS) {
+      this.window = Math.max(1, Math.floor(this.window / 2));
+      this.fetchedMs = nowMs;
+      this.wasLastFetchFull = false;
+    } else if (jobs.length === 0 && this.wasLastFetchFull) {
+      this.window = Math.min(this.prefetch, this.window * 2);
+      this.wasLastFetchFull = false;
+    }
+    const result = jobs.length > 0
+      ? Promise.resolve(jobs)
+      : new Promise<readonly WorkJob[]>((resolve, reject) =>
+        this.waiters.push({ maxJobs, resolve, reject })
+      );
+    this.fetchMore();
+    return result;
+  }
+
+  private releaseUnstarted(nowMs: number): void {
+    while (nowMs - (this.fetched[0]?.sinceMs ?? nowMs) >= RELEASE_UNSTARTED_AFTER_MS) {
+      this.release(this.fetched.shift()!.job);
+      this.window = 1;
+    }
+  }
+
+  private release(job: WorkJob): void {
+    this.reportOutcome(job, "release", 0).catch(() => {});
+  }
+
+  private fetchMore(): void {
+    if (this.isFetching || this.isStopped || this.failure !== null) return;
+    // Prefetch when fewer than half a window of jobs remain.
+    const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
+    if (this.waiters.length === 0 && !isLow) return;
+    this.isFetching = true;
+    void this.fetch().finally(() => {
+      this.isFetching = false;
+      if (this.waiters.length > 0) this.fetchMore();
+    });
+  }
+
+  private async fetch(): Promise<void> {
+    // The first request carries the group's settings, so its sequence number is reused until the
+    // coordinator responds.
+    this.sequence = this.isConnected ? this.sequence + 1 : 1;
+    const requested = this.waiters.reduce((sum, { maxJobs }) => sum + maxJobs, 0);
+    const capacity = Math.min(this.prefetch, Math.max(this.window, requested));
+    // Outcomes are sent in separate requests, because this one is a long poll and callers wait for
+    // their outcomes to be confirmed.
+    const maxWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
+    const request = { sequence: this.sequence, maxJobs: capacity, maxWaitMs };
+    const response = await this.sendRequest(
+      request,
+      [],
+      this.mayHaveMissedJobs ? [...this.leasedJobs.values()] : null,
+    );
+    // A lost response may have contained jobs for this worker.
+    this.mayHaveMissedJobs = response === null;
+    if (response === null) return;
+    const sinceMs = this.fetchedMs = this.clock.monotonicMs();
+    this.wasLastFetchFull = response.jobs.length >= capacity;
+    const jobs = [...response.jobs];
+    for (const job of jobs) this.leasedJobs.set(keyOf(job), job);
+    while (jobs.length > 0 && this.waiters.length > 0) {
+      const { maxJobs, resolve } = this.waiters.shift()!;
+      resolve(jobs.splice(0, maxJobs));
+    }
+    for (const job of jobs) {
+      if (this.isStopped) this.release(job);
+      else this.fetched.push({ job, sinceMs });
+    }
+  }
+
+  private reportOutcome(job: WorkJob, outcome: Outcome, delayMs: number | null): Promise<void> {
+    const { sharePartition, offset, delivery } = job;
+    return new Promise((resolve, reject) => {
+      this.pendingOutcomes.push({
+        sharePartition,
+        offset,
+        delivery,
+        outcome,
+        delayMs,
+        resolve,
+        reject,
+      });
+      this.scheduleReport();
+    });
+  }
+
+  /**
+   * Sends outcomes at the end of this event-loop turn. Outcomes that arrive while a request is in
+   * flight are batched.
+   */
+  private scheduleReport(): void {
+    if (this.isReporting) return;
+    this.isReporting = true;
+    this.clock.nextTurn(() => {
+      void this.sendOutcomes().finally(() => {
+        this.isReporting = false;
+        if (this.pendingOutcomes.length > 0) this.scheduleReport();
+        else if (this.isStopped) void this.leave();
+      });
+    });
+  }
+
+  private async sendOutcomes(): Promise<void> {
+    const results = this.pendingOutcomes.splice(0, MAX_RESULTS);
+    if (results.length > 0) await this.sendRequest(NO_JOBS, results);
+  }
+
+  /**
+   * Sends one request, and returns null if it failed. Unconfirmed outcomes are queued to be sent
+   * again.
+   */
+  private async sendRequest(
+    request: Pick<WorkRequest, "sequence" | "maxJobs" | "maxWaitMs">,
+    results: readonly PendingOutcome[],
+    leasedJobs: WorkRequest["held"] = null,
+    timeoutMs: number = REQUEST_TIMEOUT_MS,
+  ): Promise<WorkResponse | null> {
+    const { group, name: client = "" } = this.options;
+    const { access, topics, settings, id: worker } = this;
+    // Request jobs from all partitions, starting at the first message.
+    const requested = {
+      topics,
+      partitionRefs: null,
+      fromEnd: false,
+      settings,
+      maxBytes: MAX_FETCH_BYTES,
+    };
+    const fullRequest = {
+      ...request,
+      ...requested,
+      group,
+      worker,
+      client,
+      results,
+      held: leasedJobs,
+    };
+    const deadlineMs = request.maxWaitMs + timeoutMs;
+    if (leasedJobs !== null) this.lastRenewalMs = this.clock.monotonicMs();
+    try {
+      const response = await callCoordinatorOf(access, group, workMethod, fullRequest, deadlineMs);
+      this.leaseMs = response.leaseMs;
+      this.isConnected = true;
+      for (const result of results) {
+        this.leasedJobs.delete(keyOf(result));
+        result.resolve();
+      }
+      return response;
+    } catch (thrown) {
+      // Renew the leases at the next check, because a renewal may have failed, or the lost response
+      // may have announced a shorter lease.
+      this.lastRenewalMs = -Infinity;
+      return await this.handleFailure(thrown, results);
+    }
+  }
+
+  private async handleFailure(thrown: unknown, results: readonly PendingOutcome[]): Promise<null> {
+    const error = toTrilogError(thrown);
+    const isCoordinatorMissing = isCoordinatorTopicMissing(error);
+    const isTransient = isCoordinatorMissing || error.retryable ||
+      error.code === "outcome_unknown" ||
+      error.code === "unavailable";
+    if (isTransient && !this.isStopped) {
+      this.pendingOutcomes.unshift(...results);
+      if (isCoordinatorMissing) await this.createCoordinatorTopic();
+      await sleep(this.clock, 100);
+      return null;
+    }
+    for (const result of results) {
+      this.leasedJobs.delete(keyOf(result));
+      result.reject(error);
+    }
+    if (!isTransient) this.fail(error);
+    return null;
+  }
+
+  private async createCoordinatorTopic(): Promise<void> {
+    try {
+      await this.access.managers.request(
+        createCoordinatorTopicMethod,
+        { topics: this.topics },
+        REQUEST_TIMEOUT_MS,
+      );
+    } catch (thrown) {
+      if (!toTrilogError(thrown).retryable) this.fail(thrown);
+    }
+  }
+
+  /** Stops delivering jobs because of a fatal error. */
+  private fail(reason: unknown): void {
+    this.failure = reason;
+    this.checkTimer?.cancel();
+    for (const { reject } of this.waiters.splice(0)) reject(reason);
+  }
+
+  /**
+   * Renews the leases of this worker's jobs when necessary, by sending the full list of those jobs.
+   * Other requests cannot renew the leases, because a new coordinator does not know which jobs this
+   * worker has.
+   */
+  private check(): void {
+    const nowMs = this.clock.monotonicMs();
+    this.releaseUnstarted(nowMs);
+    if (this.leasedJobs.size === 0 || nowMs - this.lastRenewalMs < this.leaseMs / 3) return;
+    void this.sendRequest(NO_JOBS, [], [...this.leasedJobs.values()]);
+  }
+}
+
+function keyOf({ sharePartition, offset, delivery }: Delivery): string {
+  return `${sharePartition}/${offset}/${delivery}`;
+}

@@ -1,0 +1,252 @@
+/**
+ * MACHINE. This module defines the commands in the log of a coordinator partition. Each is a
+ * MessagePack array `[code, term, ...fields]`. A command is a decision of the leader of `term`, and
+ * has no effect if it was appended in another term.
+ *
+ * A share partition is the state of one work group in one topic partition. A participant is a
+ * partition that a transaction writes to. A transaction is closed once all of its participants have
+ * acknowledged its outcome.
+ */
+
+import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
+import { decision, ended, producer } from "../protocol/transactions.ts";
+import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
+
+const startedPartition = t.record({
+  topic: t.name,
+  partition: t.whole,
+  /** The partition's Raft group id. It contains the topic's number, which is never reused. */
+  raftGroupId: t.token,
+  /** The offset of the group's first job. */
+  offset: t.whole,
+});
+
+const sharePartitionChanges = t.record({
+  /** The number of the share partition within this coordinator partition. */
+  sharePartition: t.whole,
+  /** The changes, encoded by `work_groups/changes.ts`. */
+  changes: t.binary,
+});
+
+/**
+ * The ticket of a Kafka client's request, or null for other requests. A ticket is a token for the
+ * producer's state at the time of the request. It prevents a delayed request from affecting a later
+ * transaction (see DESIGN.md).
+ */
+const ticket = t.since(THIRD_LEVEL, t.nullable(t.text), null);
+
+/** Defines a command. `code` is stored in logs, so a code must never be reused. */
+function defineCommand<T extends object>(code: number, fields: t.Fields<T>) {
+  return { code, codec: t.record(fields) };
+}
+
+const commandTypes = {
+  /** Creates a work group or changes its settings. */
+  set_group: defineCommand(1, { group: t.name, settings: workSettings }),
+  /** Adds partitions to a work group. Partitions that the group already has are not changed. */
+  begin: defineCommand(2, { group: t.name, partitions: t.list(startedPartition) }),
+  /**
+   * Applies the job changes that the coordinator made in one pass over the workers' requests, for
+   * all groups.
+   */
+  work: defineCommand(3, { sharePartitions: t.list(sharePartitionChanges) }),
+  /**
+   * Records the number of partitions over which the dead letters of a share partition are spread.
+   * The command is written before the first dead job (a job that will not be retried) is copied to
+   * the dead-letter topic.
+   */
+  spread_letters: defineCommand(20, { sharePartition: t.whole, partitions: t.whole }),
+  /**
+   * Records that no running job of the group has a lease longer than `leaseMs`. It requires feature
+   * level 3.
+   */
+  lower_longest_lease: defineCommand(55, { group: t.name, leaseMs: t.whole }),
+  delete_group: defineCommand(4, { group: t.name }),
+  /** Removes the state of all groups in these partitions, whose topics were deleted. */
+  forget: defineCommand(5, { raftGroupIds: t.list(t.token) }),
+  /**
+   * Restores a share partition ("lane" in the command's name) from a backup, unless the group
+   * already has that share partition.
+   */
+  restore_lane: defineCommand(8, {
+    group: t.name,
+    raftGroupId: t.token,
+    sharePartition: savedSharePartition,
+  }),
+  /**
+   * Restores one page of a share partition, if the page starts at the end of the previous one. It
+   * requires feature level 3.
+   */
+  restore_jobs: defineCommand(40, {
+    group: t.name,
+    raftGroupId: t.token,
+    page: savedSharePartition,
+  }),
+  /** Wraps a command of `consumer_groups/state/group_commands.ts` and returns its response. */
+  members: defineCommand(9, { command: t.binary }),
+  /**
+   * Records the partitions of the topics that groups consume. `partitions` is null if the topic
+   * does not exist.
+   */
+  topics: defineCommand(10, {
+    /** The version of the cluster metadata. Commands with an older version are ignored. */
+    version: t.whole,
+    topics: t.list(t.record({ name: t.name, partitions: t.nullable(t.list(t.token)) })),
+  }),
+  /**
+   * Imports one chunk of the groups that the managers stored before feature level 2. See
+   * `compat/metadata/frozen_groups.ts`.
+   */
+  adopt_groups: defineCommand(11, {
+    isFirst: t.flag,
+    isLast: t.flag,
+    generation: t.whole,
+    groups: t.list(t.binary),
+  }),
+  /**
+   * Makes the generation counter skip ahead after an unclean recovery. The lost log entries may
+   * have issued generations, and those must not be issued again.
+   */
+  leap: defineCommand(12, { epoch: t.whole }),
+  /** Restarts a work group at new offsets, or removes partitions from it. */
+  reset: defineCommand(13, { group: t.name, partitionRefs: t.list(resetPartition) }),
+  /**
+   * Imports one chunk of the committed offsets that a topic partition stored for the groups and
+   * consumers of this coordinator partition.
+   */
+  adopt: defineCommand(6, {
+    topic: t.name,
+    partition: t.whole,
+    raftGroupId: t.token,
+    /** The number of the chunk, starting at 0. */
+    part: t.whole,
+    isLast: t.flag,
+    groups: t.packed,
+    consumers: t.packed,
+  }),
+  /** Changes committed offsets. Each change is applied and answered separately. */
+  move: defineCommand(7, {
+    changes: t.list(t.record({
+      raftGroupId: t.token,
+      /** A command of `partition/commands.ts`. */
+      command: t.binary,
+      offsets: t.nullable(partitionOffsets),
+    })),
+  }),
+  /**
+   * Initializes a producer for a transactional id. The other fields are as follows:
+   * - `former` is the producer's current id and epoch, or null for a new producer.
+   * - `fresh` is the producer id to use if the current producer id cannot be kept.
+   * - `closed` is the log index of the last commit or abort decision, if all participants have
+   *   acknowledged that decision.
+   */
+  begin_producer: defineCommand(14, {
+    id: t.text,
+    user: t.label,
+    timeoutMs: t.whole,
+    former: t.nullable(t.record(producer)),
+    fresh: t.whole,
+    closed: t.nullable(t.whole),
+  }),
+  /**
+   * Gives a transactional id a new owner, if `previous` still owns it. It requires feature level 3.
+   */
+  transfer_transactional_id: defineCommand(70, { id: t.text, previous: t.label, user: t.label }),
+  /** Adds participants to the id's transaction, and opens a transaction if none is open. */
+  join_transaction: defineCommand(15, {
+    id: t.text,
+    ...producer,
+    partitionRefs: t.list(partitionRef),
+    closed: t.nullable(t.whole),
+    ticket,
+  }),
+  /**
+   * Commits or aborts a transaction. `fresh` is an unused producer id, or null if the producer
+   * keeps its epoch. If `fresh` is not null, the producer gets the next epoch. If the producer's
+   * epochs are exhausted, the producer gets `fresh` as its producer id instead.
+   */
+  end_transaction: defineCommand(16, {
+    id: t.text,
+    ...producer,
+    commit: t.flag,
+    fresh: t.nullable(t.whole),
+    ticket,
+  }),
+  /** Records that all participants have acknowledged the decisions at these log indexes. */
+  closed_transactions: defineCommand(17, {
+    closed: t.list(t.record({ id: t.text, index: t.whole })),
+  }),
+  /**
+   * Stores a group's offsets as pending until their transaction ends. The coordinator of that
+   * transaction may be in another coordinator partition.
+   */
+  hold_offsets: defineCommand(18, {
+    ...producer,
+    /**
+     * This partition's leader asks the transaction coordinator whether the producer's transaction
+     * is open. This field is the last commit or abort decision that had been applied for that
+     * producer at the time of the query. The command is refused if a newer decision has been
+     * applied since.
+     */
+    known: t.nullable(decision),
+    group: t.name,
+    offsets: t.list(t.record({
+      /** The Raft group id of the partition. */
+      raftGroupId: t.token,
+      /**
+       * A `claim` command of `partition/commands.ts`, with which a group member records its
+       * generation in the partition, and so fences the members of earlier generations. If the claim
+       * is refused, the offset is not stored.
+       */
+      claim: t.binary,
+      offset: t.nullable(t.whole),
+      metadata: t.nullable(t.text),
+      leaderEpoch: t.nullable(t.whole),
+    })),
+    ticket,
+    /**
+     * The member id that a Kafka client sent. If the group uses the classic rebalance protocol,
+     * that member must still belong to the group.
+     */
+    memberId: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+  }),
+  /** Applies the outcomes of transactions in which this coordinator partition is a participant. */
+  close_transactions: defineCommand(19, { ended: t.list(ended) }),
+};
+
+type Kind = keyof typeof commandTypes;
+export type CommandOf<K extends Kind> =
+  & { readonly kind: K }
+  & t.Decoded<typeof commandTypes[K]["codec"]>;
+export type CoordinatorCommand = { [K in Kind]: CommandOf<K> }[Kind];
+
+const kindOf = new Map(
+  Object.entries(commandTypes).map(([kind, { code }]) => [code, kind as Kind]),
+);
+
+export function encodeCommand(command: CoordinatorCommand, term: number): Uint8Array {
+  const { code, codec } = commandTypes[command.kind] as { code: number; codec: t.Codec<unknown> };
+  return packFast([code, term, ...(codec.encode(command) as readonly Packable[])]);
+}
+
+/** Decodes a command. Throws `malformed` for anything that `encodeCommand` cannot produce. */
+export function decodeCommand(
+  data: Uint8Array,
+  level?: number,
+): { term: number; command: CoordinatorCommand } {
+  const packed = unpack(data);
+  const kind = Array.isArray(packed) ? kindOf.get(packed[0]) : undefined;
+  if (kind === undefined) {
+    throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
+  }
+  const [, term, ...fields] = packed as readonly Packable[];
+  const command = {
+    kind,
+    ...commandTypes[kind].codec.decode(fields, kind, level),
+  } as CoordinatorCommand;
+  return { term: t.whole.decode(term, "term"), command };
+}

@@ -1,0 +1,532 @@
+/**
+ * This module coordinates the consumer groups that use Kafka's classic protocol (JoinGroup,
+ * SyncGroup, Heartbeat and LeaveGroup, with the static membership of KIP-345), in which one member
+ * assigns the partitions. Brokers forward the members' requests, and repeat a request for as long
+ * as that request is waiting for other members. The coordinator runs on the leader of the group's
+ * coordinator partition or, at feature level 1, on the leader of the managers.
+ * `state/kafka_groups.ts` describes the group states and the effects of crashes.
+ */
+
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import type { ResponseThrottle } from "../../../base/response_throttle.ts";
+import { ChangeNotifier } from "../../../base/change_notifier.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { JoinedKafkaMember, KafkaGroup } from "./state/group_records.ts";
+import { type GroupCommand, shareOf } from "./state/group_state.ts";
+import {
+  assignKafkaGroup,
+  detachedCopy,
+  formKafkaGroup,
+  removeKafkaMembers,
+  replaceKafkaMember,
+} from "./state/kafka_groups.ts";
+import { kafkaGroupViews } from "./state/group_views.ts";
+import {
+  joinKafkaGroupMethod,
+  type JoinKafkaGroupRequest,
+  type JoinKafkaGroupResponse,
+  type KafkaGroupRefusal,
+  kafkaGroupsMethod,
+  kafkaHeartbeatMethod,
+  type KafkaHeartbeatRequest,
+  type KafkaHeartbeatResponse,
+  leaveKafkaGroupMethod,
+  type LeaveKafkaGroupRequest,
+  type LeaveKafkaGroupResponse,
+  syncKafkaGroupMethod,
+  type SyncKafkaGroupRequest,
+  type SyncKafkaGroupResponse,
+} from "../../protocol/mod.ts";
+import { assignedPartitions } from "../../protocol/kafka_assignment.ts";
+import type { GroupContext, ServeGroups } from "./context.ts";
+import { GroupLiveness, type GroupSessions } from "./group_liveness.ts";
+import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
+import {
+  ClassicRebalance,
+  metadataOf,
+  sameAs,
+  sameMetadata,
+  sharedProtocol,
+  sizeOf,
+  withoutMatching,
+} from "./classic_rebalance.ts";
+
+export interface ClassicGroupCoordinatorOptions extends GroupContext {
+  readonly responseThrottle: ResponseThrottle;
+}
+
+/** The fields that all commands for classic groups have in common. */
+interface CommonFields {
+  readonly term: number;
+  readonly group: string;
+}
+
+/** The interval at which the coordinator checks for expired sessions and rebalance timeouts. */
+const CHECK_INTERVAL_MS = 100;
+/**
+ * A description of groups that is larger than this takes a millisecond or more to build. Such
+ * responses are throttled, because all members of a group request the description at the same time.
+ */
+const EXPENSIVE_DESCRIPTION_BYTES = 32 * 1024;
+
+export class ClassicGroupCoordinator {
+  readonly liveness = new GroupLiveness(CHECK_INTERVAL_MS);
+  /** The join and sync requests that are waiting for other members. */
+  private readonly changes: ChangeNotifier;
+  private readonly rebalances = new Map<string, ClassicRebalance>();
+  private readonly memory = new GroupMemory(storedSizeOf);
+  private readonly checkTimer: PeriodicTask;
+
+  constructor(private readonly options: ClassicGroupCoordinatorOptions) {
+    const { serve, clock, responseThrottle, leadership, machine } = options;
+    this.changes = new ChangeNotifier(clock);
+    leadership.onChange(() => {
+      this.liveness.reset();
+      this.rebalances.clear();
+      this.changes.notify();
+      this.checkTimer.reschedule();
+    });
+    // Only brokers may call these methods. They check the permissions of their clients themselves.
+    const serveBrokers: ServeGroups = (method, run) => serve(method, run, "peers");
+    serveBrokers(joinKafkaGroupMethod, (request, call) => this.join(request, call));
+    serveBrokers(syncKafkaGroupMethod, (request, call) => this.sync(request, call));
+    serveBrokers(kafkaHeartbeatMethod, (request, call) => this.heartbeat(request, call));
+    serveBrokers(leaveKafkaGroupMethod, (request) => this.leave(request));
+    serveBrokers(kafkaGroupsMethod, async ({ groups }, call) => {
+      await leadership.barrier(call);
+      if (this.isExpensiveToDescribe(groups)) await responseThrottle.acquire(call);
+      return { groups: kafkaGroupViews(machine.state, groups) };
+    });
+    const { rebalances } = this;
+    const hasGroups = () => machine.state.kafkaGroups.size + rebalances.size > 0;
+    this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, hasGroups), () => {
+      if (leadership.term !== null) this.check();
+    });
+  }
+
+  stop(): void {
+    this.checkTimer.cancel();
+    this.changes.release();
+  }
+
+  /**
+   * Returns whether the description of these groups (of all groups, if `names` is null) is
+   * expensive to build.
+   */
+  private isExpensiveToDescribe(names: readonly string[] | null): boolean {
+    if (names === null) return true;
+    const bytesOf = (name: string) => MEMBER_BYTES + this.memory.bytesOf(this.kafkaGroup(name));
+    return names.reduce((sum, name) => sum + bytesOf(name), 0) > EXPENSIVE_DESCRIPTION_BYTES;
+  }
+
+  private async join(request: JoinKafkaGroupRequest, call: Call): Promise<JoinKafkaGroupResponse> {
+    const { leadership } = this.options;
+    const { group, maxWaitMs } = request;
+    leadership.require(`join group ${group}`);
+    const member = joinedMember(request);
+    const refusal = this.joinRefusal(request, member);
+    if (refusal !== "none") return { ...waitingToJoin, refusal, pending: false };
+    const former = this.replaceableMember(request, member);
+    if (former !== null) return await this.replaceStaticMember(group, former, member);
+    // There must be no await before the member is added to the rebalance, because the next join is
+    // validated against it.
+    this.recordHeartbeat(group, member.id);
+    if (!this.isInCurrentGeneration(group, member)) {
+      this.rebalance(group, request.protocolType).join(detachedCopy(member), this.nowMs);
+      this.completeRebalanceIfReady(group);
+      const isOver = () => leadership.term === null || !this.rebalances.get(group)?.has(member.id);
+      await this.changes.wait(isOver, Math.min(maxWaitMs, call.deadlineMs / 2));
+      this.recordHeartbeat(group, member.id);
+    }
+    await leadership.barrier(call);
+    leadership.require(`join group ${group}`);
+    return this.isInCurrentGeneration(group, member)
+      ? this.joined(group, member.id)
+      : waitingToJoin;
+  }
+
+  /**
+   * Returns the reason for refusing a join, or `none`. A member is refused if it is unknown or
+   * fenced, if its protocols do not match the group's, or if the group is full.
+   */
+  private joinRefusal(
+    { group, isNew, protocolType }: JoinKafkaGroupRequest,
+    member: JoinedKafkaMember,
+  ): KafkaGroupRefusal {
+    const { state } = this.options.machine;
+    const { id, instance } = member;
+    const current = this.membersOf(group);
+    const rebalance = this.rebalances.get(group);
+    const isMember = current.some((candidate) => candidate.id === id) ||
+      (rebalance?.has(id) ?? false);
+    if (!isNew && !isMember) return this.nonMemberRefusal(group, instance);
+    const joining = rebalance?.members ?? [];
+    const others = [...withoutMatching(current, joining), ...joining]
+      .filter((candidate) => !sameAs(candidate)(member));
+    const type = rebalance?.protocolType ?? state.kafkaGroups.get(group)?.protocolType;
+    const hasOtherProtocolType = others.length > 0 && type !== protocolType;
+    const nativeMembers = state.groups.get(group)?.members.length ?? 0;
+    if (
+      nativeMembers > 0 || hasOtherProtocolType ||
+      sharedProtocol(member, [member, ...others]) === null
+    ) {
+      return "inconsistent_protocol";
+    }
+    const sizeBytes = [member, ...others].reduce((sum, candidate) => sum + sizeOf(candidate), 0);
+    const exceedsGroupLimit = !state.groups.has(group) &&
+      state.groups.size >= shareOf(state, limits.groups);
+    const isFull = others.length >= limits.groupMembers || exceedsGroupLimit ||
+      this.isTooLarge(group, others.length + 1, sizeBytes);
+    return isFull ? "group_full" : "none";
+  }
+
+  /**
+   * Returns the id of the member that a restarted static member can replace without a rebalance, or
+   * null if the restarted member has to join in the normal way.
+   */
+  private replaceableMember(
+    { group, isNew }: JoinKafkaGroupRequest,
+    joined: JoinedKafkaMember,
+  ): string | null {
+    const kafkaGroup = this.kafkaGroup(group);
+    if (!isNew || joined.instance === null || kafkaGroup === undefined) return null;
+    const former = this.membersOf(group).find(({ instance }) => instance === joined.instance);
+    const isStable = kafkaGroup.state === "stable" && !this.rebalances.has(group);
+    if (former === undefined || former.id === joined.id || !isStable) return null;
+    return sameMetadata(former, joined, kafkaGroup.protocol) ? former.id : null;
+  }
+
+  /** Gives a restarted static member the assignment of its predecessor, without a rebalance. */
+  private async replaceStaticMember(
+    group: string,
+    former: string,
+    joined: JoinedKafkaMember,
+  ): Promise<JoinKafkaGroupResponse> {
+    this.recordHeartbeat(group, joined.id);
+    await this.run(replaceKafkaMember, group, { former, joined });
+    // Another process with the same instance id may have joined first, or the leadership may have
+    // changed.
+    if (this.memberOf(group, joined.id) === undefined) return waitingToJoin;
+    // The response names the predecessor as the group leader, so that the new member does not
+    // compute an assignment.
+    return { ...this.joined(group, joined.id), leader: former, members: [] };
+  }
+
+  /**
+   * Returns whether the current generation already satisfies this join, so that no rebalance is
+   * needed.
+   */
+  private isInCurrentGeneration(group: string, member: JoinedKafkaMember): boolean {
+    const kafkaGroup = this.kafkaGroup(group);
+    if (kafkaGroup === undefined || this.isRebalancing(group)) return false;
+    const existing = this.memberOf(group, member.id)?.joined;
+    if (existing === undefined || !sameMetadata(existing, member, kafkaGroup.protocol)) {
+      return false;
+    }
+    // The group leader rejoins in order to trigger a rebalance, for example after partitions were
+    // added.
+    return kafkaGroup.state === "assigning" || kafkaGroup.leader !== member.id;
+  }
+
+  private joined(group: string, member: string): JoinKafkaGroupResponse {
+    const { state } = this.options.machine;
+    const { protocol, leader, members } = state.kafkaGroups.get(group)!;
+    const all = members.map(({ joined }) => ({
+      id: joined.id,
+      instance: joined.instance,
+      metadata: metadataOf(joined, protocol),
+    }));
+    return {
+      refusal: "none",
+      pending: false,
+      generation: state.groups.get(group)!.generation,
+      protocol,
+      leader,
+      members: leader === member ? all : [],
+    };
+  }
+
+  private async sync(request: SyncKafkaGroupRequest, call: Call): Promise<SyncKafkaGroupResponse> {
+    const { leadership } = this.options;
+    const { group, member, generation, assignments, maxWaitMs } = request;
+    leadership.require(`assign partitions of group ${group}`);
+    if (
+      this.memberRefusal(request, true) === "none" && this.kafkaGroup(group)?.state === "assigning"
+    ) {
+      if (this.kafkaGroup(group)?.leader === member) {
+        if (this.isTooLargeWith(request)) return { ...UNASSIGNED, refusal: "group_full" };
+        await this.options.refreshTopics(this.topicsIn(request));
+        await this.run(assignKafkaGroup, group, { generation, assignments });
+      } else {
+        const isOver = () =>
+          leadership.term === null || this.memberRefusal(request, true) !== "none" ||
+          this.kafkaGroup(group)?.state !== "assigning";
+        // The repeated request serves as the member's heartbeat, so the wait must end well within
+        // the session timeout.
+        const sessionMs = this.memberOf(group, member)?.joined.sessionTimeoutMs ?? 0;
+        this.recordHeartbeat(group, member);
+        await this.changes.wait(isOver, Math.min(maxWaitMs, call.deadlineMs / 2, sessionMs / 3));
+      }
+    }
+    await leadership.barrier(call);
+    leadership.require(`assign partitions of group ${group}`);
+    const refusal = this.memberRefusal(request, true);
+    const kafkaGroup = this.kafkaGroup(group);
+    if (refusal !== "none") return { ...UNASSIGNED, refusal };
+    this.recordHeartbeat(group, member);
+    const assignment = this.memberOf(group, member)?.assignment ?? EMPTY_BYTES;
+    return { refusal, pending: kafkaGroup?.state === "assigning", assignment };
+  }
+
+  private topicsIn({ group, assignments }: SyncKafkaGroupRequest): readonly string[] {
+    const { protocolType } = this.kafkaGroup(group)!;
+    const partitions = assignments.flatMap(({ assignment }) =>
+      assignedPartitions(protocolType, assignment)
+    );
+    return [...new Set(partitions.map(({ topic }) => topic))];
+  }
+
+  private isTooLargeWith({ group, assignments }: SyncKafkaGroupRequest): boolean {
+    const members = this.membersOf(group);
+    const joinedBytes = members.reduce((sum, joined) => sum + sizeOf(joined), 0);
+    const bytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, joinedBytes);
+    return this.isTooLarge(group, members.length, bytes);
+  }
+
+  /**
+   * Returns whether a group whose members' metadata takes `sizeBytes` would exceed the memory
+   * limits.
+   */
+  private isTooLarge(group: string, members: number, sizeBytes: number): boolean {
+    const { state } = this.options.machine;
+    const { kafkaGroups } = state;
+    const groupBytes = sizeBytes + members * MEMBER_BYTES;
+    const joiningBytes = () => {
+      let sum = 0;
+      for (const [name, { bytes }] of this.rebalances) {
+        const storedBytes = this.memory.bytesOf(kafkaGroups.get(name));
+        if (name !== group) sum += Math.max(0, bytes - storedBytes);
+      }
+      return sum;
+    };
+    return sizeBytes > limits.kafkaGroupBytes ||
+      !this.memory.hasCapacity(state, kafkaGroups, group, groupBytes, joiningBytes);
+  }
+
+  private async heartbeat(
+    request: KafkaHeartbeatRequest,
+    call: Call,
+  ): Promise<KafkaHeartbeatResponse> {
+    const { leadership, machine: { state } } = this.options;
+    const { group, member, commits } = request;
+    leadership.require("process heartbeat");
+    await leadership.barrier(call);
+    leadership.require("process heartbeat");
+    const refusal = this.memberRefusal(request, !commits);
+    const isMember = refusal === "none" || refusal === "rebalance_in_progress";
+    if (isMember) this.recordHeartbeat(group, member);
+    const isAssigning = commits && this.kafkaGroup(group)?.state === "assigning" &&
+      !this.rebalances.has(group);
+    return {
+      refusal: refusal === "none" && isAssigning ? "rebalance_in_progress" : refusal,
+      born: state.groups.get(group)?.born ?? 0,
+    };
+  }
+
+  /**
+   * Returns the reason for refusing a member's request, or `none`. If `rejoins` is set, the request
+   * is also refused during a rebalance, so that the member rejoins.
+   */
+  private memberRefusal(
+    { group, generation, member, instance }: Omit<KafkaHeartbeatRequest, "commits">,
+    rejoins: boolean,
+  ): KafkaGroupRefusal {
+    if (this.memberOf(group, member) === undefined) return this.nonMemberRefusal(group, instance);
+    const current = this.options.machine.state.groups.get(group)?.generation;
+    if (current !== generation) return "illegal_generation";
+    return rejoins && this.isRebalancing(group) ? "rebalance_in_progress" : "none";
+  }
+
+  /** Returns the refusal for a caller that is not a member. */
+  private nonMemberRefusal(group: string, instance: string | null): KafkaGroupRefusal {
+    const isInstanceInUse = this.membersOf(group).some((candidate) =>
+      candidate.instance === instance
+    );
+    return instance !== null && isInstanceInUse ? "fenced_instance" : "unknown_member";
+  }
+
+  private isRebalancing(group: string): boolean {
+    return this.kafkaGroup(group)?.state === "rebalancing" || this.rebalances.has(group);
+  }
+
+  private async leave(
+    { group, members }: LeaveKafkaGroupRequest,
+  ): Promise<LeaveKafkaGroupResponse> {
+    this.options.leadership.require(`leave group ${group}`);
+    const rebalance = this.rebalances.get(group);
+    const leaving: string[] = [];
+    const refusals = members.map(({ id, instance }): KafkaGroupRefusal => {
+      const found = this.kafkaGroup(group)?.members.find(({ joined }) =>
+        instance === null ? joined.id === id : joined.instance === instance
+      )?.joined;
+      const isNew = rebalance?.has(id) ?? false;
+      rebalance?.leave(id);
+      if (found === undefined) return isNew ? "none" : "unknown_member";
+      if (id !== "" && found.id !== id) return "fenced_instance";
+      leaving.push(found.id);
+      return "none";
+    });
+    if (leaving.length > 0) await this.remove(group, leaving);
+    return { refusals };
+  }
+
+  /** Removes members from a group. The remaining members have to rejoin. */
+  private async remove(group: string, members: readonly string[]): Promise<void> {
+    for (const member of members) this.rebalances.get(group)?.leave(member);
+    await this.run(removeKafkaMembers, group, { members });
+    this.completeRebalanceIfReady(group);
+  }
+
+  /**
+   * Completes the rebalances that are ready, and expels the members whose sessions have expired.
+   */
+  private check(): void {
+    const { state } = this.options.machine;
+    for (const { name, protocolType, ...kafkaGroup } of state.kafkaGroups.values()) {
+      // This resumes a rebalance that began under an earlier leader.
+      if (kafkaGroup.state === "rebalancing" && kafkaGroup.members.length > 0) {
+        this.rebalance(name, protocolType);
+      }
+    }
+    for (const group of this.rebalances.keys()) this.completeRebalanceIfReady(group);
+    if (!this.options.canReceiveHeartbeats()) return;
+    const timedOut = this.liveness.expiredMembers(this.sessions(), this.nowMs);
+    for (const [group, timedOutInGroup] of Map.groupBy(timedOut, ({ group }) => group)) {
+      const members = timedOutInGroup.map(({ member }) => member);
+      this.options.logger.info("expelling members of a Kafka consumer group", {
+        group,
+        members: members.join(","),
+      });
+      this.remove(group, members).catch((thrown) => this.logFailure(group, thrown));
+    }
+  }
+
+  /** Returns the members of all groups, including those that are still waiting to join. */
+  private sessions(): Map<string, GroupSessions> {
+    const groups = new Map<string, GroupSessions>();
+    const { kafkaGroups } = this.options.machine.state;
+    for (const name of new Set([...kafkaGroups.keys(), ...this.rebalances.keys()])) {
+      const current = this.membersOf(name);
+      const joining = this.rebalances.get(name)?.members ?? [];
+      const existing = new Set(current.map(({ id }) => id));
+      const members = [...current, ...joining.filter(({ id }) => !existing.has(id))];
+      groups.set(name, { name, members });
+    }
+    return groups;
+  }
+
+  private rebalance(group: string, protocolType: string): ClassicRebalance {
+    const existing = this.rebalances.get(group);
+    if (existing !== undefined) return existing;
+    const started = new ClassicRebalance(protocolType, this.nowMs);
+    this.rebalances.set(group, started);
+    this.changes.notify();
+    this.checkTimer.reschedule();
+    return started;
+  }
+
+  /** Starts the next generation if the group's rebalance is ready to complete. */
+  private completeRebalanceIfReady(group: string): void {
+    const { leadership } = this.options;
+    const rebalance = this.rebalances.get(group);
+    const kafkaGroup = this.kafkaGroup(group);
+    if (
+      rebalance === undefined || rebalance.isCompleting ||
+      !rebalance.isReady(kafkaGroup, this.nowMs)
+    ) {
+      return;
+    }
+    const { members, protocolType } = rebalance;
+    const former = this.membersOf(group).map(({ id }) => id);
+    const isEmpty = members.length === 0;
+    if (isEmpty && former.length === 0) return void this.rebalances.delete(group);
+    const leader = isEmpty ? null : rebalance.leader(kafkaGroup);
+    const protocol = leader === null ? null : sharedProtocol(leader, members);
+    rebalance.isCompleting = true;
+    const forming = leader === null || protocol === null
+      ? this.run(removeKafkaMembers, group, { members: former })
+      : this.run(formKafkaGroup, group, { protocolType, protocol, leader: leader.id, members });
+    forming.catch((thrown) => this.logFailure(group, thrown)).finally(() => {
+      if (this.rebalances.get(group) === rebalance) this.rebalances.delete(group);
+      this.changes.notify();
+      const departed = members.map(({ id }) => id).filter((id) => !rebalance.has(id));
+      if (departed.length === 0 || leadership.term === null) return;
+      // These members left after the command was proposed. Unless they are removed, the group waits
+      // for them.
+      this.remove(group, departed).catch((thrown) => this.logFailure(group, thrown));
+    });
+  }
+
+  /** Replicates a command that takes effect only in the current term. */
+  private async run<Fields extends CommonFields>(
+    command: GroupCommand<Fields, unknown>,
+    group: string,
+    fields: Omit<Fields, keyof CommonFields>,
+  ): Promise<void> {
+    const { leadership } = this.options;
+    await leadership.run(command, { ...fields, group, term: leadership.term ?? 0 } as Fields);
+    this.changes.notify();
+  }
+
+  private logFailure(group: string, thrown: unknown): void {
+    const reason = toTrilogError(thrown).message;
+    this.options.logger.debug("cannot change a Kafka consumer group", { group, reason });
+  }
+
+  private kafkaGroup(group: string): KafkaGroup | undefined {
+    return this.options.machine.state.kafkaGroups.get(group);
+  }
+
+  /** Returns the members of the current generation, with the data from their join requests. */
+  private membersOf(group: string): JoinedKafkaMember[] {
+    return this.kafkaGroup(group)?.members.map(({ joined }) => joined) ?? [];
+  }
+
+  private memberOf(group: string, id: string): KafkaGroup["members"][number] | undefined {
+    return this.kafkaGroup(group)?.members.find(({ joined }) => joined.id === id);
+  }
+
+  private recordHeartbeat(group: string, member: string): void {
+    this.liveness.recordHeartbeat(group, member, this.nowMs);
+  }
+
+  private get nowMs(): number {
+    return this.options.clock.monotonicMs();
+  }
+}
+
+const UNASSIGNED = { pending: false, assignment: EMPTY_BYTES };
+const waitingToJoin: JoinKafkaGroupResponse = {
+  refusal: "none",
+  pending: true,
+  generation: 0,
+  protocol: "",
+  leader: "",
+  members: [],
+};
+
+function joinedMember(request: JoinKafkaGroupRequest): JoinedKafkaMember {
+  const { member: id, instance, client, host, protocols } = request;
+  const { sessionTimeoutMs, rebalanceTimeoutMs } = request;
+  return { id, instance, client, host, sessionTimeoutMs, rebalanceTimeoutMs, protocols };
+}
+
+function storedSizeOf({ members }: KafkaGroup): number {
+  return members.reduce(
+    (sum, candidate) => sum + sizeOf(candidate.joined) + candidate.assignment.length + MEMBER_BYTES,
+    0,
+  );
+}

@@ -1,0 +1,143 @@
+/**
+ * PURE. This module tracks one rebalance of a classic Kafka group. It records which members have
+ * joined the next generation, and decides when that generation may begin. The state exists only in
+ * the leader's memory.
+ */
+
+import { equalBytes } from "../../../base/bytes.ts";
+import type { JoinedKafkaMember, KafkaGroup } from "./state/group_records.ts";
+import { MEMBER_BYTES } from "./group_memory.ts";
+
+/** The first rebalance of an empty group ends when no new member has joined for this long. */
+const INITIAL_DELAY_MS = 300;
+/** The maximum duration of the first rebalance of an empty group. */
+const MAX_INITIAL_DELAY_MS = 3_000;
+
+export class ClassicRebalance {
+  /** The members that have joined, in the order of their first join request. */
+  private readonly joined = new Map<string, JoinedKafkaMember>();
+  private lastNewMemberMs: number;
+  private cachedBytes: number | null = null;
+  /** Whether the command that starts the next generation is in flight. */
+  isCompleting = false;
+
+  constructor(readonly protocolType: string, private readonly startedMs: number) {
+    this.lastNewMemberMs = startedMs;
+  }
+
+  get members(): readonly JoinedKafkaMember[] {
+    return [...this.joined.values()];
+  }
+
+  /** The approximate size of the members once they are stored. */
+  get bytes(): number {
+    return this.cachedBytes ??= this.members.reduce(
+      (sum, member) => sum + sizeOf(member) + MEMBER_BYTES,
+      0,
+    );
+  }
+
+  has(member: string): boolean {
+    return this.joined.has(member);
+  }
+
+  /** Adds a member, or updates its protocols if it has already joined. */
+  join(member: JoinedKafkaMember, nowMs: number): void {
+    if (!this.joined.has(member.id)) this.lastNewMemberMs = nowMs;
+    if (member.instance !== null) {
+      for (const { id, instance } of this.joined.values()) {
+        if (instance === member.instance && id !== member.id) this.joined.delete(id);
+      }
+    }
+    this.joined.set(member.id, member);
+    this.cachedBytes = null;
+  }
+
+  leave(member: string): void {
+    this.cachedBytes = null;
+    this.joined.delete(member);
+  }
+
+  /**
+   * Returns whether the next generation may begin, because all members have rejoined or the
+   * rebalance has timed out.
+   */
+  isReady(group: KafkaGroup | undefined, nowMs: number): boolean {
+    const former = group?.members ?? [];
+    if (former.length === 0) {
+      const isQuiet = nowMs - this.lastNewMemberMs >= INITIAL_DELAY_MS;
+      return isQuiet || nowMs - this.startedMs >= MAX_INITIAL_DELAY_MS;
+    }
+    const members = this.members;
+    const hasRejoined = ({ id, instance }: JoinedKafkaMember) =>
+      this.joined.has(id) ||
+      (instance !== null && members.some((member) => member.instance === instance));
+    if (former.every(({ joined }) => hasRejoined(joined))) return true;
+    const timeouts = former.map(({ joined }) => joined.rebalanceTimeoutMs);
+    return nowMs - this.startedMs >= Math.max(...timeouts);
+  }
+
+  /**
+   * Returns the group leader, which assigns the partitions. The previous group leader is preferred
+   * if it has rejoined.
+   */
+  leader(group: KafkaGroup | undefined): JoinedKafkaMember {
+    return this.joined.get(group?.leader ?? "") ?? this.members[0];
+  }
+}
+
+/**
+ * Returns the first protocol of the member `preferringMember` that all members support, or null if there is
+ * none.
+ */
+export function sharedProtocol(
+  preferringMember: JoinedKafkaMember,
+  members: readonly JoinedKafkaMember[],
+): string | null {
+  const shared = preferringMember.protocols.find(({ name }) =>
+    members.every(({ protocols }) => protocols.some((protocol) => protocol.name === name))
+  );
+  return shared?.name ?? null;
+}
+
+/** Returns a member's metadata for a protocol. */
+export function metadataOf({ protocols }: JoinedKafkaMember, protocol: string): Uint8Array {
+  return protocols.find(({ name }) => name === protocol)?.metadata ?? new Uint8Array(0);
+}
+
+/** Returns the size of the variable-length data in a member's join request, in bytes. */
+export function sizeOf({ client, instance, protocols }: JoinedKafkaMember): number {
+  const nameBytes = client.length + (instance?.length ?? 0);
+  return protocols.reduce(
+    (sum, { name, metadata }) => sum + name.length + metadata.length,
+    nameBytes,
+  );
+}
+
+/** Returns a predicate that matches records with the same member id or the same instance id. */
+export function sameAs(left: JoinedKafkaMember): (right: JoinedKafkaMember) => boolean {
+  return (right) =>
+    left.id === right.id || (left.instance !== null && left.instance === right.instance);
+}
+
+/** Returns the members that share neither a member id nor an instance id with any of `others`. */
+export function withoutMatching(
+  members: readonly JoinedKafkaMember[],
+  others: readonly JoinedKafkaMember[],
+): JoinedKafkaMember[] {
+  const ids = new Set(others.map(({ id }) => id));
+  const instances = new Set(others.map(({ instance }) => instance));
+  return members.filter(({ id, instance }) =>
+    !ids.has(id) && (instance === null || !instances.has(instance))
+  );
+}
+
+/** Returns whether two members have the same metadata for a protocol. */
+export function sameMetadata(
+  left: JoinedKafkaMember,
+  right: JoinedKafkaMember,
+  protocol: string,
+): boolean {
+  return equalBytes(metadataOf(left, protocol), metadataOf(right, protocol)) &&
+    right.protocols.some(({ name }) => name === protocol);
+}

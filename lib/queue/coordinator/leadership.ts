@@ -1,0 +1,46 @@
+/**
+ * This module defines the context that the group, work group and transaction coordinators of one
+ * coordinator partition share while this broker leads that partition in one term.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
+import type { GroupMachine } from "./machine.ts";
+
+export interface CoordinatorLeadership {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly machine: GroupMachine;
+  /** The number of the coordinator partition. */
+  readonly coordinatorPartition: number;
+  readonly term: number;
+  /** Returns whether this leadership has ended. */
+  readonly isOver: () => boolean;
+  /** Returns the log append time that an entry would get now. */
+  readonly logTimeMs: () => number;
+  /** Replicates a command and returns the state machine's response. */
+  readonly propose: (command: Uint8Array) => Promise<{ response: Packable }>;
+}
+
+/**
+ * Replicates a command and returns the state machine's response. Throws `not_leader` with the
+ * message `deposedMessage` if the term has changed.
+ */
+export async function replicate(
+  { propose, term }: Pick<CoordinatorLeadership, "propose" | "term">,
+  command: CoordinatorCommand,
+  deposedMessage: string,
+): Promise<Packable> {
+  const { response } = await propose(encodeCommand(command, term));
+  if (response === false) throw new TrilogError("not_leader", deposedMessage);
+  return response;
+}
+
+/** Returns whether a request failed because its topic was deleted. */
+export function isTopicDeletedError(thrown: unknown): boolean {
+  const { code } = toTrilogError(thrown);
+  return code === "no_such_topic" || code === "no_such_partition" || code === "topic_replaced";
+}

@@ -1,0 +1,514 @@
+/**
+ * MACHINE. This module is the state machine of a coordinator partition. For the groups, consumers
+ * and transactional ids that hash to this partition, it stores work groups, members of consumer
+ * groups, committed offsets of groups and HTTP consumers, and transactions. It stores only offsets,
+ * never messages, and reads no clock. `commands.ts` describes each command.
+ */
+
+import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { levelOf, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { mixOf } from "../../base/mix.ts";
+import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
+import { decodeChanges } from "./work_groups/changes.ts";
+import { type WorkSettings, workSettings } from "../protocol/work.ts";
+import { catchRefusal } from "../partition/commands.ts";
+import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
+import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offsets.ts";
+import { MembershipState } from "./consumer_groups/membership_state.ts";
+import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
+import { identityResponse, TransactionTable } from "./transactions/machine.ts";
+import { STATES, WorkTable } from "./work_groups/work_table.ts";
+
+const SNAPSHOT_VERSION = 1;
+/** A snapshot has two fields, the version and the state. */
+const SNAPSHOT_FIELDS = 2;
+/** A work group remembers this many names of deleted topics, and forgets the oldest first. */
+const MAX_DELETED_TOPICS = 1_000;
+
+/** A share partition, which is the state of one work group in one topic partition. */
+export interface SharePartition {
+  readonly number: number;
+  readonly group: string;
+  readonly topic: string;
+  readonly partition: number;
+  /** The Raft group id of the topic partition. */
+  readonly raftGroupId: string;
+  readonly table: WorkTable;
+}
+
+export interface WorkGroup {
+  readonly name: string;
+  readonly createdAtMs: number;
+  readonly settings: WorkSettings;
+  /**
+   * The lease length that the group had before the setting was shortened, or 0 if no running job
+   * can still have that length. The value is stored because a new coordinator does not know which
+   * length each worker received.
+   */
+  readonly formerLeaseMs: number;
+  /** The topics that were deleted while the group consumed them, or null if there are none. */
+  readonly deletedTopics: readonly string[] | null;
+  /** The share partitions, keyed by the Raft group id of the topic partition. */
+  readonly sharePartitions: ReadonlyMap<string, SharePartition>;
+}
+
+/** Returns the longest lease that a running job of the group may have. */
+export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
+  return Math.max(settings.leaseMs, formerLeaseMs);
+}
+
+export class GroupMachine implements StateMachine {
+  private groups = new Map<string, WorkGroup>();
+  private sharePartitions = new Map<number, SharePartition>();
+  private nextSharePartitionNumber = 1;
+  storedOffsets = new OffsetStore();
+  members = new MembershipState();
+  transactions = new TransactionTable();
+  pendingOffsets = new PendingOffsets();
+  /** Called whenever the members of a group have changed. */
+  onMembersChanged: () => void = () => {};
+
+  group(name: string): WorkGroup | undefined {
+    return this.groups.get(name);
+  }
+
+  /** Whether any work group exists. */
+  get hasWork(): boolean {
+    return this.groups.size > 0;
+  }
+
+  /** Returns the share partitions of a group, or an empty list if the group does not exist. */
+  sharePartitionsOf(group: string): SharePartition[] {
+    return [...this.groups.get(group)?.sharePartitions.values() ?? []];
+  }
+
+  hasSharePartition(number: number): boolean {
+    return this.sharePartitions.has(number);
+  }
+
+  /** Returns all work groups, sorted by name. */
+  list(): WorkGroup[] {
+    return [...this.groups.keys()].sort().map((name) => this.groups.get(name)!);
+  }
+
+  /**
+   * Returns the offset before which all readers of the topic have finished a partition's messages,
+   * or null if there are no readers. The readers are HTTP consumers and groups. A group counts even
+   * if it has not committed an offset yet.
+   */
+  finishedOffset(raftGroupId: string): number | null {
+    const { groups, consumers } = this.storedOffsets.readersOfTopic(raftGroupId);
+    const isOfTopic = isInSameTopic(raftGroupId);
+    const work = this.list().filter(({ sharePartitions }) =>
+      [...sharePartitions.keys()].some(isOfTopic)
+    );
+    const existing = this.storedOffsets.get(raftGroupId);
+    const subscribedGroups = this.members.consumersOf(raftGroupId);
+    const committed = (group: string) => existing?.groups.committed(group, 0) ?? 0;
+    const offsets = [
+      ...[...new Set([...groups, ...subscribedGroups])].map(committed),
+      ...consumers.map((consumer) => existing?.consumers.next(consumer) ?? 0),
+      ...work.map(({ sharePartitions }) => sharePartitions.get(raftGroupId)?.table.first ?? 0),
+    ];
+    return offsets.length === 0 ? null : Math.min(...offsets);
+  }
+
+  /**
+   * Applies a command. Returns its response, or true if it has none. Returns false if the command
+   * is invalid, or if the leader that proposed it had been deposed.
+   */
+  apply(bytes: Uint8Array, context: ApplyContext): Packable {
+    try {
+      // A new coordinator partition's log is briefly at feature level 1, although its commands were
+      // introduced at level 2.
+      const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), SECOND_LEVEL));
+      if (term !== context.term) return false;
+      const response = this.applyWithResponse(command, context);
+      if (response !== null) return response;
+      this.applyChange(command, context);
+      return true;
+    } catch (thrown) {
+      if (thrown instanceof TrilogError) return false;
+      throw thrown;
+    }
+  }
+
+  /** This machine has no queries, because the leader reads the tables directly. */
+  query(): Packable {
+    return null;
+  }
+
+  /** Returns a snapshot. The encoding is canonical, so equal states produce equal bytes. */
+  snapshot(): Uint8Array {
+    const groups = this.list().map(({ sharePartitions, ...group }) => ({
+      ...group,
+      sharePartitions: [...sharePartitions.values()].sort((left, right) =>
+        left.number - right.number
+      )
+        .map(({ table, ...sharePartition }) => ({ ...sharePartition, table: table.store() })),
+    }));
+    const committedOffsets = this.storedOffsets.store();
+    const members = this.members.store();
+    const transactions = [this.transactions.store(), this.pendingOffsets.store()];
+    const state = {
+      nextSharePartitionNumber: this.nextSharePartitionNumber,
+      groups,
+      committedOffsets,
+      members,
+      transactions,
+    };
+    return packFast([SNAPSHOT_VERSION, storedState.encode(state)]);
+  }
+
+  /**
+   * Returns whether a snapshot was written by this kind of state machine. The first byte holds the
+   * number of fields, and the snapshots of all other state machines have more fields.
+   */
+  static isCoordinatorSnapshot(snapshot: Uint8Array): boolean {
+    return (snapshot[0] & 0x0f) === SNAPSHOT_FIELDS;
+  }
+
+  requireKnown(snapshot: Iterable<Uint8Array>): void {
+    for (const [, version] of snapshot) {
+      if (version === SNAPSHOT_VERSION) return;
+      const reason = `a newer trilog has written version ${version}`;
+      throw new TrilogError("unsupported_version", `Cannot restore groups: ${reason}`);
+    }
+  }
+
+  restore(snapshot: Uint8Array): void {
+    this.requireKnown([snapshot]);
+    const [, packed] = unpack(snapshot) as readonly Packable[];
+    const stored = storedState.decode(packed, "groups");
+    const { nextSharePartitionNumber, groups, committedOffsets, members, transactions } = stored;
+    const [packedTransactions, packedPendingOffsets] = (transactions ?? []) as readonly Packable[];
+    this.transactions = packedTransactions === undefined
+      ? new TransactionTable()
+      : TransactionTable.restore(packedTransactions);
+    this.pendingOffsets = packedPendingOffsets === undefined
+      ? new PendingOffsets()
+      : PendingOffsets.restore(packedPendingOffsets);
+    this.storedOffsets = OffsetStore.restore(committedOffsets);
+    this.members = MembershipState.restore(members);
+    this.onMembersChanged();
+    this.groups = new Map();
+    this.sharePartitions = new Map();
+    this.nextSharePartitionNumber = nextSharePartitionNumber;
+    for (const { sharePartitions, ...group } of groups) {
+      this.groups.set(group.name, { ...group, sharePartitions: new Map() });
+      for (const { table, ...sharePartition } of sharePartitions) {
+        this.addSharePartition({
+          ...sharePartition,
+          group: group.name,
+          table: WorkTable.restore(table),
+        });
+      }
+    }
+  }
+
+  /**
+   * Returns a checksum of the values that every job change affects. It does not depend on the order
+   * of the share partitions.
+   */
+  checksum(): number {
+    const { storedOffsets, members, transactions, pendingOffsets } = this;
+    let sum = mixOf(
+      this.groups.size,
+      this.nextSharePartitionNumber,
+      storedOffsets.checksum(),
+      members.checksum(),
+    );
+    sum = (sum + transactions.checksum() + pendingOffsets.checksum()) >>> 0;
+    for (const { number, table } of this.sharePartitions.values()) {
+      const counts = STATES.map((state) => table.count(state));
+      sum = (sum + mixOf(number, table.first, table.next, ...counts)) >>> 0;
+    }
+    return sum;
+  }
+
+  /**
+   * Applies a command that has a response, and returns that response, which is never null. For any
+   * other command, it does nothing and returns null.
+   */
+  private applyWithResponse(command: CoordinatorCommand, context: ApplyContext): Packable {
+    const { transactions, storedOffsets, members } = this;
+    const { timeMs } = context;
+    switch (command.kind) {
+      case "move":
+        return command.changes.map((change) =>
+          storedOffsets.change(change, members, levelOf(context), recordedIndex(context))
+        );
+      case "members": {
+        const { nextGeneration } = members;
+        const response = members.run(command.command, context);
+        if (members.nextGeneration !== nextGeneration) this.onMembersChanged();
+        return response;
+      }
+      case "begin_producer":
+        return catchRefusal(() => identityResponse.encode(transactions.begin(command, timeMs)));
+      case "join_transaction":
+        return catchRefusal(() => identityResponse.encode(transactions.join(command, timeMs)));
+      case "end_transaction":
+        return catchRefusal(() => identityResponse.encode(transactions.end(command, context)));
+      case "transfer_transactional_id":
+        // Earlier builds do not know this command and return false.
+        if (levelOf(context) < THIRD_LEVEL) return false;
+        transactions.transfer(command);
+        return true;
+      case "hold_offsets":
+        return catchRefusal(() => this.holdOffsets(command, context));
+      default:
+        return null;
+    }
+  }
+
+  /**
+   * Stores pending offsets. Each offset comes with a claim, in which the committing group member
+   * states that it owns the partition. Returns the response to each claim.
+   */
+  private holdOffsets(command: CommandOf<"hold_offsets">, context: ApplyContext) {
+    const { known: lastDecision, group, offsets, ticket, memberId, ...producer } = command;
+    const index = recordedIndex(context);
+    this.pendingOffsets.requireOpen(producer, lastDecision);
+    if (ticket !== null) this.pendingOffsets.requireTicket(producer, ticket);
+    if (memberId !== null) this.members.requireClassicMember(group, memberId);
+    return holdOffsetsResponse.encode(offsets.map(({ raftGroupId, claim, ...fields }) => {
+      const change = { raftGroupId, command: claim, offsets: null };
+      const response = this.storedOffsets.change(change, this.members, levelOf(context), index);
+      const isClaimed = Array.isArray(response) && response[0] === 0;
+      if (isClaimed) {
+        this.pendingOffsets.addOffset(producer, { raftGroupId, group, ...fields, index });
+      }
+      return response;
+    }));
+  }
+
+  /** Applies a command that has no response. */
+  private applyChange(command: CoordinatorCommand, context: ApplyContext): void {
+    const { timeMs } = context;
+    switch (command.kind) {
+      case "set_group":
+        return this.setGroup(command, context);
+      case "lower_longest_lease":
+        return this.lowerLongestLease(command, context);
+      case "begin":
+        for (const { offset, ...topicPartition } of command.partitions) {
+          this.createSharePartition({
+            ...topicPartition,
+            group: command.group,
+            table: WorkTable.beginAt(offset),
+          });
+        }
+        return;
+      case "restore_lane":
+        return this.restoreSharePartition(command);
+      case "restore_jobs":
+        return this.restoreJobs(command, levelOf(context));
+      case "reset":
+        return this.resetGroup(command);
+      case "work":
+        for (const { sharePartition, changes } of command.sharePartitions) {
+          const table = this.sharePartitions.get(sharePartition)?.table;
+          for (const change of decodeChanges(changes)) table?.apply(change, context);
+        }
+        return;
+      case "spread_letters":
+        return this.sharePartitions.get(command.sharePartition)?.table.setDeadLetterPartitions(
+          command.partitions,
+        );
+      case "delete_group":
+        for (const { number } of this.sharePartitionsOf(command.group)) {
+          this.sharePartitions.delete(number);
+        }
+        this.groups.delete(command.group);
+        return;
+      case "forget": {
+        const deletedIds = new Set(command.raftGroupIds);
+        for (const sharePartition of [...this.sharePartitions.values()]) {
+          if (!deletedIds.has(sharePartition.raftGroupId)) continue;
+          this.removeSharePartition(sharePartition);
+          if (levelOf(context) >= THIRD_LEVEL) this.rememberDeletedTopic(sharePartition);
+        }
+        return this.storedOffsets.forget(command.raftGroupIds);
+      }
+      case "adopt":
+        return this.storedOffsets.importOffsets(command);
+      case "topics":
+        return this.members.updateTopics(command, levelOf(context));
+      case "adopt_groups":
+        this.members.importGroups(command);
+        return this.onMembersChanged();
+      case "leap":
+        this.members.skipGenerations(command);
+        return this.transactions.bumpAfterRecovery();
+      case "closed_transactions":
+        return this.transactions.close(command, timeMs);
+      case "close_transactions":
+        return this.closeTransactions(command, context);
+    }
+  }
+
+  private resetGroup(command: CommandOf<"reset">): void {
+    for (const { offset, ...topicPartition } of command.partitionRefs) {
+      const existing = this.groups.get(command.group)?.sharePartitions.get(
+        topicPartition.raftGroupId,
+      );
+      if (existing !== undefined) this.removeSharePartition(existing);
+      if (offset === null) continue;
+      this.createSharePartition({
+        ...topicPartition,
+        group: command.group,
+        table: WorkTable.beginAt(offset),
+      });
+    }
+  }
+
+  private restoreSharePartition(command: CommandOf<"restore_lane">): void {
+    const { group, raftGroupId, sharePartition } = command;
+    if (this.groups.get(group)?.sharePartitions.has(raftGroupId) !== false) return;
+    const { topic, partition } = sharePartition;
+    this.createSharePartition({
+      topic,
+      partition,
+      raftGroupId,
+      group,
+      table: WorkTable.of(sharePartition),
+    });
+  }
+
+  private closeTransactions({ ended }: CommandOf<"close_transactions">, context: ApplyContext) {
+    const committed = this.pendingOffsets.close(ended, context.timeMs, recordedIndex(context));
+    for (const { raftGroupId, group, ...fields } of committed) {
+      this.storedOffsets.get(raftGroupId)?.groups.applyTransactionOffset(group, fields);
+    }
+  }
+
+  private setGroup({ group: name, settings }: CommandOf<"set_group">, context: ApplyContext): void {
+    const before = this.groups.get(name);
+    const { createdAtMs = context.timeMs, sharePartitions = new Map(), deletedTopics = null } =
+      before ?? {};
+    const tracksFormerLease = before !== undefined && levelOf(context) >= THIRD_LEVEL;
+    const longestMs = tracksFormerLease ? longestLeaseMs(before) : 0;
+    const formerLeaseMs = longestMs > settings.leaseMs ? longestMs : 0;
+    this.groups.set(name, {
+      name,
+      createdAtMs,
+      settings,
+      formerLeaseMs,
+      deletedTopics,
+      sharePartitions,
+    });
+  }
+
+  private lowerLongestLease(
+    { group: name, leaseMs }: CommandOf<"lower_longest_lease">,
+    context: ApplyContext,
+  ): void {
+    if (levelOf(context) < THIRD_LEVEL) {
+      throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
+    }
+    const group = this.groups.get(name);
+    if (group === undefined || leaseMs >= group.formerLeaseMs) return;
+    const formerLeaseMs = leaseMs > group.settings.leaseMs ? leaseMs : 0;
+    this.groups.set(name, { ...group, formerLeaseMs });
+  }
+
+  private rememberDeletedTopic({ group: name, topic }: SharePartition): void {
+    const group = this.groups.get(name)!;
+    const existing = group.deletedTopics ?? [];
+    // The group may already consume a new topic of that name.
+    if (
+      existing.includes(topic) ||
+      group.sharePartitions.values().some((sharePartition) => sharePartition.topic === topic)
+    ) return;
+    this.groups.set(name, {
+      ...group,
+      deletedTopics: [...existing, topic].slice(-MAX_DELETED_TOPICS),
+    });
+  }
+
+  private restoreJobs(
+    { group, raftGroupId, page }: CommandOf<"restore_jobs">,
+    level: number,
+  ): void {
+    if (level < THIRD_LEVEL) {
+      throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
+    }
+    const { topic, partition } = page;
+    const existing = this.groups.get(group)?.sharePartitions.get(raftGroupId);
+    if (existing !== undefined && (existing.table.next !== page.first || page.jobs.length === 0)) {
+      return;
+    }
+    existing?.table.extend(page.jobs);
+    // The share partition gets a new number, so that the leader discards what it has cached about
+    // the previous, shorter table of jobs.
+    if (existing !== undefined) this.removeSharePartition(existing);
+    this.createSharePartition({
+      topic,
+      partition,
+      raftGroupId,
+      group,
+      table: existing?.table ?? WorkTable.of(page),
+    });
+  }
+
+  /** Creates a share partition, unless the group does not exist or already has it. */
+  private createSharePartition(sharePartition: Omit<SharePartition, "number">): void {
+    if (
+      this.groups.get(sharePartition.group)?.sharePartitions.has(sharePartition.raftGroupId) !==
+        false
+    ) return;
+    this.addSharePartition({ ...sharePartition, number: this.nextSharePartitionNumber });
+    this.nextSharePartitionNumber += 1;
+    const group = this.groups.get(sharePartition.group)!;
+    if (!group.deletedTopics?.includes(sharePartition.topic)) return;
+    const others = group.deletedTopics.filter((topic) => topic !== sharePartition.topic);
+    this.groups.set(group.name, { ...group, deletedTopics: others.length > 0 ? others : null });
+  }
+
+  private addSharePartition(sharePartition: SharePartition): void {
+    this.sharePartitions.set(sharePartition.number, sharePartition);
+    (this.groups.get(sharePartition.group)!.sharePartitions as Map<string, SharePartition>).set(
+      sharePartition.raftGroupId,
+      sharePartition,
+    );
+  }
+
+  private removeSharePartition({ number, group, raftGroupId }: SharePartition): void {
+    this.sharePartitions.delete(number);
+    (this.groups.get(group)!.sharePartitions as Map<string, SharePartition>).delete(raftGroupId);
+  }
+}
+
+/**
+ * Returns the log index that is stored with offsets and tickets. It is 0 below feature level 3,
+ * because the lower levels store no index.
+ */
+function recordedIndex(context: ApplyContext): number {
+  return levelOf(context) >= THIRD_LEVEL ? context.index : 0;
+}
+
+const state = t.record({
+  nextSharePartitionNumber: t.whole,
+  groups: t.list(t.record({
+    name: t.name,
+    createdAtMs: t.whole,
+    settings: workSettings,
+    sharePartitions: t.list(t.record({
+      number: t.whole,
+      topic: t.name,
+      partition: t.whole,
+      raftGroupId: t.token,
+      table: t.packed,
+    })),
+    formerLeaseMs: t.since(THIRD_LEVEL, t.whole, 0),
+    deletedTopics: t.since(THIRD_LEVEL, t.nullable(t.list(t.name)), null),
+  })),
+  committedOffsets: t.packed,
+  members: t.packed,
+  /** This field is null in snapshots that were written before transactions existed. */
+  transactions: t.packed,
+});
+const storedState = t.extended(state, { fields: 4, added: [null] });

@@ -1,0 +1,161 @@
+/**
+ * This module serves the backup and restore requests that are sent to the leader of a coordinator
+ * partition.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import { CLUSTER } from "../../access/access.ts";
+import type { Client } from "../../client/client.ts";
+import type { GroupMachine } from "../machine.ts";
+import {
+  delayCommitsMethod,
+  endOfSavedSharePartition,
+  MAX_COMMIT_DELAY_MS,
+  PAGE_SPANS,
+  type RequestOf,
+  type ResponseOf,
+  restoreJobsMethod,
+  resumeCommitsMethod,
+  type saveJobsMethod,
+  saveOffsetsMethod,
+} from "../../protocol/mod.ts";
+import type { TransactionOptions } from "./transaction_service.ts";
+import { noSuchPartition } from "./work_service.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { WorkPermissions } from "./work_permissions.ts";
+
+export interface BackupServiceOptions
+  extends Pick<TransactionOptions, "access" | "queue" | "handle" | "transactionCoordinatorOf"> {
+  /** Resolves when the coordinator has loaded its consumer groups. */
+  readonly loadGroups: (coordinatorPartition: CoordinatorPartition) => Promise<unknown>;
+  /** Notifies the work group coordinator that it now has a group. */
+  readonly wake: (coordinatorPartition: CoordinatorPartition) => Promise<void>;
+}
+
+/**
+ * The size limits of a page of committed offsets. They ensure that a page fits into a frame even
+ * with the longest metadata.
+ */
+const PAGE_OFFSETS = 10_000;
+const PAGE_METADATA_CHARACTERS = 256 * 1024;
+
+export function serveCoordinatorBackups(options: BackupServiceOptions): void {
+  const { access, handle, transactionCoordinatorOf } = options;
+  const authorize = ({ principal }: Call) => access.authorize(principal, "admin", CLUSTER);
+  handle(delayCommitsMethod, async (coordinatorPartition, { backupId, leaseMs }, call) => {
+    authorize(call);
+    const { commits } = await transactionCoordinatorOf(coordinatorPartition);
+    return { lease: await commits.acquireLease(backupId, Math.min(leaseMs, MAX_COMMIT_DELAY_MS)) };
+  });
+  handle(resumeCommitsMethod, async (coordinatorPartition, { backupId }, call) => {
+    authorize(call);
+    const coordinator = await transactionCoordinatorOf(coordinatorPartition);
+    const lease = coordinator.commits.release(backupId);
+    // The read barrier confirms that this broker is still the leader. A backup holds a lease in
+    // order to delay the commits of transactions, and a lease from a deposed leader has no effect
+    // at the new leader.
+    await coordinatorPartition.replica.readBarrier();
+    return {
+      lease: await transactionCoordinatorOf(coordinatorPartition) === coordinator ? lease : null,
+    };
+  });
+  handle(saveOffsetsMethod, async (coordinatorPartition, request, call) => {
+    authorize(call);
+    await options.loadGroups(coordinatorPartition);
+    await coordinatorPartition.replica.readBarrier();
+    return offsetsPage(coordinatorPartition.machine, request);
+  });
+  handle(restoreJobsMethod, async (coordinatorPartition, request, call) => {
+    access.authorize(call.principal, "admin", request.page?.topic ?? CLUSTER);
+    const { deadLetters } = coordinatorPartition.machine.group(request.group)?.settings ??
+      request.settings;
+    for (const topic of [deadLetters, request.settings.deadLetters]) {
+      if (topic) access.authorize(call.principal, "produce", topic);
+    }
+    await transactionCoordinatorOf(coordinatorPartition);
+    new WorkPermissions(access, call.principal, coordinatorPartition.machine.group(request.group))
+      .requireToAdd(request.page === null ? [] : [request.page.topic]);
+    await restoreJobs(coordinatorPartition, options.queue, request);
+    await options.wake(coordinatorPartition);
+    return {};
+  });
+}
+
+/**
+ * Returns one page of committed offsets, ordered by partition and group. The offsets of deleted
+ * groups are omitted.
+ */
+function offsetsPage(
+  { storedOffsets: stored, members }: GroupMachine,
+  { after, limit }: RequestOf<typeof saveOffsetsMethod>,
+): ResponseOf<typeof saveOffsetsMethod> {
+  const [afterId, afterGroup = ""] = after.split(" ");
+  const partitions = [...stored.all()].filter(({ raftGroupId }) => raftGroupId >= afterId)
+    .sort((left, right) => left.raftGroupId < right.raftGroupId ? -1 : 1);
+  const committedOffsets = [];
+  let characters = 0;
+  for (const { raftGroupId, groups } of partitions) {
+    for (const { group } of groups.list()) {
+      if ((raftGroupId === afterId && group <= afterGroup) || !members.groups.has(group)) continue;
+      const { offset = null, metadata = null } =
+        groups.storedOffset(group, members.creationGenerationOf(group)) ?? {};
+      if (offset === null) continue;
+      committedOffsets.push({ raftGroupId, group, offset, metadata });
+      characters += metadata?.length ?? 0;
+      const isFull = committedOffsets.length >= Math.min(limit, PAGE_OFFSETS) ||
+        characters >= PAGE_METADATA_CHARACTERS;
+      if (isFull) return { positions: committedOffsets, last: `${raftGroupId} ${group}` };
+    }
+  }
+  return { positions: committedOffsets, last: null };
+}
+
+export function jobsPage(
+  coordinatorPartition: CoordinatorPartition,
+  request: RequestOf<typeof saveJobsMethod>,
+): ResponseOf<typeof saveJobsMethod> {
+  // The group may still have state for a deleted topic of the same name. That share partition has a
+  // lower number.
+  const [sharePartition] = coordinatorPartition.machine.sharePartitionsOf(request.group)
+    .filter(({ topic, partition }) => topic === request.topic && partition === request.partition)
+    .sort((left, right) => right.number - left.number);
+  if (sharePartition === undefined) {
+    throw noSuchPartition(`save the jobs of ${request.group}`, request);
+  }
+  const { topic, partition, raftGroupId: partitionId, number, table } = sharePartition;
+  const saved = table.save(request.from, Math.max(1, Math.min(request.limit, PAGE_SPANS)));
+  return { partitionId, number, next: table.next, page: { topic, partition, ...saved } };
+}
+
+async function restoreJobs(
+  coordinatorPartition: CoordinatorPartition,
+  queue: Client,
+  { group, settings, page }: RequestOf<typeof restoreJobsMethod>,
+): Promise<void> {
+  const { machine } = coordinatorPartition;
+  const refusal = (reason: string) =>
+    new TrilogError("invalid_argument", `Cannot restore the jobs of ${group}: ${reason}`);
+  // The settings are overwritten if the group has no partitions yet. A worker that connected before
+  // the restore may have created such a group with default settings.
+  if (machine.sharePartitionsOf(group).length === 0) {
+    await coordinatorPartition.changeGroup({ kind: "set_group", group, settings });
+  }
+  if (page === null) return;
+  const end = endOfSavedSharePartition(page);
+  if (!Number.isSafeInteger(end)) throw refusal("there are too many jobs");
+  const raftGroupId = await currentPartitionId(queue, page.topic, page.partition);
+  await coordinatorPartition.changeGroup({ kind: "restore_jobs", group, raftGroupId, page });
+  if ((machine.group(group)?.sharePartitions.get(raftGroupId)?.table.next ?? -1) >= end) return;
+  const reason = `the group's state in ${page.topic}/${page.partition} does not match the backup`;
+  throw refusal(reason);
+}
+
+/**
+ * Looks up a partition's Raft group id in the latest metadata. The cached metadata may still
+ * contain an earlier topic of the same name, which was deleted when a restore was abandoned.
+ */
+async function currentPartitionId(queue: Client, topic: string, partition: number) {
+  await queue.latestMetadata();
+  return (await queue.route(topic, partition)).raftGroupId;
+}

@@ -1,0 +1,36 @@
+/**
+ * This module defines a broker's replica of a coordinator partition, which is one of the internal
+ * partitions that store the state of consumer groups, work groups and transactions.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import type { Replica } from "../../../consensus/multiraft/replica.ts";
+import { type PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
+import type { CoordinatorCommand } from "../commands.ts";
+import { replicate } from "../leadership.ts";
+import type { GroupMachine } from "../machine.ts";
+
+export class CoordinatorPartition extends ServedReplica {
+  constructor(
+    identity: PartitionIdentity,
+    readonly machine: GroupMachine,
+    replica: Replica,
+    clock: Clock,
+  ) {
+    super(identity, replica, clock);
+  }
+
+  /** Replicates a command in the current term. Throws `not_leader` if that term ends first. */
+  async changeGroup(command: CoordinatorCommand): Promise<void> {
+    const { replica } = this;
+    const leadership = {
+      term: replica.raft.term,
+      propose: (bytes: Uint8Array) => replica.propose(bytes),
+    };
+    await replicate(
+      leadership,
+      command,
+      "Cannot change the group: another broker is its coordinator now",
+    );
+  }
+}

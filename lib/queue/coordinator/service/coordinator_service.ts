@@ -1,0 +1,668 @@
+/**
+ * This module runs the coordinators of the coordinator partitions that this broker leads, and
+ * routes requests to them. For each Raft term as leader it starts an offset manager, a group
+ * coordinator and a transaction coordinator. It starts a work group coordinator only if the
+ * partition has work groups or receives a request about one.
+ */
+
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { errorToWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { MetricFamily } from "../../../base/metrics.ts";
+import { every } from "../../../base/periodic.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { Access } from "../../access/access.ts";
+import { effectiveCall } from "../../access/delegation.ts";
+import type { PartitionRequest } from "../../client/access.ts";
+import type { Client } from "../../client/client.ts";
+import { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import type { GroupMachine } from "../machine.ts";
+import { MembershipService } from "../consumer_groups/membership_service.ts";
+import { OffsetManager } from "../consumer_groups/offset_manager.ts";
+import { TransactionCoordinator } from "../transactions/coordinator.ts";
+import { AUDITED_METHODS } from "../consumer_groups/context.ts";
+import { workFamilies } from "../work_groups/work_metrics.ts";
+import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
+import { lookUpOffset } from "../consumer_groups/state/offset_tables.ts";
+import {
+  changeOffsetsMethod,
+  closeTransactionsMethod,
+  coordinatorOffsetMethod,
+  coordinatorOffsetsMethod,
+  deadJobsMethod,
+  deleteWorkMethod,
+  describeWorkMethod,
+  type EndedTransaction,
+  exportOffsetsMethod,
+  finishedOffsetMethod,
+  groupOffsetsMethod,
+  groupRequestMethod,
+  listWorkMethod,
+  type Method,
+  noSuchWorkGroup,
+  type PartitionRef,
+  type RequestOf,
+  resetWorkMethod,
+  type ResponseOf,
+  restoreSharePartitionMethod,
+  saveJobsMethod,
+  saveSharePartitionMethod,
+  traceJobMethod,
+  workMethod,
+  type WorkRequest,
+  type WorkResponse,
+} from "../../protocol/mod.ts";
+import { type AllowedCallers, type Handlers, hasLoginEnded, serve } from "../../protocol/calls.ts";
+import { encodeCommand, groupResponse, type OffsetCommand } from "../../partition/commands.ts";
+import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
+import { verifyPartition } from "./transaction_status.ts";
+import type { StoredOffsetTables } from "./offset_cleaning.ts";
+import { jobsPage, serveCoordinatorBackups } from "./backup_service.ts";
+import { serveTransactions } from "./transaction_service.ts";
+import {
+  describeWorkGroup,
+  offsetsInPartitions,
+  restoreSharePartition,
+  saveSharePartition,
+  traceJob,
+} from "./work_service.ts";
+import { QueueMessages } from "./queue_messages.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { WorkPermissions } from "./work_permissions.ts";
+import { partitionLabel } from "../../protocol/partition_label.ts";
+
+export interface CoordinatorServiceOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly access: Access;
+  readonly queue: Client;
+  readonly rpc: Handlers<Call>;
+  /** Returns the coordinator partitions that have a replica on this broker. */
+  readonly coordinatorPartitions: () => Iterable<CoordinatorPartition>;
+  /**
+   * Returns the coordinator partition that a request addresses. Throws `unknown_group` if this
+   * broker has no replica of it.
+   */
+  readonly coordinatorPartition: (raftGroupId: string, epoch: number) => CoordinatorPartition;
+}
+
+const REQUEST_MS = 5_000;
+const CLOSE_MS = 2_500;
+/** The interval between checks for leaderships that have begun or ended. */
+const CHECK_INTERVAL_MS = 200;
+
+/** The coordinators of one coordinator partition during one term as its leader. */
+interface Leadership {
+  readonly term: number;
+  readonly offsetManager: OffsetManager;
+  readonly groupCoordinator: MembershipService;
+  readonly transactions: TransactionCoordinator;
+  /** The work group coordinator. It is null until there is a work group or a request about one. */
+  work: WorkGroupCoordinator | null;
+}
+
+export class CoordinatorService {
+  private readonly leaderships = new Map<CoordinatorPartition, Leadership>();
+  private readonly checkTimer: Timer;
+
+  constructor(private readonly options: CoordinatorServiceOptions) {
+    this.checkTimer = every(options.clock, CHECK_INTERVAL_MS, () => this.checkLeaderships());
+  }
+
+  serve(): void {
+    const { access, queue } = this.options;
+    this.serveWork();
+    this.handle(groupRequestMethod, (coordinatorPartition, { method, request, asker }, call) => {
+      if (call.principal.kind !== "peer" && AUDITED_METHODS.has(method)) {
+        const reason = "the request must be sent to a manager, which records it in the audit log";
+        throw new TrilogError("unauthorized", `Cannot serve ${method}: ${reason}`);
+      }
+      const delegatedCall = effectiveCall(call, asker, method);
+      return this.leadership(coordinatorPartition).then(({ groupCoordinator }) =>
+        groupCoordinator.handleRequest(method, request, delegatedCall)
+      );
+    });
+    this.serveOffsets();
+    this.serveBackups();
+    serveTransactions({
+      access,
+      queue,
+      handle: this.handle.bind(this),
+      transactionCoordinatorOf: async (coordinatorPartition) =>
+        (await this.leadership(coordinatorPartition)).transactions,
+    });
+  }
+
+  private serveBackups(): void {
+    this.handleGroup(
+      saveJobsMethod,
+      (coordinatorPartition, _, request) => jobsPage(coordinatorPartition, request),
+    );
+    serveCoordinatorBackups({
+      ...this.options,
+      handle: this.handle.bind(this),
+      transactionCoordinatorOf: async (coordinatorPartition) =>
+        (await this.leadership(coordinatorPartition)).transactions,
+      loadGroups: async (coordinatorPartition) =>
+        await (await this.leadership(coordinatorPartition)).groupCoordinator.ready(),
+      wake: async (coordinatorPartition) => (await this.coordinator(coordinatorPartition)).wake(),
+    });
+  }
+
+  /**
+   * Applies the outcomes of ended transactions to the pending offsets in this coordinator
+   * partition. The transaction coordinator sends these outcomes.
+   */
+  async closeTransactions(
+    coordinatorPartition: CoordinatorPartition,
+    ended: readonly EndedTransaction[],
+  ) {
+    const { transactions } = await this.leadership(coordinatorPartition);
+    await transactions.close(ended);
+  }
+
+  private serveWork(): void {
+    const { access } = this.options;
+    this.handle(
+      workMethod,
+      (coordinatorPartition, request, call) => this.work(coordinatorPartition, request, call),
+    );
+    this.handleGroup(describeWorkMethod, (coordinatorPartition, coordinator, { group }) => {
+      return describeWorkGroup(this.options.clock, coordinatorPartition, coordinator, group);
+    });
+    this.handleGroup(traceJobMethod, traceJob);
+    this.handleGroup(deadJobsMethod, async (_, coordinator, { group, act: action }) => ({
+      jobs: await coordinator.resolveDead(group, action),
+    }));
+    this.handle(deleteWorkMethod, async (coordinatorPartition, { group }, call) => {
+      const coordinator = await this.coordinator(coordinatorPartition);
+      if (coordinatorPartition.machine.group(group) === undefined) return { existed: false };
+      this.permissions(coordinatorPartition, group, call).requireOwnership();
+      return { existed: await coordinator.delete(group) };
+    });
+    this.serveWorkPositions();
+    this.handle(listWorkMethod, async (coordinatorPartition, _, call) => {
+      const coordinator = await this.coordinator(coordinatorPartition);
+      const groups = coordinatorPartition.machine.list().map(({ name, sharePartitions }) => ({
+        group: name,
+        topics: [...new Set([...sharePartitions.values()].map(({ topic }) => topic))].sort(),
+        workers: coordinator.workersOf(name).length,
+        partitions: sharePartitions.size,
+      }));
+      const isVisible = (topic: string) => access.allows(call.principal, "consume", topic);
+      return { groups: groups.filter(({ topics }) => topics.every(isVisible)) };
+    });
+  }
+
+  /** Serves the methods that reset, save and restore share partitions. */
+  private serveWorkPositions(): void {
+    const { access, queue } = this.options;
+    this.handleGroup(
+      resetWorkMethod,
+      async (
+        coordinatorPartition,
+        coordinator,
+        { group, partitionRefs: topicPartitions },
+        call,
+      ) => {
+        for (const { topic } of topicPartitions) access.authorize(call.principal, "consume", topic);
+        const restartedPartitions = topicPartitions.filter(({ offset }) => offset !== null);
+        this.permissions(coordinatorPartition, group, call).requireToAdd(
+          restartedPartitions.map(({ topic }) => topic),
+        );
+        // The Raft group ids are verified because only the topic name was authorized. Otherwise a
+        // request could name the id of another partition, and so delete the state of all groups in
+        // that partition.
+        for (const topicPartition of restartedPartitions) {
+          await queue.pinnedRoute(
+            topicPartition.topic,
+            topicPartition.partition,
+            topicPartition,
+          );
+        }
+        coordinator.requireIdle("reset", group);
+        await coordinatorPartition.changeGroup({
+          kind: "reset",
+          group,
+          partitionRefs: topicPartitions,
+        });
+        return {};
+      },
+    );
+    this.handleGroup(
+      saveSharePartitionMethod,
+      (coordinatorPartition, _, request) => saveSharePartition(coordinatorPartition, request),
+    );
+    this.handle(restoreSharePartitionMethod, async (coordinatorPartition, request, call) => {
+      const { sharePartition, settings: { deadLetters } } = request;
+      access.authorize(call.principal, "consume", sharePartition?.topic ?? "*");
+      if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
+      const coordinator = await this.coordinator(coordinatorPartition);
+      this.permissions(coordinatorPartition, request.group, call).requireToAdd(
+        sharePartition === null ? [] : [sharePartition.topic],
+      );
+      await restoreSharePartition(coordinatorPartition, queue, request);
+      coordinator.wake();
+      return {};
+    });
+  }
+
+  private serveOffsets(): void {
+    this.handle(groupOffsetsMethod, async (coordinatorPartition, { asks }, call) => {
+      const leadership = await this.leadership(coordinatorPartition);
+      const responses = asks.map(async ({ partitionRef, method, request }) => {
+        try {
+          this.options.access.authorize(call.principal, "consume", partitionRef.topic);
+          const offsetMethod = offsetMethods.get(method);
+          if (offsetMethod === undefined) {
+            throw new TrilogError(
+              "unknown_method",
+              `Cannot serve ${method}: coordinators do not support this method`,
+            );
+          }
+          const { handler, method: { request: requestCodec, answer: response } } = offsetMethod;
+          const result = await handler(
+            offsetsIn(coordinatorPartition, leadership, partitionRef),
+            requestCodec.decode(request, method),
+          );
+          return { answer: response.encode(result), error: null };
+        } catch (thrown) {
+          return { answer: null, error: errorToWire(toTrilogError(thrown)) };
+        }
+      });
+      return { responses: await Promise.all(responses) };
+    });
+    // Only brokers may call these methods. The calling broker has already authorized its client.
+    this.handle(changeOffsetsMethod, async (coordinatorPartition, { changes }) => {
+      const { offsetManager } = await this.leadership(coordinatorPartition);
+      return {
+        responses: await Promise.all(changes.map((change) => offsetManager.change(change))),
+      };
+    }, "peers");
+    this.handle(coordinatorOffsetMethod, async (coordinatorPartition, request) => {
+      return await committedOffsetAt(
+        coordinatorPartition,
+        await this.leadership(coordinatorPartition),
+        request,
+      );
+    }, "peers");
+    this.handle(finishedOffsetMethod, async (coordinatorPartition, { partitionRef }) => {
+      const machine = await currentState(
+        coordinatorPartition,
+        await this.leadership(coordinatorPartition),
+        partitionRef,
+      );
+      return { offset: machine.finishedOffset(partitionRef.raftGroupId) };
+    }, "peers");
+    this.handle(coordinatorOffsetsMethod, (coordinatorPartition, { raftGroupIds }) => {
+      coordinatorPartition.requireLeader("ask");
+      return Promise.resolve({
+        partitions: offsetsInPartitions(coordinatorPartition.machine, raftGroupIds),
+      });
+    }, "peers");
+  }
+
+  stop(): void {
+    this.checkTimer.cancel();
+    for (const coordinatorPartition of this.leaderships.keys()) {
+      this.stopCoordinators(coordinatorPartition);
+    }
+  }
+
+  /** Starts and stops the coordinators as leadership changes, even without requests. */
+  private checkLeaderships(): void {
+    for (const [coordinatorPartition, { term }] of this.leaderships) {
+      if (!coordinatorPartition.leadsIn(term)) this.stopCoordinators(coordinatorPartition);
+    }
+    for (const coordinatorPartition of this.options.coordinatorPartitions()) {
+      if (!coordinatorPartition.replica.isLeader || this.leaderships.has(coordinatorPartition)) {
+        continue;
+      }
+      // This fails if the replica loses the leadership meanwhile, which is harmless.
+      this.leadership(coordinatorPartition).catch(() => {});
+    }
+  }
+
+  private stopCoordinators(coordinatorPartition: CoordinatorPartition): void {
+    const { work, groupCoordinator, transactions } = this.leaderships.get(coordinatorPartition)!;
+    this.leaderships.delete(coordinatorPartition);
+    work?.stop();
+    groupCoordinator.stop();
+    transactions.stop();
+  }
+
+  /**
+   * Yields the committed offsets in the coordinator partitions that this broker leads, so that
+   * stale ones can be deleted.
+   */
+  *storedOffsets(): Iterable<StoredOffsetTables> {
+    for (const [ledPartition, { term, offsetManager }] of this.leaderships) {
+      if (!ledPartition.leadsIn(term)) continue;
+      for (
+        const { groups, consumers, ...topicPartition } of ledPartition.machine.storedOffsets.all()
+      ) {
+        yield {
+          groups: groups.generations(),
+          consumers: consumers.ids(),
+          change: (commands) =>
+            Promise.all(
+              commands.map((command) => changeOffset(offsetManager, topicPartition, command)),
+            ),
+        };
+      }
+    }
+  }
+
+  /**
+   * Deletes the state that groups have in partitions that no longer exist. This is safe because
+   * partition ids are never reused.
+   */
+  async forgetDeleted(): Promise<void> {
+    for (const [ledPartition, { term, offsetManager }] of this.leaderships) {
+      if (!ledPartition.leadsIn(term)) continue;
+      const sharePartitions = ledPartition.machine.list().flatMap((
+        { sharePartitions },
+      ) => [...sharePartitions.values()]);
+      const topicPartitions = [...ledPartition.machine.storedOffsets.all(), ...sharePartitions];
+      const exists = await Promise.all(
+        topicPartitions.map((topicPartition) => this.mayExist(topicPartition)),
+      );
+      if (exists.every((isPresent) => isPresent)) continue;
+      // The cached metadata may be out of date, so it is refreshed before anything is deleted.
+      const { topics } = await this.options.queue.refresh();
+      const current = new Set(
+        topics.flatMap(({ partitions }) => partitions.map(({ raftGroupId }) => raftGroupId)),
+      );
+      const deleted = topicPartitions.map(({ raftGroupId }) => raftGroupId).filter((id) =>
+        !current.has(id)
+      );
+      if (deleted.length > 0) await offsetManager.forget(deleted);
+    }
+  }
+
+  private async mayExist({ topic, partition, raftGroupId }: PartitionRef): Promise<boolean> {
+    try {
+      const { partitions } = await this.options.queue.topic(topic);
+      return partitions[partition]?.raftGroupId === raftGroupId;
+    } catch (thrown) {
+      return toTrilogError(thrown).code !== "no_such_topic";
+    }
+  }
+
+  private handle<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (
+      coordinatorPartition: CoordinatorPartition,
+      request: Request,
+      call: Call,
+    ) => Promise<Reply>,
+    allowedCallers: AllowedCallers = "clients",
+  ): void {
+    const { coordinatorPartition, rpc } = this.options;
+    const response = (request: Request, call: Call) =>
+      run(coordinatorPartition(request.raftGroupId, request.epoch), request, call);
+    serve(rpc, method, response, allowedCallers);
+  }
+
+  /**
+   * Registers the handler of a method about an existing work group. The caller must have permission
+   * to consume all topics of the group.
+   */
+  private handleGroup<Request extends PartitionRequest & { readonly group: string }, Reply>(
+    method: Method<Request, Reply>,
+    run: (
+      coordinatorPartition: CoordinatorPartition,
+      workCoordinator: WorkGroupCoordinator,
+      request: Request,
+      call: Call,
+    ) => Reply | Promise<Reply>,
+  ): void {
+    this.handle(method, async (coordinatorPartition, request, call) => {
+      const coordinator = await this.coordinator(coordinatorPartition);
+      if (coordinatorPartition.machine.group(request.group) === undefined) {
+        throw noSuchWorkGroup(request.group);
+      }
+      this.permissions(coordinatorPartition, request.group, call).requireAllTopics();
+      return await run(coordinatorPartition, coordinator, request, call);
+    });
+  }
+
+  private permissions(
+    { machine }: CoordinatorPartition,
+    group: string,
+    call: Call,
+  ): WorkPermissions {
+    return new WorkPermissions(this.options.access, call.principal, machine.group(group));
+  }
+
+  /**
+   * Serves a worker's request. The request may wait for jobs, and the caller's permissions may be
+   * revoked during the wait.
+   */
+  private async work(
+    coordinatorPartition: CoordinatorPartition,
+    request: WorkRequest,
+    call: Call,
+  ): Promise<WorkResponse> {
+    const { access } = this.options;
+    const { group, topics } = request;
+    this.permissions(coordinatorPartition, group, call).requireConsume(topics);
+    const coordinator = await this.coordinator(coordinatorPartition);
+    const permissions = this.permissions(coordinatorPartition, group, call);
+    permissions.requireToWork(request);
+    const isRevoked = () =>
+      hasLoginEnded(call) ||
+      !topics.every((topic) => access.allows(call.principal, "consume", topic));
+    const isCancelled = () => call.signal.aborted || isRevoked();
+    const response = await coordinator.work(request, call.from, isCancelled);
+    // The topics of the returned jobs are authorized too. A retry gets the original response, so a
+    // caller that sends the id of another user's worker could otherwise read that worker's jobs.
+    const otherTopics = response.jobs.map(({ topic }) => topic).filter((topic) =>
+      !topics.includes(topic)
+    );
+    permissions.requireConsume(otherTopics);
+    return response;
+  }
+
+  /**
+   * Returns the coordinators of the current term, and starts them if necessary. Their state
+   * includes every write that was acknowledged before this call.
+   */
+  private async leadership(coordinatorPartition: CoordinatorPartition): Promise<Leadership> {
+    coordinatorPartition.requireLeader("ask");
+    const { replica } = coordinatorPartition;
+    const existing = this.leaderships.get(coordinatorPartition);
+    if (existing?.term === replica.raft.term) return existing;
+    await replica.readBarrier();
+    coordinatorPartition.requireLeader("ask");
+    const { term } = replica.raft;
+    const current = this.leaderships.get(coordinatorPartition);
+    if (current?.term === term) return current;
+    if (current !== undefined) this.stopCoordinators(coordinatorPartition);
+    const leadership = this.startCoordinators(coordinatorPartition, term);
+    this.leaderships.set(coordinatorPartition, leadership);
+    return leadership;
+  }
+
+  private async coordinator(
+    coordinatorPartition: CoordinatorPartition,
+  ): Promise<WorkGroupCoordinator> {
+    const leadership = await this.leadership(coordinatorPartition);
+    return leadership.work ??= this.newWorkCoordinator(coordinatorPartition, leadership.term);
+  }
+
+  /** Returns the context that all coordinators of one term share. */
+  private contextOf(coordinatorPartition: CoordinatorPartition, term: number) {
+    const { replica } = coordinatorPartition;
+    return {
+      clock: this.options.clock,
+      logger: this.options.logger,
+      machine: coordinatorPartition.machine,
+      coordinatorPartition: coordinatorPartition.partition,
+      term,
+      isOver: () => !coordinatorPartition.leadsIn(term),
+      logTimeMs: () => replica.logTimeMs(),
+      propose: (command: Uint8Array) => replica.propose(command),
+    };
+  }
+
+  private startCoordinators(coordinatorPartition: CoordinatorPartition, term: number): Leadership {
+    const { access, queue } = this.options;
+    const context = this.contextOf(coordinatorPartition, term);
+    const callPartition = <Request extends PartitionRequest, Reply>(
+      { topic, partition, raftGroupId }: PartitionRef,
+      method: Method<Request, Reply>,
+      request: Omit<Request, keyof PartitionRequest>,
+      deadlineMs: number,
+    ) =>
+      queue.partitionRequest(topic, partition, method, request, {
+        deadlineMs,
+        pin: { raftGroupId },
+      });
+    const groupCoordinator = new MembershipService({
+      ...context,
+      epoch: coordinatorPartition.epoch,
+      barrier: () => coordinatorPartition.replica.readBarrier(),
+      managers: queue.managers,
+      requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
+      mayConsume: (call, topic) => access.allows(call.principal, "consume", topic),
+    });
+    const offsetManager = new OffsetManager({
+      ...context,
+      exportedOffsets: (topicPartition) =>
+        callPartition(
+          topicPartition,
+          exportOffsetsMethod,
+          { coordinatorPartition: coordinatorPartition.partition },
+          REQUEST_MS,
+        ),
+    });
+    const transactions = new TransactionCoordinator({
+      ...context,
+      random: queue.random,
+      ensureImported: (topicPartition) => offsetManager.ensureImported(topicPartition),
+      close: (topicPartition, ended) =>
+        callPartition(topicPartition, closeTransactionsMethod, { ended }, CLOSE_MS),
+      outcomeOf: async (producer) =>
+        (await verifyPartition(queue, { ...producer, partitionRef: coordinatorPartition })).ended,
+    });
+    // The work group coordinator starts even if no worker connects, because it copies dead jobs to
+    // the dead-letter topic and reports metrics.
+    const work = coordinatorPartition.machine.hasWork
+      ? this.newWorkCoordinator(coordinatorPartition, term)
+      : null;
+    return { term, offsetManager, groupCoordinator, transactions, work };
+  }
+
+  private newWorkCoordinator(
+    coordinatorPartition: CoordinatorPartition,
+    term: number,
+  ): WorkGroupCoordinator {
+    const { replica } = coordinatorPartition;
+    return new WorkGroupCoordinator({
+      ...this.contextOf(coordinatorPartition, term),
+      messages: new QueueMessages(this.options.queue),
+      barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
+      propose: async (command) => {
+        const { id, response } = await replica.propose(command);
+        return { index: id.index, response };
+      },
+    });
+  }
+
+  /** Returns the metrics of the work groups that this broker coordinates. */
+  metricFamilies(): MetricFamily[] {
+    const groups = [...this.leaderships].flatMap(([coordinatorPartition, { work }]) =>
+      work === null || !coordinatorPartition.replica.isLeader
+        ? []
+        : coordinatorPartition.machine.list().map((group) => ({
+          group,
+          workers: work.workersOf(group.name).length,
+          logTimeMs: coordinatorPartition.replica.logTimeMs(),
+        }))
+    );
+    return workFamilies(groups);
+  }
+}
+
+/**
+ * Returns the state machine once it contains the committed offsets of the given partition and every
+ * write that was acknowledged before this call.
+ */
+async function currentState(
+  coordinatorPartition: CoordinatorPartition,
+  leadership: Leadership,
+  topicPartition: PartitionRef,
+): Promise<GroupMachine> {
+  await leadership.offsetManager.ensureImported(topicPartition);
+  await coordinatorPartition.replica.readBarrier();
+  return coordinatorPartition.machine;
+}
+
+async function committedOffsetAt(
+  coordinatorPartition: CoordinatorPartition,
+  leadership: Leadership,
+  { partitionRef, ...owners }: Omit<
+    RequestOf<typeof coordinatorOffsetMethod>,
+    keyof PartitionRequest
+  >,
+  creationGeneration = 0,
+): Promise<ResponseOf<typeof coordinatorOffsetMethod>> {
+  const { storedOffsets, pendingOffsets } = await currentState(
+    coordinatorPartition,
+    leadership,
+    partitionRef,
+  );
+  const { kept, ...consumerFields } = lookUpOffset(
+    storedOffsets.get(partitionRef.raftGroupId),
+    owners,
+    creationGeneration,
+  );
+  const undecided = kept !== null && pendingOffsets.has(partitionRef.raftGroupId, owners.group!);
+  return { kept: kept && { ...kept, undecided }, ...consumerFields };
+}
+
+/** Returns the coordinator's view of the committed offsets of all groups in one partition. */
+function offsetsIn(
+  coordinatorPartition: CoordinatorPartition,
+  leadership: Leadership,
+  partitionRef: PartitionRef,
+): GroupOffsets {
+  return {
+    label: partitionLabel(partitionRef),
+    committedBy: async (group, creationGeneration) =>
+      (await committedOffsetAt(
+        coordinatorPartition,
+        leadership,
+        { partitionRef, group, consumer: null },
+        creationGeneration,
+      )).kept,
+    async change(command) {
+      if (command.kind === "claim") {
+        requireNotWorkGroup(
+          coordinatorPartition.machine.group(command.group) !== undefined,
+          command.group,
+        );
+        const { members } = await currentState(
+          coordinatorPartition,
+          leadership,
+          partitionRef,
+        );
+        // The member that owns the partition has already claimed it (recorded its generation
+        // there), and only needs to read the group's offset.
+        if (members.isOwner(partitionRef.raftGroupId, command)) {
+          return groupResponse.encode({ offset: null });
+        }
+      }
+      return await changeOffset(leadership.offsetManager, partitionRef, command);
+    },
+  };
+}
+
+function changeOffset(
+  offsetManager: OffsetManager,
+  partitionRef: PartitionRef,
+  command: OffsetCommand,
+) {
+  return offsetManager.change({ partitionRef, command: encodeCommand(command), offsets: null });
+}

@@ -1,0 +1,93 @@
+/**
+ * This module reads jobs and writes dead letters for the work group coordinator. It uses a client
+ * of the cluster, because the partitions may be on other brokers.
+ */
+
+import { utf8 } from "../../../base/bytes.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { mixOf } from "../../../base/mix.ts";
+import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
+import type { Client } from "../../client/client.ts";
+import { sendOneMessage } from "../../client/one_message.ts";
+import { PartitionReads, recordsFrom } from "../../client/partition_reads.ts";
+import type { PartitionRef } from "../../protocol/mod.ts";
+import type { FetchedRecords, MessageSource } from "../work_groups/ready_jobs.ts";
+import type { SharePartition } from "../machine.ts";
+
+/** The number of bytes to read from a partition in one request. */
+const READ_BYTES = 256 * 1024;
+/**
+ * The time for which a read waits for messages. After it, the coordinator checks whether any worker
+ * is still waiting.
+ */
+const READ_WAIT_MS = 1_000;
+const REQUEST_MS = 5_000;
+
+export class QueueMessages implements MessageSource {
+  constructor(private readonly queue: Client) {}
+
+  async partitions(topic: string): Promise<PartitionRef[]> {
+    const { partitions } = await this.queue.topic(topic);
+    return partitions.map(({ partition, raftGroupId }) => ({ topic, partition, raftGroupId }));
+  }
+
+  offset({ topic, partition }: PartitionRef, at: "earliest" | "latest"): Promise<number> {
+    return this.queue.offset(topic, partition, at);
+  }
+
+  async read(topicPartition: PartitionRef, offset: number): Promise<FetchedRecords> {
+    const bounds = () => ({
+      deadlineMs: REQUEST_MS,
+      pin: { raftGroupId: topicPartition.raftGroupId },
+    });
+    const reads = new PartitionReads(this.queue, topicPartition, bounds);
+    try {
+      const fetched = await reads.fetch(offset, READ_BYTES, { maxWaitMs: READ_WAIT_MS });
+      const records = recordsFrom(fetched, offset);
+      const last = fetched.batches.at(-1);
+      // Compaction has removed all messages in these batches, so reading continues after them.
+      if (records.length === 0 && last !== undefined) {
+        return await this.read(topicPartition, endOffsetOf(last));
+      }
+      return { records, startOffset: fetched.startOffset, endOffset: fetched.endOffset };
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "offset_out_of_range") throw thrown;
+      // Retention has deleted the messages before the group reached them.
+      const startOffset = await this.offset(topicPartition, "earliest");
+      if (startOffset <= offset) throw thrown;
+      return await this.read(topicPartition, startOffset);
+    }
+  }
+
+  /**
+   * Copies a dead job to the dead-letter topic, with headers that identify the original message.
+   */
+  async sendDeadLetter(
+    topicPartition: PartitionRef,
+    sharePartition: SharePartition,
+    record: BatchRecord,
+    attempts: number,
+  ): Promise<void> {
+    const source = {
+      "trilog-dead-topic": sharePartition.topic,
+      "trilog-dead-partition": String(sharePartition.partition),
+      "trilog-dead-offset": String(record.offset),
+      "trilog-dead-group": sharePartition.group,
+      "trilog-dead-tries": String(attempts),
+    };
+    const headers = Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) }));
+    const message = { ...record, headers: [...record.headers, ...headers] };
+    const names = [sharePartition.raftGroupId, sharePartition.group].flatMap((
+      name,
+    ) => [...utf8(name)]);
+    const identity = mixOf(...names, record.offset) * 2 ** 20 + record.offset % 2 ** 20;
+    await sendOneMessage(
+      this.queue,
+      topicPartition.topic,
+      topicPartition.partition,
+      message,
+      identity,
+      REQUEST_MS,
+    );
+  }
+}

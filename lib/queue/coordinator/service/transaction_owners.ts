@@ -1,0 +1,123 @@
+/**
+ * This module decides which user owns a transactional id. An id belongs to the first user that uses
+ * it, until that user is removed. The next user that initializes a producer with the id then
+ * becomes its owner.
+ *
+ * From feature level 3 on, an owner is stored as `NAME:CREATION_TIME`, so that a new user does not
+ * inherit the transactions of a removed user of the same name. At lower feature levels it is stored
+ * as `NAME`.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
+import type { Client } from "../../client/client.ts";
+import { encodeCommand } from "../commands.ts";
+import { listUsersMethod, type UserRecord } from "../../protocol/mod.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+
+type User = Pick<UserRecord, "name" | "createdAtMs">;
+
+const LIST_USERS_MS = 2_500;
+
+export class TransactionOwners {
+  constructor(private readonly access: Access, private readonly queue: Pick<Client, "managers">) {}
+
+  /** Returns whether a caller may use an id. Cluster administrators may use all ids. */
+  mayUse(coordinatorPartition: CoordinatorPartition, id: string, principal: Principal): boolean {
+    const owner = ownerOf(coordinatorPartition, id);
+    const user = this.access.userOf(principal);
+    if (owner === "" || (user !== null && isOwner(user, owner))) return true;
+    return this.access.allows(principal, "admin", CLUSTER);
+  }
+
+  /** Throws `not_authorized` unless {@link mayUse} returns true. */
+  requireMayUse(
+    coordinatorPartition: CoordinatorPartition,
+    id: string,
+    principal: Principal,
+  ): void {
+    if (this.mayUse(coordinatorPartition, id, principal)) return;
+    const reason = "it belongs to another user. Choose a different id";
+    throw new TrilogError("not_authorized", `Cannot use transactional id ${id}: ${reason}`);
+  }
+
+  /**
+   * Runs `initialize` if the caller owns the id or can become its owner. `initialize` receives the
+   * owner to store if the id is new.
+   */
+  async asOwner<T>(
+    coordinatorPartition: CoordinatorPartition,
+    id: string,
+    principal: Principal,
+    initialize: (owner: string) => Promise<T>,
+  ): Promise<T> {
+    const user = this.access.userOf(principal);
+    const previous = ownerOf(coordinatorPartition, id);
+    if (user !== null && await this.isRemoved(previous)) {
+      await transfer(coordinatorPartition, id, previous, user);
+    }
+    this.requireMayUse(coordinatorPartition, id, principal);
+    if (user === null) return await initialize("");
+    const supportsCreationTime = () => coordinatorPartition.replica.level >= THIRD_LEVEL;
+    const result = await initialize(supportsCreationTime() ? storedOwnerOf(user) : user.name);
+    // A partition adopts a higher feature level when it is written to. `initialize` may therefore
+    // have just enabled the `NAME:CREATION_TIME` format, in which case the owner is converted.
+    if (supportsCreationTime() && ownerOf(coordinatorPartition, id) === user.name) {
+      await transfer(coordinatorPartition, id, user.name, user);
+    }
+    return result;
+  }
+
+  /**
+   * Returns whether the owner has been removed. The managers must confirm this, because this
+   * broker's cache may not contain a new user yet.
+   */
+  private async isRemoved(owner: string): Promise<boolean> {
+    if (owner === "") return false;
+    const cached = this.access.userOf({ kind: "user", name: owner.split(":")[0] });
+    if (cached !== null && isOwner(cached, owner)) return false;
+    const request = { consistency: "linearizable" } as const;
+    const { users } = await this.queue.managers.request(listUsersMethod, request, LIST_USERS_MS);
+    return !users.some((user) => isOwner(user, owner));
+  }
+}
+
+/**
+ * Returns the stored owner of an id, or an empty string if the id is unknown or no user has used
+ * it.
+ */
+function ownerOf({ machine }: CoordinatorPartition, id: string): string {
+  return machine.transactions.get(id)?.user ?? "";
+}
+
+function storedOwnerOf({ name, createdAtMs }: User): string {
+  return `${name}:${createdAtMs}`;
+}
+
+function isOwner(user: User, owner: string): boolean {
+  return owner === user.name || owner === storedOwnerOf(user);
+}
+
+/**
+ * Transfers an id to a new owner. Below feature level 3 every build ignores the command, and the id
+ * keeps its owner.
+ */
+async function transfer(
+  { replica }: CoordinatorPartition,
+  id: string,
+  previous: string,
+  user: User,
+) {
+  const command = {
+    kind: "transfer_transactional_id",
+    id,
+    previous,
+    user: storedOwnerOf(user),
+  } as const;
+  const { term } = replica.raft;
+  const { id: entry } = await replica.propose(encodeCommand(command, term));
+  if (entry.term === term) return;
+  const reason = "another broker is its coordinator now";
+  throw new TrilogError("not_leader", `Cannot use transactional id ${id}: ${reason}`);
+}

@@ -1,0 +1,82 @@
+/**
+ * This module checks permissions for work groups. Permissions are not granted on groups, so every
+ * check is about the topics that a group consumes and about its dead-letter topic.
+ */
+
+import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
+import { topicsOrAny } from "../../access/group_visibility.ts";
+import type { WorkGroup } from "../machine.ts";
+import { mayChangeSettings } from "../work_groups/work_rules.ts";
+import type { WorkRequest } from "../../protocol/mod.ts";
+
+/**
+ * Checks the permissions of one caller for one group. Each method throws the same errors as
+ * `Access.authorize`.
+ */
+export class WorkPermissions {
+  /** `group` is undefined if the group does not exist yet. */
+  constructor(
+    private readonly access: Access,
+    private readonly principal: Principal,
+    private readonly group: WorkGroup | undefined,
+  ) {}
+
+  /**
+   * Requires permission for all topics of the group. It is needed to read the group, or to change
+   * jobs and settings that affect all of its topics.
+   */
+  requireAllTopics(): void {
+    this.requireConsume(topicsOrAny(this.topics));
+  }
+
+  /**
+   * Requires permission for all topics of the group. If the group has no topics, nothing shows
+   * which users may use the group, so the caller needs permission for all topics of the cluster.
+   */
+  requireOwnership(): void {
+    const { topics } = this;
+    this.requireConsume(topics.length > 0 ? topics : [CLUSTER]);
+  }
+
+  /**
+   * Requires the permissions for adding topics to the group. Adding a topic affects the group's
+   * other users in two ways. Messages of the new topic are copied to the group's dead-letter topic,
+   * and managing the group then requires permission for the new topic. The caller therefore needs
+   * permission for the dead-letter topic and for all current topics.
+   */
+  requireToAdd(topics: readonly string[]): void {
+    const { group } = this;
+    if (group === undefined) return;
+    const current = this.topics;
+    if (topics.every((topic) => current.includes(topic))) return;
+    this.requireDeadLetters(group.settings.deadLetters);
+    this.requireConsume(current);
+  }
+
+  requireDeadLetters(topic: string | null): void {
+    if (topic) this.access.authorize(this.principal, "produce", topic);
+  }
+
+  /**
+   * Checks the permissions that a worker's request needs in addition to those for its own topics.
+   */
+  requireToWork(request: WorkRequest): void {
+    // This runs for every request of every worker, and most callers are not restricted.
+    if (this.access.allows(this.principal, "admin", CLUSTER)) return;
+    const { topics, settings } = request;
+    if (topics.length === 0) this.requireOwnership();
+    const changesSettings = mayChangeSettings(request) &&
+      Object.values(settings).some((value) => value !== null);
+    if (changesSettings) this.requireConsume(this.topics);
+    this.requireDeadLetters(settings.deadLetters);
+    this.requireToAdd(topics);
+  }
+
+  requireConsume(topics: readonly string[]): void {
+    for (const topic of topics) this.access.authorize(this.principal, "consume", topic);
+  }
+
+  private get topics(): string[] {
+    return [...new Set(this.group?.sharePartitions.values().map(({ topic }) => topic))];
+  }
+}

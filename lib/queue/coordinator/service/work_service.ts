@@ -1,0 +1,181 @@
+/**
+ * This module describes, saves and restores the work groups in the coordinator partitions that this
+ * broker leads. A share partition is the state of one work group in one partition (the term is from
+ * KIP-932). The protocol calls share partitions `lanes`. A job in the state `taken` is running, and
+ * an open job is either waiting or running.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import type { Client } from "../../client/client.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import type { GroupMachine, SharePartition } from "../machine.ts";
+import { offsetsForMetrics } from "../consumer_groups/state/offset_tables.ts";
+import type {
+  PartitionProgress,
+  RequestOf,
+  ResponseOf,
+  restoreSharePartitionMethod,
+  SavedSharePartition,
+  SharePartitionStatus,
+  traceJobMethod,
+  WorkDescription,
+} from "../../protocol/mod.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+
+/** The fields that identify a share partition. */
+type SharePartitionKey = Pick<SharePartition, "group" | "topic" | "partition">;
+
+export function describeWorkGroup(
+  clock: Clock,
+  coordinatorPartition: CoordinatorPartition,
+  workCoordinator: WorkGroupCoordinator,
+  name: string,
+): WorkDescription {
+  const nowMs = clock.monotonicMs();
+  const { settings, createdAtMs, sharePartitions } = coordinatorPartition.machine.group(name)!;
+  const logTimeMs = coordinatorPartition.replica.logTimeMs();
+  const workers = workCoordinator.workersOf(name).map((
+    { id, client, host, jobs, lastContactMs },
+  ) => ({
+    worker: id,
+    client,
+    host,
+    jobs: jobs.size,
+    oldestMs: Math.round(
+      [...jobs.values()].reduce((oldestMs, { sinceMs }) => Math.max(oldestMs, nowMs - sinceMs), 0),
+    ),
+    lastHeardMs: Math.round(nowMs - lastContactMs),
+  }));
+  return {
+    settings,
+    createdAtMs,
+    lanes: [...sharePartitions.values()].map((sharePartition) =>
+      describeSharePartition(sharePartition, logTimeMs)
+    ),
+    workers,
+  };
+}
+
+/**
+ * Returns the progress of all groups and consumers in the given partitions. The leaders of those
+ * partitions report it in their metrics.
+ */
+export function offsetsInPartitions(
+  machine: GroupMachine,
+  raftGroupIds: readonly string[],
+): PartitionProgress[] {
+  const workGroups = machine.list();
+  return raftGroupIds.flatMap((raftGroupId) => {
+    const tables = machine.storedOffsets.get(raftGroupId);
+    const work = workGroups.flatMap(({ name: group, sharePartitions }) => {
+      const table = sharePartitions.get(raftGroupId)?.table;
+      if (table === undefined) return [];
+      const { next, oldestOpen } = table;
+      return [{ group, next, oldestOpen, open: table.count("waiting") + table.count("taken") }];
+    });
+    if (tables === null && work.length === 0) return [];
+    return [{ raftGroupId, ...offsetsForMetrics(tables), work }];
+  });
+}
+
+export function traceJob(
+  coordinatorPartition: CoordinatorPartition,
+  workCoordinator: WorkGroupCoordinator,
+  request: RequestOf<typeof traceJobMethod>,
+): ResponseOf<typeof traceJobMethod> {
+  const sharePartition = findSharePartition(coordinatorPartition, request)?.number;
+  const { offset } = request;
+  return {
+    receivers: sharePartition === undefined
+      ? []
+      : workCoordinator.recentDeliveries.of({ sharePartition, offset }),
+  };
+}
+
+function findSharePartition(
+  { machine }: CoordinatorPartition,
+  { group, topic, partition }: SharePartitionKey,
+) {
+  const sharePartitions = machine.group(group)?.sharePartitions.values();
+  return sharePartitions?.find((sharePartition) =>
+    sharePartition.topic === topic && sharePartition.partition === partition
+  );
+}
+
+function describeSharePartition(
+  { topic, partition, table }: SharePartition,
+  nowMs: number,
+): SharePartitionStatus {
+  const delayed = table.delayedAt(nowMs);
+  return {
+    topic,
+    partition,
+    first: table.first,
+    next: table.next,
+    oldestOpen: table.oldestOpen,
+    isFull: table.isFull,
+    waiting: table.count("waiting") - delayed,
+    delayed,
+    taken: table.count("taken"),
+    dead: table.count("dead"),
+    lost: table.lost,
+    finished: table.count("finished"),
+  };
+}
+
+export function saveSharePartition(
+  coordinatorPartition: CoordinatorPartition,
+  name: SharePartitionKey,
+): SavedSharePartition {
+  const sharePartition = findSharePartition(coordinatorPartition, name);
+  if (sharePartition === undefined) throw noSuchPartition(`save the jobs of ${name.group}`, name);
+  return {
+    topic: sharePartition.topic,
+    partition: sharePartition.partition,
+    ...sharePartition.table.save(),
+  };
+}
+
+/**
+ * Restores a share partition from a backup, and creates its group if necessary. This broker must
+ * lead `coordinatorPartition`.
+ */
+export async function restoreSharePartition(
+  coordinatorPartition: CoordinatorPartition,
+  queue: Pick<Client, "topic">,
+  { group, settings, sharePartition }: Omit<
+    RequestOf<typeof restoreSharePartitionMethod>,
+    "raftGroupId" | "epoch"
+  >,
+): Promise<void> {
+  if (coordinatorPartition.machine.group(group) === undefined) {
+    await coordinatorPartition.changeGroup({ kind: "set_group", group, settings });
+  }
+  if (sharePartition === null) return;
+  const action = `restore the jobs of ${group}`;
+  const end = sharePartition.jobs.reduce(
+    (offset, { count }) => offset + count,
+    sharePartition.first,
+  );
+  if (!Number.isSafeInteger(end)) {
+    throw new TrilogError("invalid_argument", `Cannot ${action}: there are too many jobs`);
+  }
+  const { partitions } = await queue.topic(sharePartition.topic);
+  const topicPartition = partitions.find(({ partition }) => partition === sharePartition.partition);
+  if (topicPartition === undefined) throw noSuchPartition(action, sharePartition);
+  await coordinatorPartition.changeGroup({
+    kind: "restore_lane",
+    group,
+    raftGroupId: topicPartition.raftGroupId,
+    sharePartition,
+  });
+}
+
+export function noSuchPartition(
+  action: string,
+  { topic, partition }: Omit<SharePartitionKey, "group">,
+): TrilogError {
+  const reason = `partition ${partition} of ${topic} was not found`;
+  return new TrilogError("no_such_partition", `Cannot ${action}: ${reason}`);
+}

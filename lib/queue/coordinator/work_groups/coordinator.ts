@@ -1,0 +1,544 @@
+/**
+ * This module implements the coordinator of work groups, which delivers jobs and records their
+ * outcomes. It works in dispatch rounds. Each round writes all reported outcomes and new deliveries
+ * as one log entry. Jobs are sent to workers only after that entry is committed, so no other leader
+ * can deliver the same jobs.
+ *
+ * A coordinator exists for one term as leader. Its in-memory state (leases and prefetched messages)
+ * can be rebuilt from the replicated tables. The prefetched messages are discarded whenever an
+ * entry cannot be replicated.
+ *
+ * A job in the state `taken` is running, and its `mark` is the id of its delivery. The request
+ * field `held` lists the jobs that the worker is running. `changes.ts` describes the kinds of
+ * changes.
+ */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import type { Packable } from "../../../base/msgpack.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import {
+  type Delivery,
+  FULL_TABLE_REASON,
+  type WorkJob,
+  type WorkRequest,
+  type WorkResponse,
+} from "../../protocol/work.ts";
+import { type ChangeKind, JobChanges } from "./changes.ts";
+import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
+import { DeadLetters } from "./dead_letters.ts";
+import { GroupRegistration } from "./group_registration.ts";
+import { RecentDeliveries } from "./recent_deliveries.ts";
+import { LeaseExpiry } from "./lease_expiry.ts";
+import { type MessageSource, ReadyJobs } from "./ready_jobs.ts";
+import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
+import { longestLeaseMs, type SharePartition, type WorkGroup } from "../machine.ts";
+import { changeForOutcome, DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
+import { jobOf, Worker, Workers } from "./workers.ts";
+
+export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
+  readonly messages: MessageSource;
+  /** Replicates a command, and also returns the log index of its entry. */
+  readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
+  /** Resolves once it is certain that this broker was still the leader at the time of the call. */
+  readonly barrier: () => Promise<unknown>;
+}
+
+/** A change that the coordinator or an administrator makes, rather than a worker. */
+interface QueuedChange {
+  readonly sharePartition: number;
+  readonly kind: ChangeKind;
+  readonly from: number;
+  readonly to: number;
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface PendingRequest {
+  readonly request: WorkRequest;
+  /** A key that is equal for requests that the same jobs could satisfy. */
+  readonly matchKey: string;
+  readonly worker: Worker;
+  readonly deadlineMs: number;
+  readonly isCancelled: () => boolean;
+  readonly jobs: WorkJob[];
+  bytes: number;
+  readonly resolve: (response: WorkResponse) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/** The interval between checks for due jobs and expired leases. */
+const CHECK_INTERVAL_MS = 50;
+/**
+ * After a round with this many requests, the next round first reads pending network input, so that
+ * more requests share one entry.
+ */
+const BUSY_ROUND_REQUESTS = 8;
+/** The delay before a failed read of messages is retried. */
+const READ_RETRY_DELAY_MS = 200;
+
+export class WorkGroupCoordinator {
+  readonly recentDeliveries = new RecentDeliveries();
+  private readonly workers = new Workers();
+  private readonly readyJobs = new Map<number, ReadyJobs>();
+  /** The groups whose settings have changed, so that their prefetched jobs are out of date. */
+  private readonly reconfiguredGroups = new Set<string>();
+  /** The requests that no round has processed yet. */
+  private readonly newRequests: PendingRequest[] = [];
+  /** The requests that are waiting for jobs. */
+  private readonly waitingRequests: PendingRequest[] = [];
+  private readonly queuedChanges: QueuedChange[] = [];
+  private readonly deadLetters: DeadLetters;
+  private busy = false;
+  /** Whether new work has arrived since the last round began. */
+  private isRequested = false;
+  private scheduled = false;
+  private stopped = false;
+  /** Whether the last round had many requests. */
+  private wasBusyRound = false;
+  private readonly leaseExpiry: LeaseExpiry;
+  private readonly registration: GroupRegistration;
+  private rotationCounter = 0;
+  private readonly checkTimer: PeriodicTask;
+
+  constructor(private readonly options: WorkGroupCoordinatorOptions) {
+    const { clock, machine } = options;
+    const run = (command: CoordinatorCommand) => this.run(command);
+    const { workers } = this;
+    this.leaseExpiry = new LeaseExpiry({
+      ...options,
+      run,
+      workers,
+      checkIntervalMs: CHECK_INTERVAL_MS,
+    });
+    this.registration = new GroupRegistration({
+      ...options,
+      run,
+      onConfigured: (group) => this.reconfiguredGroups.add(group),
+    });
+    this.deadLetters = new DeadLetters({ ...options, run, changeJobs: this.changeJobs.bind(this) });
+    const isBusy = () => machine.hasWork || this.waitingRequests.length > 0;
+    this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, isBusy), () => this.check());
+  }
+
+  /**
+   * Stops the coordinator, and rejects pending requests so that workers retry at the next leader.
+   */
+  stop(): void {
+    if (this.stopped) return;
+    this.stopped = true;
+    this.checkTimer.cancel();
+    for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
+      for (const { reject } of queue.splice(0)) reject(notLeaderError());
+    }
+  }
+
+  /** Changes jobs of one share partition. Resolves when the change is committed. */
+  changeJobs(
+    { number: sharePartition }: SharePartition,
+    kind: ChangeKind,
+    from: number,
+    to: number,
+  ): Promise<void> {
+    if (this.stopped) return Promise.reject(notLeaderError());
+    return new Promise((resolve, reject) => {
+      this.queuedChanges.push({ sharePartition, kind, from, to, resolve, reject });
+      this.schedule();
+    });
+  }
+
+  /**
+   * Puts the dead jobs of a group back in the queue (`revive`) or discards them (`drop`). A job is
+   * dead if it was rejected or has used up its retries. Resolves with the number of those jobs.
+   */
+  async resolveDead(group: string, operation: "revive" | "drop"): Promise<number> {
+    const kind = operation === "revive" ? "revive" : "finish";
+    const dead = this.options.machine.sharePartitionsOf(group).flatMap((sharePartition) =>
+      [...sharePartition.table.list()].filter(({ state }) => state === "dead").map((jobs) => ({
+        lane: sharePartition,
+        jobs,
+      }))
+    );
+    await Promise.all(
+      dead.map(({ lane: sharePartition, jobs: { from, to } }) =>
+        this.changeJobs(sharePartition, kind, from, to)
+      ),
+    );
+    return dead.reduce((sum, { jobs }) => sum + jobs.to - jobs.from, 0);
+  }
+
+  /** Deletes a group and its progress. Returns whether it existed. */
+  async delete(group: string): Promise<boolean> {
+    const existed = this.options.machine.group(group) !== undefined;
+    this.requireIdle("delete", group);
+    if (existed) await this.run({ kind: "delete_group", group });
+    this.registration.forget(group);
+    return existed;
+  }
+
+  /**
+   * Throws if workers of the group are running jobs or waiting for jobs. After the group is deleted
+   * or reset, such workers would run all finished jobs again.
+   */
+  requireIdle(operation: string, group: string): void {
+    const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
+      worker.group === group && !worker.hasLeft && !isCancelled();
+    const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
+    if (!hasJobs && !this.waitingRequests.some(isWaitingForJobs)) return;
+    const reason = "stop its workers first. A dead worker counts until its lease expires";
+    throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
+  }
+
+  /** Resumes the periodic checks, because the first work group may just have been created. */
+  wake(): void {
+    this.checkTimer.reschedule();
+  }
+
+  /** Returns the live workers of a group, with the jobs that they hold. */
+  workersOf(group: string): readonly Worker[] {
+    return this.workers.of(group);
+  }
+
+  /**
+   * Handles a worker's request. `isCancelled` returns whether the worker has stopped waiting for the
+   * response.
+   */
+  async work(
+    request: WorkRequest,
+    host: string,
+    isCancelled: () => boolean = () => false,
+  ): Promise<WorkResponse> {
+    const { group, worker: id, client, sequence } = request;
+    const nowMs = this.options.clock.monotonicMs();
+    const worker = this.workers.recordContact(id, nowMs, () => new Worker(id, group, client, host));
+    if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
+      // The cached response may contain a lease length that a renewal has shortened since.
+      return { ...await worker.lastResponse.response, leaseMs: this.announceLease(worker) };
+    }
+    const response = this.enqueueRequest(request, worker, isCancelled);
+    if (sequence > 0) worker.lastResponse = { sequence, response };
+    try {
+      return await response;
+    } catch (thrown) {
+      // A failed response is not cached, so a retry is processed again.
+      if (worker.lastResponse?.response === response) worker.lastResponse = null;
+      throw thrown;
+    }
+  }
+
+  private async enqueueRequest(
+    request: WorkRequest,
+    worker: Worker,
+    isCancelled: () => boolean,
+  ): Promise<WorkResponse> {
+    await this.registration.prepare(request);
+    this.wake();
+    if (this.stopped) throw notLeaderError();
+    return await new Promise<WorkResponse>((resolve, reject) => {
+      const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
+      const { group, topics, partitionRefs } = request;
+      const matchKey = JSON.stringify([group, topics, partitionRefs]);
+      const emptyResult = { jobs: [], bytes: 0 };
+      this.newRequests.push({
+        request,
+        matchKey,
+        worker,
+        deadlineMs,
+        isCancelled,
+        ...emptyResult,
+        resolve,
+        reject,
+      });
+      this.schedule();
+    });
+  }
+
+  private async run(command: CoordinatorCommand): Promise<number> {
+    const { propose, term } = this.options;
+    const { index, response } = await propose(encodeCommand(command, term));
+    if (response !== true) throw notLeaderError();
+    return index;
+  }
+
+  private schedule(): void {
+    this.isRequested = true;
+    if (this.busy || this.scheduled || this.stopped) return;
+    this.scheduled = true;
+    this.options.clock.nextTurn(() => {
+      this.scheduled = false;
+      void this.runRound();
+    }, this.wasBusyRound);
+  }
+
+  private async runRound(): Promise<void> {
+    if (this.busy || this.stopped) return;
+    this.busy = true;
+    this.isRequested = false;
+    const requests = this.newRequests.splice(0);
+    this.wasBusyRound = requests.length >= BUSY_ROUND_REQUESTS;
+    const queuedChanges = this.queuedChanges.splice(0);
+    for (const name of this.reconfiguredGroups) {
+      for (const { number } of this.options.machine.sharePartitionsOf(name)) {
+        this.readyJobs.delete(number);
+      }
+    }
+    this.reconfiguredGroups.clear();
+    const changes = new JobChanges();
+    for (const { sharePartition, kind, from, to } of queuedChanges) {
+      changes.add(sharePartition, kind, from, to);
+    }
+    for (const pending of requests) {
+      this.collectOutcomes(pending.request, changes);
+      this.releaseUndelivered(pending, changes);
+    }
+    this.leaseExpiry.collect(changes);
+    this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
+    const nowMs = this.options.logTimeMs();
+    // Hundreds of workers may wait for one message. If a request finds no job, the other requests
+    // with the same `matchKey` are therefore skipped.
+    const exhaustedMatchKeys = new Set<string>();
+    for (const pending of this.waitingRequests) {
+      if (
+        exhaustedMatchKeys.has(pending.matchKey) || pending.isCancelled() || pending.worker.hasLeft
+      ) continue;
+      this.assignJobs(pending, nowMs, changes);
+      if (pending.jobs.length === 0) exhaustedMatchKeys.add(pending.matchKey);
+    }
+    try {
+      const index = changes.isEmpty
+        ? 0
+        : await this.run({ kind: "work", sharePartitions: changes.encode() });
+      // Only the leader may renew leases. A round that writes no entry has not confirmed the
+      // leadership, so it needs a read barrier.
+      if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
+      this.onCommitted(changes);
+      for (const { resolve } of queuedChanges) resolve();
+      this.respondToAll(requests, index);
+    } catch (thrown) {
+      for (const { reject } of queuedChanges) reject(thrown);
+      this.onReplicationFailed(requests, thrown);
+    } finally {
+      this.busy = false;
+    }
+    if (this.isRequested) this.schedule();
+  }
+
+  /**
+   * Turns the outcomes that a worker reports into changes, but only for the topics that its request
+   * names.
+   */
+  private collectOutcomes({ group, topics, results }: WorkRequest, changes: JobChanges): void {
+    const existing = this.options.machine.group(group);
+    if (existing === undefined || results.length === 0) return;
+    const subscribed = [...existing.sharePartitions.values()].filter(({ topic }) =>
+      topics.includes(topic)
+    );
+    const sharePartitions = new Map(
+      subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
+    );
+    const nowMs = this.options.logTimeMs();
+    for (const { sharePartition: number, offset, delivery, outcome, delayMs } of results) {
+      const job = sharePartitions.get(number)?.table.at(offset) ?? null;
+      const { settings } = existing;
+      const change = changeForOutcome(outcome, job, delivery, {
+        settings,
+        nowMs,
+        delayMs,
+      });
+      if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
+    }
+  }
+
+  /**
+   * Releases the jobs of a response that never reached the worker. These jobs are assigned to the
+   * worker, but are missing from the list of running jobs in its request.
+   */
+  private releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { held, results, sequence } = request;
+    if (held === null || sequence === 0) return;
+    const reported = new Set(
+      [...held, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
+    );
+    for (
+      const [key, { sharePartition, offset, delivery, sequence: deliverySequence }] of worker.jobs
+    ) {
+      if (deliverySequence >= sequence || reported.has(key)) continue;
+      changes.add(sharePartition, "release", offset, offset + 1, { delivery });
+    }
+  }
+
+  private assignJobs(pending: PendingRequest, nowMs: number, changes: JobChanges): void {
+    const { request: { group: name, topics, partitionRefs, maxJobs, maxBytes }, jobs } = pending;
+    const group = this.options.machine.group(name);
+    if (group === undefined) return;
+    const isRequested = ({ topic, partition }: SharePartition) =>
+      topics.includes(topic) &&
+      (partitionRefs?.some((partitionRef) =>
+        partitionRef.topic === topic && partitionRef.partition === partition
+      ) ?? true);
+    const sharePartitions = [...group.sharePartitions.values()].filter(isRequested);
+    // Rotate the starting share partition, so that none of them starves.
+    const first = this.rotationCounter++ % Math.max(1, sharePartitions.length);
+    const rotated = [...sharePartitions.slice(first), ...sharePartitions.slice(0, first)];
+    for (const sharePartition of rotated) {
+      const ready = this.readyJobsOf(group, sharePartition);
+      while (jobs.length < maxJobs && (jobs.length === 0 || pending.bytes < maxBytes)) {
+        const record = ready.take(nowMs, (kind, from, to, untilMs = 0) => {
+          changes.add(sharePartition.number, kind, from, to, { untilMs });
+        });
+        if (record === null) break;
+        pending.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
+        jobs.push(jobOf(sharePartition, record));
+      }
+      ready.fill(nowMs);
+    }
+  }
+
+  private readyJobsOf(
+    { settings: { ordered } }: WorkGroup,
+    sharePartition: SharePartition,
+  ): ReadyJobs {
+    const existing = this.readyJobs.get(sharePartition.number);
+    if (existing !== undefined) return existing;
+    const ready = new ReadyJobs({
+      table: sharePartition.table,
+      ordered,
+      read: (offset) => this.options.messages.read(sharePartition, offset),
+      onReady: () => this.waitingRequests.length > 0 && this.schedule(),
+      onFailed: (thrown) => this.onReadFailed(sharePartition, thrown),
+      onFull: () => {
+        const { group, topic, partition } = sharePartition;
+        this.options.logger.warn(`Cannot deliver new jobs: ${FULL_TABLE_REASON}`, {
+          group,
+          topic,
+          partition,
+        });
+      },
+    });
+    this.readyJobs.set(sharePartition.number, ready);
+    return ready;
+  }
+
+  private onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
+    const reason = toTrilogError(thrown).message;
+    if (!isTopicDeletedError(thrown)) {
+      this.options.logger.debug("Cannot read the messages of jobs yet", { reason });
+    } else this.run({ kind: "forget", raftGroupIds: [sharePartition.raftGroupId] }).catch(() => {});
+    this.options.clock.after(
+      READ_RETRY_DELAY_MS,
+      () => this.waitingRequests.length > 0 && this.schedule(),
+    );
+  }
+
+  /** Updates the in-memory state after the changes have been committed. */
+  private onCommitted(changes: JobChanges): void {
+    for (const [sharePartition, list] of changes.sharePartitions) {
+      for (const change of list) {
+        this.readyJobs.get(sharePartition)?.onCommitted(change);
+        if (change.kind === "take" || change.kind === "lose" || change.kind === "pass") continue;
+        for (let offset = change.from; offset < change.to; offset += 1) {
+          this.workers.unassign({ sharePartition, offset });
+        }
+      }
+    }
+  }
+
+  /**
+   * Responds to all requests that are complete. `index` is the log index of the entry that
+   * delivered the jobs.
+   */
+  private respondToAll(requests: readonly PendingRequest[], index: number): void {
+    const nowMs = this.options.clock.monotonicMs();
+    for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
+    const wallMs = this.options.clock.wallMs();
+    for (const pending of this.waitingRequests.splice(0)) {
+      if (pending.jobs.length === 0 && nowMs < pending.deadlineMs) {
+        this.waitingRequests.push(pending);
+        continue;
+      }
+      const sharePartitions = this.options.machine.sharePartitionsOf(pending.request.group);
+      const tables = new Map(sharePartitions.map(({ number, table }) => [number, table]));
+      const delivered = pending.jobs.splice(0).flatMap((job) => {
+        const existing = tables.get(job.sharePartition)?.at(job.offset);
+        // An earlier entry that appeared to have failed may already have delivered this job.
+        if (existing?.state !== "taken" || existing.mark !== index) return [];
+        return [{ ...job, delivery: index, attempt: existing.attempts }];
+      });
+      const { group, sequence } = pending.request;
+      const lease = { sinceMs: nowMs, sequence, leaseMs: this.leaseMsOf(group) };
+      for (const job of delivered) this.workers.assign(pending.worker, job, lease);
+      for (const job of delivered) this.recentDeliveries.record(job, pending.worker, wallMs);
+      pending.jobs.push(...delivered);
+      if (delivered.length > 0 || nowMs >= pending.deadlineMs) this.finish(pending, nowMs);
+      else this.waitingRequests.push(pending);
+    }
+  }
+
+  private finish({ request, worker, jobs, resolve }: PendingRequest, nowMs: number): void {
+    const { group, held, maxJobs, sequence } = request;
+    const sharePartitions = this.options.machine.sharePartitionsOf(group);
+    const lost = (held ?? []).filter((reportedJob) => {
+      const sharePartition = sharePartitions.find(({ number }) =>
+        number === reportedJob.sharePartition
+      );
+      const job = sharePartition?.table.at(reportedJob.offset);
+      const isCurrentDelivery = job?.state === "taken" && job.mark === reportedJob.delivery;
+      if (isCurrentDelivery && !this.workers.isLeased(reportedJob)) {
+        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
+        this.workers.assign(worker, reportedJob, { sinceMs: nowMs, sequence: 0, leaseMs });
+      }
+      return !isCurrentDelivery;
+    });
+    if (maxJobs === 0 && held?.length === 0 && worker.jobs.size === 0) {
+      this.workers.markLeft(worker);
+    }
+    // Only a request with sequence number 0 renews the jobs in `held`. A request for new jobs lists
+    // them only so that lost responses can be detected.
+    resolve({ jobs, leaseMs: this.announceLease(worker, sequence === 0 ? held ?? [] : []), lost });
+  }
+
+  /** Returns the lease length for a response, and records that the worker has received it. */
+  private announceLease({ id, group }: Worker, renewed: readonly Delivery[] = []): number {
+    const leaseMs = this.leaseMsOf(group);
+    this.workers.recordLeaseLength(id, leaseMs, renewed);
+    return leaseMs;
+  }
+
+  private leaseMsOf(group: string): number {
+    return (this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS).leaseMs;
+  }
+
+  /**
+   * Handles a failure to replicate an entry. Prefetched jobs are discarded, because the entry may
+   * have been committed or may be committed later.
+   */
+  private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
+    this.readyJobs.clear();
+    this.leaseExpiry.recordFailedProposal();
+    for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
+  }
+
+  private check(): void {
+    if (this.options.isOver()) return this.stop();
+    this.deadLetters.check();
+    for (const sharePartition of this.readyJobs.keys()) {
+      if (!this.options.machine.hasSharePartition(sharePartition)) {
+        this.readyJobs.delete(sharePartition);
+      }
+    }
+    const nowMs = this.options.clock.monotonicMs();
+    const logTimeMs = this.options.logTimeMs();
+    const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
+    const isDue = this.waitingRequests.length > 0 &&
+      [...this.readyJobs.values()].some(({ dueMs }) => dueMs !== null && dueMs <= logTimeMs);
+    if (this.leaseExpiry.check() || hasTimedOutRequest || isDue) this.schedule();
+  }
+}
+
+function mentionsJobs({ request: { held, results } }: PendingRequest): boolean {
+  return results.length + (held?.length ?? 0) > 0;
+}
+
+function notLeaderError(): TrilogError {
+  const message = "Cannot deliver jobs: another broker is now the group's coordinator";
+  return new TrilogError("not_leader", message);
+}

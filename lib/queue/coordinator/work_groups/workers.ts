@@ -1,0 +1,166 @@
+/**
+ * This module tracks which jobs are leased to which worker. A worker is said to hold those jobs.
+ * Leases are kept in the leader's memory and not in the log, so a renewal needs no write. A new
+ * leader gives every running job a full new lease. Live workers then report the jobs that they
+ * hold, and the remaining leases expire.
+ *
+ * A lease keeps the length that was sent to its worker, because the worker bases its renewals on
+ * that length. A shorter setting applies to a running job only when the worker renews that job.
+ */
+
+import type { BatchRecord } from "../../batch/batch_reader.ts";
+import type { Delivery, WorkJob, WorkResponse } from "../../protocol/work.ts";
+import type { SharePartition } from "../machine.ts";
+
+export interface LeasedJob extends Delivery {
+  readonly sinceMs: number;
+  /** The sequence number of the request that received the job. */
+  readonly sequence: number;
+  /** The job is redelivered if its worker sends no request for this long. */
+  leaseMs: number;
+}
+
+export class Worker {
+  lastContactMs = 0;
+  /**
+   * A lower bound for the leases of the worker's jobs, or null before it has received a lease
+   * length.
+   */
+  leaseMs: number | null = null;
+  /** Whether the worker has left the group. If it has, its waiting requests get no jobs. */
+  hasLeft = false;
+  /** The jobs that the worker holds, keyed by share partition and offset. */
+  readonly jobs = new Map<string, LeasedJob>();
+  /** The response to the worker's last request for jobs. A retry gets the same response. */
+  lastResponse: { readonly sequence: number; readonly response: Promise<WorkResponse> } | null =
+    null;
+
+  constructor(
+    readonly id: string,
+    readonly group: string,
+    readonly client: string,
+    readonly host: string,
+  ) {}
+}
+
+/**
+ * Builds the job for a worker. Its delivery id and attempt number are filled in when the entry is
+ * committed.
+ */
+export function jobOf(
+  { number: sharePartition, topic, partition }: SharePartition,
+  record: BatchRecord,
+): WorkJob {
+  const { offset, timestampMs, key, value, headers } = record;
+  const position = { sharePartition, topic, partition, offset, delivery: 0, attempt: 0 };
+  return { ...position, timestampMs, key, value, headers };
+}
+
+function keyOf({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): string {
+  return `${sharePartition}/${offset}`;
+}
+
+export class Workers {
+  private readonly workers = new Map<string, Worker>();
+  /** The holder of each job, keyed by share partition and offset. */
+  private readonly owners = new Map<string, Worker>();
+
+  of(group: string): Worker[] {
+    return [...this.workers.values()].filter((worker) => worker.group === group);
+  }
+
+  all(): IterableIterator<Worker> {
+    return this.workers.values();
+  }
+
+  /** Records contact with a worker and returns it. An unknown worker is created with `make`. */
+  recordContact(id: string, nowMs: number, make: () => Worker): Worker {
+    const worker = this.workers.get(id) ?? make();
+    this.workers.set(id, worker);
+    worker.lastContactMs = nowMs;
+    return worker;
+  }
+
+  /**
+   * Records that a worker holds a job. A worker whose lease expired while it waited for jobs is
+   * registered again.
+   */
+  assign(
+    receiver: Worker,
+    { sharePartition, offset, delivery }: Delivery,
+    { sinceMs, sequence, leaseMs }: Omit<LeasedJob, keyof Delivery>,
+  ): void {
+    const key = keyOf({ sharePartition, offset });
+    // The lease starts when the worker receives the job, however long its request has waited.
+    const worker = this.recordContact(receiver.id, sinceMs, () => receiver);
+    this.owners.get(key)?.jobs.delete(key);
+    this.owners.set(key, worker);
+    worker.jobs.set(key, { sharePartition, offset, delivery, sinceMs, sequence, leaseMs });
+    worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
+  }
+
+  /**
+   * Records the lease length that a response contains. A longer length applies to all jobs of the
+   * worker, because the worker may renew less often from now on. A shorter length applies only to
+   * the `renewed` jobs, because HTTP clients and share consumers keep a deadline for each job.
+   */
+  recordLeaseLength(id: string, leaseMs: number, renewed: readonly Delivery[] = []): void {
+    const worker = this.workers.get(id);
+    if (worker === undefined) return;
+    if (leaseMs > (worker.leaseMs ?? 0)) {
+      for (const job of worker.jobs.values()) job.leaseMs = Math.max(job.leaseMs, leaseMs);
+    }
+    for (const delivery of renewed) {
+      const job = worker.jobs.get(keyOf(delivery));
+      if (job?.delivery === delivery.delivery) job.leaseMs = leaseMs;
+    }
+    worker.leaseMs = leaseMs;
+  }
+
+  /**
+   * Removes and returns the jobs whose leases are shorter than `idleMs`. A worker that has no
+   * jobs left is removed.
+   */
+  expire(worker: Worker, idleMs: number): LeasedJob[] {
+    const expired = [...worker.jobs.values()].filter(({ leaseMs }) => leaseMs < idleMs);
+    for (const job of expired) this.unassign(job);
+    if (worker.jobs.size === 0) {
+      this.remove(worker);
+    } else {
+      const leases = worker.jobs.values().map(({ leaseMs }) => leaseMs);
+      worker.leaseMs = leases.reduce((shortest, leaseMs) => Math.min(shortest, leaseMs));
+    }
+    return expired;
+  }
+
+  /**
+   * Returns the longest lease among the jobs that workers of the group hold, or 0 if they hold
+   * none.
+   */
+  longestLeaseMs(group: string): number {
+    const jobs = this.of(group).values().flatMap(({ jobs }) => jobs.values());
+    return jobs.reduce((longest, { leaseMs }) => Math.max(longest, leaseMs), 0);
+  }
+
+  /** Removes a job from the worker that holds it. */
+  unassign(job: Pick<Delivery, "sharePartition" | "offset">): void {
+    const key = keyOf(job);
+    this.owners.get(key)?.jobs.delete(key);
+    this.owners.delete(key);
+  }
+
+  isLeased(job: Pick<Delivery, "sharePartition" | "offset">): boolean {
+    return this.owners.has(keyOf(job));
+  }
+
+  markLeft(worker: Worker): void {
+    worker.hasLeft = true;
+    this.remove(worker);
+  }
+
+  /** Removes a worker and its leases. */
+  remove(worker: Worker): void {
+    for (const job of [...worker.jobs.values()]) this.unassign(job);
+    this.workers.delete(worker.id);
+  }
+}

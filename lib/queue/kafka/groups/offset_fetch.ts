@@ -1,0 +1,200 @@
+/** This module handles OffsetFetch, which returns the committed offsets of consumer groups. */
+
+import { toTrilogError } from "../../../base/errors.ts";
+import { isValidName } from "../../../base/limits.ts";
+import type { PartitionPin } from "../../client/access.ts";
+import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedOffsetMethod } from "../../protocol/mod.ts";
+import type { Handler, RequestContext } from "../dispatcher.ts";
+import { kafkaError } from "../error_codes.ts";
+import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
+import { mapInSlices, mapPartitions } from "../time_slicing.ts";
+import { withTopicNames } from "../topic_ids.ts";
+import { type GroupsHost, mayConsume, readGroupView, REQUEST_TIMEOUT_MS } from "./host.ts";
+import {
+  partitionError,
+  type Partitions,
+  TOPIC_IDS_MIN_VERSION,
+  withFailFastTimeout,
+} from "./offsets.ts";
+
+const NO_OFFSET = -1;
+/** The first version of OffsetFetch that can request several groups at once (KIP-709). */
+const MULTI_GROUP_MIN_VERSION = 8;
+
+type Request = KafkaRequest<"OffsetFetch">["groups"][number];
+type RequestedTopic = Pick<NonNullable<Request["topics"]>[number], "name" | "partitionIndexes">;
+
+interface TopicOffsets {
+  readonly name: string;
+  readonly partitions: readonly FetchedPartition[];
+}
+
+type FetchedPartition = NonNullable<
+  KafkaResponse<"OffsetFetch">["topics"]
+>[number]["partitions"][number];
+
+interface GroupOffsets {
+  readonly errorCode: number;
+  readonly topics: readonly TopicOffsets[];
+}
+
+export function offsetFetchHandler(host: GroupsHost): Handler<"OffsetFetch"> {
+  return async ({ groupId, topics, groups, requireStable }, requestContext) => {
+    const context = { ...requestContext, requireStable };
+    const { version, peer: { signal } } = requestContext;
+    if (version < MULTI_GROUP_MIN_VERSION) return await offsetsOf(host, groupId, topics, context);
+    // Duplicates are removed, because a group may have offsets in every partition of the cluster.
+    const requested = [...new Map(groups.map((group) => [group.groupId, group])).values()];
+    const found = await mapInSlices(host.clock, requested, async (group) => {
+      const { groupId, topics } = group;
+      const groupOffsets = version < TOPIC_IDS_MIN_VERSION
+        ? await offsetsOf(host, groupId, topics, context)
+        : await offsetsById(host, group, context);
+      return { groupId, ...groupOffsets };
+    }, signal);
+    return { groups: found };
+  };
+}
+
+interface FetchContext extends RequestContext {
+  /** Whether to withhold an offset that an open transaction may change (KIP-447). */
+  readonly requireStable: boolean;
+}
+
+/** Returns the offsets of one group, for request versions that identify topics by id. */
+async function offsetsById(
+  host: GroupsHost,
+  { groupId, topics }: Request,
+  context: FetchContext,
+): Promise<GroupOffsets> {
+  if (topics === null) {
+    const { errorCode, topics: found } = await offsetsOf(host, groupId, null, context);
+    const ids = await host.topicIds.idsOf(found.map(({ name }) => name));
+    // A topic that was deleted in the meantime has no offsets.
+    const existing = found.filter(({ name }) => ids.has(name));
+    return {
+      errorCode,
+      topics: existing.map((entry) => ({ ...entry, topicId: ids.get(entry.name)! })),
+    };
+  }
+  let errorCode: number = kafkaError.none;
+  const groupOffsets = async (namedTopics: readonly RequestedTopic[]) => {
+    const found = await offsetsOf(host, groupId, namedTopics, context);
+    ({ errorCode } = found);
+    return found.topics;
+  };
+  const refuse = (topic: RequestedTopic) => withoutOffsets(topic, kafkaError.unknownTopicId);
+  const found = await withTopicNames(host.topicIds, topics, groupOffsets, refuse);
+  return { errorCode, topics: found };
+}
+
+/**
+ * Returns the offsets of one group. If `requested` is null, returns all offsets that the group has.
+ */
+async function offsetsOf(
+  host: GroupsHost,
+  group: string,
+  requested: readonly RequestedTopic[] | null,
+  context: FetchContext,
+): Promise<GroupOffsets> {
+  const groupId = storedGroupName(group) ?? "";
+  const view = isValidName(groupId) ? await readGroupView(host, groupId) : undefined;
+  const errorCode = view === undefined
+    ? kafkaError.invalidGroupId
+    : view === null
+    ? kafkaError.coordinatorLoadInProgress
+    : kafkaError.none;
+  const allowedTopics = view?.topics.filter((topic) => mayConsume(context, [topic])) ?? [];
+  const topics = requested ?? await allPartitions(host, allowedTopics);
+  if (!view || view.state === "dead") {
+    return { errorCode, topics: topics.map((topic) => withoutOffsets(topic, errorCode)) };
+  }
+  // Passing the current generation to a partition fences all earlier generations. Members of those
+  // generations can then no longer change the offset at which this member starts. `born`
+  // distinguishes the group from a deleted group of the same name.
+  const isActive = view.members.length > 0 && view.protocolType !== "trilog";
+  const generation = isActive ? view.generation : null;
+  const request = { group: groupId, born: view.born, generation };
+  const queue = withFailFastTimeout(host.queue);
+  const namedTopics = topics.map(({ name, partitionIndexes: partitions }) => ({
+    name,
+    partitions,
+  }));
+  // Each read is pinned to the partition's current Raft group, because this broker may otherwise
+  // send the read to a deleted topic of the same name. With that topic's offset and leader epoch, a
+  // client would skip messages, and the Java client would ignore the new topic's lower epoch
+  // forever.
+  const raftGroups = await host.topicIds.raftGroupsOf(namedTopics.map(({ name }) => name)).catch(
+    () => null,
+  );
+  const found = await mapPartitions(host.clock, namedTopics, async (index, { name }) => {
+    if (!mayConsume(context, [name])) return noOffset(index, kafkaError.topicAuthorizationFailed);
+    const pin = { raftGroupId: raftGroups?.get(name)?.[index] ?? null };
+    return await readOffset(queue, name, index, pin, request, context);
+  }, context.peer.signal);
+  // Clients retry if this error code is reported for the whole group, but treat the same code as
+  // fatal if it is reported for a partition.
+  const { coordinatorLoadInProgress: retryCode } = kafkaError;
+  const isLoading = found.some(({ partitions }) =>
+    partitions.some((entry) => entry.errorCode === retryCode)
+  );
+  if (isLoading) return { errorCode: retryCode, topics: found };
+  if (requested !== null) return { errorCode, topics: found };
+  const committed = found.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.filter(({ committedOffset }) => committedOffset !== NO_OFFSET),
+  }));
+  return { errorCode, topics: committed.filter(({ partitions }) => partitions.length > 0) };
+}
+
+function noOffset(partitionIndex: number, errorCode: number): FetchedPartition {
+  return { partitionIndex, committedOffset: NO_OFFSET, metadata: "", errorCode };
+}
+
+function withoutOffsets(
+  { name, partitionIndexes }: RequestedTopic,
+  errorCode: number,
+): TopicOffsets {
+  return { name, partitions: partitionIndexes.map((index) => noOffset(index, errorCode)) };
+}
+
+async function readOffset(
+  queue: Partitions,
+  topic: string,
+  partitionIndex: number,
+  pin: PartitionPin,
+  request: { readonly group: string; readonly born: number; readonly generation: number | null },
+  { requireStable }: FetchContext,
+): Promise<FetchedPartition> {
+  try {
+    const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, group: request.group, pin };
+    const { offset, metadata, undecided, leaderEpoch } = await queue
+      .partitionRequest(topic, partitionIndex, storedOffsetMethod, request, bounds);
+    if (undecided && requireStable) {
+      return noOffset(partitionIndex, kafkaError.unstableOffsetCommit);
+    }
+    if (offset === null) return noOffset(partitionIndex, kafkaError.none);
+    return {
+      partitionIndex,
+      committedOffset: offset,
+      committedLeaderEpoch: leaderEpoch ?? -1,
+      // Kafka returns an empty string if no metadata was committed.
+      metadata: metadata ?? "",
+      errorCode: kafkaError.none,
+    };
+  } catch (thrown) {
+    const isReplaced = toTrilogError(thrown).code === "topic_replaced";
+    const errorCode = isReplaced ? kafkaError.coordinatorLoadInProgress : partitionError(thrown);
+    // A partition that does not exist is reported as having no offset.
+    const isMissing = errorCode === kafkaError.unknownTopicOrPartition;
+    return noOffset(partitionIndex, isMissing ? kafkaError.none : errorCode);
+  }
+}
+
+async function allPartitions(host: GroupsHost, topics: readonly string[]) {
+  return await mapInSlices(host.clock, topics, async (name) => {
+    const { partitions } = await host.queue.topic(name);
+    return { name, partitionIndexes: partitions.map(({ partition }) => partition) };
+  });
+}

@@ -1,0 +1,152 @@
+/**
+ * This module starts replica moves on the leader of the managers, both automatically and when an
+ * operator requests a rebalance. `../metadata/move_planner.ts` plans the moves.
+ */
+
+import { BackgroundTasks } from "../../base/background_tasks.ts";
+import { RunningTime } from "../../base/running_time.ts";
+import type { RebalanceResponse } from "../protocol/mod.ts";
+import { applyPlannedMoves, type PlannedMove } from "../metadata/moves.ts";
+import type { ServiceContext } from "./leadership.ts";
+import {
+  copyBytes,
+  movingPartitions,
+  planMoves,
+  type Rebalancing,
+} from "../metadata/move_planner.ts";
+
+export interface ReplicaMoveSettings {
+  /**
+   * The time in milliseconds for which a broker must be dead before its replicas are rebuilt on
+   * other brokers. A new leader restarts the count.
+   */
+  readonly replaceAfterMs: number;
+  readonly rebalancing: Exclude<Rebalancing, "all">;
+}
+
+export interface ReplicaMoverOptions extends ServiceContext {
+  readonly settings: ReplicaMoveSettings;
+  /** Returns the size of a partition in bytes, as last reported by its leader. */
+  readonly sizeOf: (raftGroupId: string) => number;
+}
+
+/**
+ * The maximum number of partitions that move at the same time. Each move copies a log over the
+ * network.
+ */
+const MAX_CONCURRENT_MOVES = 4;
+/**
+ * The rate and the burst size of the token bucket that limits how fast under-replicated partitions
+ * get new replicas.
+ */
+const COPY_BYTES_PER_MS = 64 * 2 ** 10;
+const COPY_BURST_BYTES = 256 * 2 ** 20;
+/** An operator's request to rebalance stays in effect for this long after it was last sent. */
+const REBALANCE_REQUEST_MS = 5_000;
+/**
+ * The delay between two planning runs, per thousand partitions in the cluster. There is no delay
+ * within `RECENT_MOVE_MS` of a move.
+ */
+const DELAY_PER_THOUSAND_MS = 500;
+const RECENT_MOVE_MS = 60_000;
+
+export class ReplicaMover {
+  /**
+   * The time at which each dead broker was first seen dead during this leadership. It is measured
+   * with `RunningTime`, which excludes pauses of this process.
+   */
+  private readonly deadSinceMs = new Map<string, number>();
+  private readonly runningTime: RunningTime;
+  private rebalanceUntilMs = -Infinity;
+  private readonly moveTasks: BackgroundTasks;
+  private lastPlanMs = -Infinity;
+  private lastMoveMs = -Infinity;
+  /**
+   * The token bucket for new replicas, and the time of its last update. The bucket's balance is
+   * negative after a large partition has started copying.
+   */
+  private copyBudget = { bytes: COPY_BURST_BYTES, atMs: 0 };
+
+  constructor(private readonly options: ReplicaMoverOptions) {
+    this.runningTime = new RunningTime(options.clock);
+    this.moveTasks = new BackgroundTasks(options.logger, "cannot move replicas");
+    options.leadership.onChange(() => {
+      this.deadSinceMs.clear();
+      this.rebalanceUntilMs = -Infinity;
+    });
+  }
+
+  /** Starts the moves that are due. Call it regularly while this manager is the leader. */
+  check(term: number): void {
+    this.trackDeadBrokers();
+    const nowMs = this.options.clock.monotonicMs();
+    if (this.moveTasks.isBusy() || nowMs - this.lastPlanMs < this.planDelayMs(nowMs)) return;
+    this.lastPlanMs = nowMs;
+    const moves = this.plan(MAX_CONCURRENT_MOVES);
+    if (moves.length === 0) return;
+    this.lastMoveMs = nowMs;
+    const { logger, leadership } = this.options;
+    this.chargeCopyBudget(moves);
+    logger.info("moving replicas", {
+      groups: moves.map(({ raftGroupId }) => raftGroupId).join(","),
+    });
+    this.moveTasks.start(() => leadership.run(applyPlannedMoves, { term, moves }));
+  }
+
+  /**
+   * Returns the delay between two planning runs. Planning scans all partitions, so it runs less
+   * often if the cluster has thousands of partitions and none has moved recently.
+   */
+  private planDelayMs(nowMs: number): number {
+    if (nowMs < this.rebalanceUntilMs || nowMs - this.lastMoveMs < RECENT_MOVE_MS) return 0;
+    return Math.floor(this.options.machine.state.partitionCount / 1_000) * DELAY_PER_THOUSAND_MS;
+  }
+
+  /**
+   * Enables full rebalancing for the next few seconds, and returns the numbers of running and
+   * planned moves.
+   */
+  rebalance(term: number): RebalanceResponse {
+    this.rebalanceUntilMs = this.options.clock.monotonicMs() + REBALANCE_REQUEST_MS;
+    this.check(term);
+    const { state } = this.options.machine;
+    return { moving: movingPartitions(state).length, planned: this.plan(Infinity).length };
+  }
+
+  private chargeCopyBudget(moves: readonly PlannedMove[]): void {
+    const { machine: { state }, sizeOf } = this.options;
+    for (const { raftGroupId, replicas } of moves) {
+      const addsReplica = replicas.length > state.recordOf(raftGroupId)!.replicas.length;
+      if (addsReplica) this.copyBudget.bytes -= copyBytes(sizeOf(raftGroupId));
+    }
+  }
+
+  private plan(maxConcurrentMoves: number) {
+    const { machine, clock, settings, sizeOf } = this.options;
+    const nowMs = clock.monotonicMs();
+    const { bytes, atMs } = this.copyBudget;
+    const refilled = bytes + (nowMs - atMs) * COPY_BYTES_PER_MS;
+    this.copyBudget = { bytes: Math.min(COPY_BURST_BYTES, refilled), atMs: nowMs };
+    const runningMs = this.runningTime.nowMs();
+    return planMoves(machine.state, {
+      sizeOf,
+      copyBudgetBytes: this.copyBudget.bytes,
+      isDeadTooLong: (id) =>
+        runningMs - (this.deadSinceMs.get(id) ?? runningMs) >= settings.replaceAfterMs,
+      rebalancing: nowMs < this.rebalanceUntilMs ? "all" : settings.rebalancing,
+      maxConcurrentMoves,
+    });
+  }
+
+  private trackDeadBrokers(): void {
+    const { state } = this.options.machine;
+    const runningMs = this.runningTime.nowMs();
+    const dead = new Set(
+      state.sortedBrokers().filter(({ alive }) => !alive).map(({ replicaId }) => replicaId),
+    );
+    for (const id of this.deadSinceMs.keys()) if (!dead.has(id)) this.deadSinceMs.delete(id);
+    for (const id of dead) {
+      if (!this.deadSinceMs.has(id)) this.deadSinceMs.set(id, runningMs);
+    }
+  }
+}

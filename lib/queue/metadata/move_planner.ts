@@ -1,0 +1,476 @@
+/**
+ * PURE. This module plans the replica moves that the leader of the managers starts automatically.
+ * It first replaces the replicas of brokers that are draining or have been dead for too long, and
+ * then balances the load. The plan is a pure function of the metadata and contains only a few
+ * moves. Planning runs repeatedly, so nothing depends on a plan being completed.
+ *
+ * Only a few partitions move at a time, because each move copies a log. The first moves separate
+ * replicas that share a rack although another rack is available. Later moves balance the load. A
+ * balancing move never increases rack sharing, so the process terminates. In a partition with one
+ * or two replicas, no replica leaves its server for balancing, because all such partitions must
+ * keep their voter on the same server. Preferred leaders are balanced when no replica is moving.
+ * Changing a preferred leader copies no data.
+ */
+
+import { limits } from "../../base/limits.ts";
+import { hasDesiredVoters } from "../protocol/voters.ts";
+import { replicationFactorOf } from "./replication_factor.ts";
+import { mayHold, type PlannedMove, sharesServer } from "./moves.ts";
+import { cheapest, type Load, sharedRacks } from "./placement.ts";
+import { lostMajority } from "./recoveries.ts";
+import { kindOf, type MetadataView, type Partition, type PartitionKind } from "./state.ts";
+import { usableLoads } from "./topics.ts";
+
+/**
+ * The partitions that may be moved to balance the load.
+ *
+ * - `off`: none.
+ * - `auto`: those that no operator has moved, and only while every broker with replicas is alive.
+ * - `all`: all partitions.
+ */
+export type Rebalancing = "off" | "auto" | "all";
+
+export interface MovePlanOptions {
+  /**
+   * Returns whether a broker has been dead for so long that its replicas should be rebuilt
+   * elsewhere.
+   */
+  readonly isDeadTooLong: (replicaId: string) => boolean;
+  readonly rebalancing: Rebalancing;
+  /** The maximum number of partitions that may move at the same time. */
+  readonly maxConcurrentMoves: number;
+  /**
+   * The budget for adding replicas to under-replicated partitions; see {@link copyBytes}. By
+   * default there is no limit.
+   */
+  readonly copyBudgetBytes?: number;
+  /** Returns the size of a partition in bytes. */
+  readonly sizeOf?: (raftGroupId: string) => number;
+}
+
+/** The minimum cost of a new replica. Even an empty replica needs files and elections. */
+const MIN_COPY_BYTES = 2 ** 20;
+
+/**
+ * The order in which the kinds of partitions are planned. User partitions (`messages`) come before
+ * coordinator partitions (`homes`), because users are waiting for them.
+ */
+const KINDS: readonly PartitionKind[] = ["messages", "homes"];
+
+/** The budget that the planners of all kinds share. */
+interface Budget {
+  /** The number of partitions that are already moving. */
+  readonly moving: number;
+  /** The number of further partitions that may start moving. */
+  remainingMoves: number;
+  copyBudgetBytes: number;
+}
+
+/** Returns the cost of copying a partition, in bytes. */
+export function copyBytes(sizeBytes = 0): number {
+  return Math.max(MIN_COPY_BYTES, sizeBytes);
+}
+
+/**
+ * Returns the partitions that are moving, which means that their voters differ from their assigned
+ * replicas and no dead broker blocks the change.
+ */
+export function movingPartitions(state: MetadataView): Partition[] {
+  return allPartitions(state).filter((partition) =>
+    !hasStableMembership(partition) && !lostMajority(state, partition) &&
+    areAlive(state, partition)
+  );
+}
+
+/** Returns the moves to start now. */
+export function planMoves(state: MetadataView, options: MovePlanOptions): PlannedMove[] {
+  const moving = movingPartitions(state).length;
+  const { maxConcurrentMoves, copyBudgetBytes = Infinity } = options;
+  const budget = {
+    moving,
+    remainingMoves: Math.max(0, maxConcurrentMoves - moving),
+    copyBudgetBytes,
+  };
+  const planners = KINDS.map((kind) => new Planner(state, options, kind, budget));
+  for (const planner of planners) planner.restoreReplication();
+  if (mayRebalance(state, options)) { for (const planner of planners) planner.balance(); }
+  return planners.flatMap((planner) => planner.moves());
+}
+
+function mayRebalance(state: MetadataView, { rebalancing }: MovePlanOptions): boolean {
+  if (rebalancing !== "auto") return rebalancing === "all";
+  return allPartitions(state).every((partition) => areAlive(state, partition));
+}
+
+function areAlive(state: MetadataView, { replicas }: Partition): boolean {
+  return replicas.every((id) => state.brokerOf(id)?.alive === true);
+}
+
+function allPartitions(state: MetadataView): Partition[] {
+  return state.sortedTopics().flatMap((topic) => topic.partitions);
+}
+
+function hasStableMembership(partition: Partition): boolean {
+  return partition.membershipIndex > 0 && hasDesiredVoters(partition);
+}
+
+class Planner {
+  /** The brokers that can take new replicas, with their load after the planned moves. */
+  private readonly loads: Load[];
+  private readonly moved = new Map<string, readonly string[]>();
+  private readonly loadOf: ReadonlyMap<string, Load>;
+  /**
+   * The partitions that can move between two brokers, by source and destination. The best candidate
+   * is last.
+   */
+  private readonly candidates = new Map<string, Partition[]>();
+  /**
+   * The partitions that can move from a broker to a rack, by source broker and destination rack.
+   */
+  private readonly rackCandidates = new Map<string, readonly Partition[]>();
+  /** The partitions that may be moved to balance the load, by the brokers that hold them. */
+  private movableOf: ReadonlyMap<string, readonly Partition[]> | null = null;
+  private readonly partitions: readonly Partition[];
+  private readonly replicationFactor: number;
+
+  constructor(
+    private readonly state: MetadataView,
+    private readonly options: MovePlanOptions,
+    kind: PartitionKind,
+    private readonly budget: Budget,
+  ) {
+    this.loads = usableLoads(state, kind);
+    this.loadOf = new Map(this.loads.map((load) => [load.replicaId, load]));
+    this.partitions = state.sortedTopics().filter((topic) => kindOf(topic) === kind)
+      .flatMap((topic) => topic.partitions);
+    this.replicationFactor = replicationFactorOf(state);
+  }
+
+  restoreReplication(): void {
+    for (const partition of this.partitions) this.replaceLost(partition);
+    this.addMissingReplicas();
+  }
+
+  balance(): void {
+    this.spreadOverRacks();
+    while (this.budget.remainingMoves > 0 && this.balanceOneReplica()) {
+      this.budget.remainingMoves -= 1;
+    }
+    const isIdle = this.budget.moving === 0 && this.moved.size === 0;
+    if (isIdle || this.options.maxConcurrentMoves === Infinity) this.balanceLeaders();
+  }
+
+  moves(): PlannedMove[] {
+    return this.partitions.filter(({ raftGroupId }) => this.moved.has(raftGroupId)).map((
+      partition,
+    ) => ({
+      raftGroupId: partition.raftGroupId,
+      placedVersion: partition.placedVersion,
+      replicas: this.replicasOf(partition),
+    }));
+  }
+
+  private replicasOf(partition: Partition): readonly string[] {
+    return this.moved.get(partition.raftGroupId) ?? partition.replicas;
+  }
+
+  private isLost(replicaId: string): boolean {
+    const broker = this.state.brokerOf(replicaId);
+    if (broker === undefined || this.state.draining.has(broker.id)) return true;
+    return !broker.alive && this.options.isDeadTooLong(replicaId);
+  }
+
+  /**
+   * Replaces the lost replicas of a partition. A partition that is already moving is not charged to
+   * the budget of moves again.
+   */
+  private replaceLost(partition: Partition): void {
+    const lost = partition.replicas.filter((id, index) =>
+      this.isLost(id) || sharesServer(this.state, id, partition.replicas.slice(0, index))
+    );
+    if (lost.length === 0 || lostMajority(this.state, partition)) return;
+    const isStable = hasStableMembership(partition);
+    if (isStable && this.budget.remainingMoves === 0) return;
+    let replicas = partition.replicas;
+    for (const id of lost) {
+      const target = this.targetFor(partition, replicas, id);
+      // The new replica goes last, because a replica that already has the log is a better preferred
+      // leader.
+      if (target !== null) replicas = [...replicas.filter((other) => other !== id), target];
+      else if (replicas.length > this.replicationFactor) {
+        replicas = replicas.filter((other) => other !== id);
+      }
+    }
+    if (replicas === partition.replicas) return;
+    if (isStable) this.budget.remainingMoves -= 1;
+    this.move(partition, this.withLiveLeader(replicas));
+  }
+
+  /** Adds replicas to under-replicated partitions as soon as there are brokers for them. */
+  private addMissingReplicas(): void {
+    for (const partition of this.partitions) {
+      if (this.budget.copyBudgetBytes <= 0) return;
+      const { raftGroupId } = partition;
+      const isUnderReplicated = partition.replicas.length < this.replicationFactor &&
+        !this.moved.has(raftGroupId);
+      if (
+        !isUnderReplicated || !hasStableMembership(partition) || lostMajority(this.state, partition)
+      ) continue;
+      let { replicas } = partition;
+      while (replicas.length < this.replicationFactor) {
+        const target = this.targetFor(partition, replicas, "");
+        if (target === null) break;
+        replicas = [...replicas, target];
+      }
+      if (replicas.length === partition.replicas.length) continue;
+      this.move(partition, replicas);
+      this.budget.copyBudgetBytes -= copyBytes(this.options.sizeOf?.(raftGroupId));
+    }
+  }
+
+  private withLiveLeader(replicas: readonly string[]): readonly string[] {
+    const first = replicas.find((id) => this.state.brokerOf(id)?.alive && !this.isLost(id));
+    if (first === undefined) return replicas;
+    return [first, ...replicas.filter((id) => id !== first)];
+  }
+
+  private targetFor(
+    partition: Partition,
+    replicas: readonly string[],
+    leaving: string,
+  ): string | null {
+    const others = replicas.filter((id) => id !== leaving);
+    const candidates = this.loads.filter(({ replicaId }) =>
+      !replicas.includes(replicaId) && mayHold(this.state, replicaId, partition.raftGroupId) &&
+      !sharesServer(this.state, replicaId, others)
+    );
+    if (candidates.length === 0) return null;
+    const remainingLoads = this.remainingLoads(replicas, leaving);
+    const target = cheapest(
+      candidates,
+      (load) => [sharedRacks(load, remainingLoads), load.replicas],
+    );
+    return target.replicaId;
+  }
+
+  /** Returns the loads of the usable brokers among `replicas`, except `leaving`. */
+  private remainingLoads(replicas: readonly string[], leaving: string): Load[] {
+    return replicas.filter((id) => id !== leaving).map((id) => this.loadOf.get(id))
+      .filter((load) => load !== undefined);
+  }
+
+  private move(partition: Partition, replicas: readonly string[]): void {
+    const before = this.replicasOf(partition);
+    for (const load of this.loads) {
+      const { replicaId } = load;
+      load.replicas += Number(replicas.includes(replicaId)) - Number(before.includes(replicaId));
+      load.leaders += Number(replicas[0] === replicaId) - Number(before[0] === replicaId);
+    }
+    this.moved.set(partition.raftGroupId, replicas);
+  }
+
+  private mayBalance(partition: Partition): boolean {
+    return hasStableMembership(partition) &&
+      (this.options.rebalancing === "all" || !this.state.pinned.has(partition.raftGroupId)) &&
+      partition.replicas.every((id) => this.state.brokerOf(id)?.alive === true && !this.isLost(id));
+  }
+
+  private isFullyReplicated({ replicas }: Partition): boolean {
+    return replicas.length === limits.partitionReplicas;
+  }
+
+  /** Moves replicas that share a rack to less used racks, at most one replica per partition. */
+  private spreadOverRacks(): void {
+    for (const partition of this.partitions) {
+      if (this.budget.remainingMoves === 0) return;
+      if (this.moved.has(partition.raftGroupId) || !this.isFullyReplicated(partition)) continue;
+      if (!this.mayBalance(partition)) continue;
+      // The replicas are tried in reverse order, so that the preferred leader stays in place if
+      // possible.
+      for (const leaving of partition.replicas.toReversed()) {
+        const target = this.targetInLessUsedRack(partition, leaving);
+        if (target === null) continue;
+        this.move(partition, partition.replicas.map((id) => id === leaving ? target : id));
+        this.budget.remainingMoves -= 1;
+        break;
+      }
+    }
+  }
+
+  private targetInLessUsedRack(
+    { raftGroupId, replicas }: Partition,
+    leaving: string,
+  ): string | null {
+    const remainingLoads = this.remainingLoads(replicas, leaving);
+    const shared = sharedRacks(this.loadOf.get(leaving)!, remainingLoads);
+    if (shared === 0) return null;
+    const lessUsed = this.loads.filter((load) =>
+      !replicas.includes(load.replicaId) && sharedRacks(load, remainingLoads) < shared &&
+      mayHold(this.state, load.replicaId, raftGroupId) &&
+      remainingLoads.every(({ server }) => server !== load.server)
+    );
+    if (lessUsed.length === 0) return null;
+    return cheapest(lessUsed, (load) => [sharedRacks(load, remainingLoads), load.replicas])
+      .replicaId;
+  }
+
+  /**
+   * Moves one replica from a broker to another that has at least two fewer replicas. Returns
+   * whether such a move was found.
+   */
+  private balanceOneReplica(): boolean {
+    const byLoad = this.loads.toSorted((left, right) => right.replicas - left.replicas);
+    for (const source of byLoad) {
+      for (const destination of byLoad.toReversed()) {
+        if (source.replicas - destination.replicas < 2) break;
+        const partition = this.findMovablePartition(source, destination);
+        if (partition === undefined) continue;
+        const replicas = this.replicasOf(partition)
+          .map((id) => id === source.replicaId ? destination.replicaId : id);
+        this.move(partition, replicas);
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Returns a partition whose replica can move from `source` to `destination`, preferably one that `source`
+   * does not lead.
+   */
+  private findMovablePartition(source: Load, destination: Load): Partition | undefined {
+    const pair = `${source.replicaId} ${destination.replicaId}`;
+    const remaining = this.candidates.get(pair) ?? this.candidatesFor(source, destination);
+    this.candidates.set(pair, remaining);
+    while (remaining.length > 0 && this.moved.has(remaining.at(-1)!.raftGroupId)) remaining.pop();
+    return remaining.at(-1);
+  }
+
+  /**
+   * Returns all partitions that can move between two brokers, with the best last. A partition that
+   * cannot move now cannot move later in this plan either, so the list can be cached.
+   */
+  private candidatesFor(source: Load, destination: Load): Partition[] {
+    const key = `${source.replicaId} ${destination.rack}`;
+    const inRack = this.rackCandidates.get(key) ?? this.rackCandidatesFor(source, destination);
+    this.rackCandidates.set(key, inRack);
+    const isSameServer = source.server === destination.server;
+    const candidates = inRack.filter((partition) => {
+      const { raftGroupId, replicas } = partition;
+      const others = this.remainingLoads(replicas, source.replicaId);
+      return !replicas.includes(destination.replicaId) && !this.moved.has(raftGroupId) &&
+        mayHold(this.state, destination.replicaId, raftGroupId) &&
+        (isSameServer || this.isFullyReplicated(partition)) &&
+        others.every(({ server }) => server !== destination.server);
+    });
+    const isLed = ({ replicas }: Partition) => Number(replicas[0] === source.replicaId);
+    return candidates.sort((left, right) => isLed(left) - isLed(right)).reverse();
+  }
+
+  /**
+   * Returns the partitions whose rack sharing does not increase if they move to any broker in the
+   * rack of `destination`.
+   */
+  private rackCandidatesFor(source: Load, destination: Load): Partition[] {
+    this.movableOf ??= this.movableByBroker();
+    return (this.movableOf.get(source.replicaId) ?? []).filter(({ replicas }) => {
+      const remainingLoads = this.remainingLoads(replicas, source.replicaId);
+      return sharedRacks(destination, remainingLoads) <= sharedRacks(source, remainingLoads);
+    });
+  }
+
+  private movableByBroker(): Map<string, Partition[]> {
+    const findMovablePartition = new Map(
+      this.loads.map(({ replicaId }) => [replicaId, [] as Partition[]]),
+    );
+    for (const partition of this.partitions) {
+      if (this.moved.has(partition.raftGroupId) || !this.mayBalance(partition)) continue;
+      for (const id of partition.replicas) findMovablePartition.get(id)?.push(partition);
+    }
+    return findMovablePartition;
+  }
+
+  /**
+   * Balances the preferred leaders. The loop terminates because every change makes the leader
+   * counts more even.
+   */
+  private balanceLeaders(): void {
+    for (let isEven = false; !isEven;) {
+      isEven = true;
+      for (const partition of this.partitions) {
+        if (this.preferLeastLoadedLeader(partition)) isEven = false;
+      }
+      if (isEven) isEven = !this.shiftLeaderAlongChain();
+    }
+  }
+
+  /**
+   * Shifts one leadership along a chain of brokers, each of which gains one leadership and loses
+   * one. This is needed if a broker shares no partition with any broker that leads fewer
+   * partitions. If no such chain exists, the distribution is optimal.
+   */
+  private shiftLeaderAlongChain(): boolean {
+    const led = new Map<Load, Partition[]>(this.loads.map((load) => [load, []]));
+    for (const partition of this.partitions) {
+      const leader = this.loadOf.get(this.replicasOf(partition)[0]);
+      if (leader === undefined || !this.isFullyReplicated(partition)) continue;
+      if (this.mayBalance(partition)) led.get(leader)!.push(partition);
+    }
+    const sources = this.loads.toSorted((left, right) => right.leaders - left.leaders);
+    const visited = new Set<Load>();
+    for (const source of sources) {
+      const chain = this.chainFrom(source, led, visited);
+      for (const [partition, destination] of chain) this.setPreferredLeader(partition, destination);
+      if (chain.length > 0) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Returns the shortest chain from `source` to a broker that leads at least two fewer partitions,
+   * as a list of partitions with their new leaders. `visited` holds the brokers that earlier
+   * searches have visited without success. They can be skipped, because those searches started from
+   * brokers with at least as many leaderships.
+   */
+  private chainFrom(
+    source: Load,
+    led: ReadonlyMap<Load, readonly Partition[]>,
+    visited: Set<Load>,
+  ): (readonly [Partition, Load])[] {
+    const chains = new Map<Load, (readonly [Partition, Load])[]>([[source, []]]);
+    for (const [from, chain] of chains) {
+      if (visited.has(from)) continue;
+      visited.add(from);
+      if (source.leaders - from.leaders >= 2) return chain;
+      for (const partition of led.get(from)!) {
+        for (const destination of this.remainingLoads(this.replicasOf(partition), from.replicaId)) {
+          if (!chains.has(destination)) {
+            chains.set(destination, [...chain, [partition, destination]]);
+          }
+        }
+      }
+    }
+    return [];
+  }
+
+  private setPreferredLeader(partition: Partition, { replicaId }: Load): void {
+    const otherReplicas = this.replicasOf(partition).filter((id) => id !== replicaId);
+    this.move(partition, [replicaId, ...otherReplicas]);
+  }
+
+  /**
+   * Makes the least loaded replica the preferred leader. Returns false unless that replica's broker
+   * leads at least two fewer partitions than the current preferred leader.
+   */
+  private preferLeastLoadedLeader(partition: Partition): boolean {
+    if (!this.isFullyReplicated(partition) || !this.mayBalance(partition)) return false;
+    const replicas = this.replicasOf(partition);
+    const members = this.remainingLoads(replicas, "");
+    const first = this.loadOf.get(replicas[0]);
+    if (first === undefined || members.length < 2) return false;
+    const better = cheapest(members, (load) => [load.leaders]);
+    if (first.leaders - better.leaders < 2) return false;
+    this.setPreferredLeader(partition, better);
+    return true;
+  }
+}

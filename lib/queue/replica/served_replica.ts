@@ -1,0 +1,99 @@
+/**
+ * This module defines the base class of all replicas that a broker serves. A served replica is an
+ * open member of a Raft group together with its state machine. There is one subclass for each kind
+ * of state: `ServedPartition` stores messages, and `CoordinatorPartition` stores group state.
+ */
+
+import { ChangeNotifier } from "../../base/change_notifier.ts";
+import type { Clock } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
+import type { PartitionRef } from "../protocol/mod.ts";
+import { partitionLabel } from "../protocol/partition_label.ts";
+
+/** A topic partition, together with the id and the epoch of its Raft group. */
+export interface PartitionIdentity extends PartitionRef {
+  readonly epoch: number;
+}
+
+export abstract class ServedReplica implements PartitionIdentity {
+  readonly raftGroupId: string;
+  readonly epoch: number;
+  readonly topic: string;
+  readonly partition: number;
+  /** Whether a membership change that this broker has proposed is in flight. */
+  changingMembers = false;
+  private readonly changes: ChangeNotifier;
+  private closed = false;
+
+  constructor(identity: PartitionIdentity, readonly replica: Replica, clock: Clock) {
+    this.raftGroupId = identity.raftGroupId;
+    this.epoch = identity.epoch;
+    this.topic = identity.topic;
+    this.partition = identity.partition;
+    this.changes = new ChangeNotifier(clock);
+    replica.onApplied(() => this.changes.notify());
+  }
+
+  /** The name `TOPIC/PARTITION`, for messages and logs. */
+  get label(): string {
+    return partitionLabel(this);
+  }
+
+  /** The offsets that heartbeats report. Both are 0 if the replica stores no messages. */
+  get offsetRange(): { readonly startOffset: number; readonly endOffset: number } {
+    return { startOffset: 0, endOffset: 0 };
+  }
+
+  /**
+   * Throws `not_leader` unless this replica is the leader. The error includes the leader's address
+   * if it is known. Throws `unknown_group` if the replica is closed to clients.
+   */
+  requireLeader(action: string): void {
+    if (this.closed) {
+      const reason = "its replica on this broker is closed";
+      throw new TrilogError("unknown_group", `Cannot ${action} ${this.label}: ${reason}`);
+    }
+    if (this.replica.isLeader) return;
+    const leader = this.replica.leaderAddress();
+    const message = `Cannot ${action} ${this.label}: ${this.notLeaderReason(leader)}`;
+    throw new TrilogError("not_leader", message, { leader });
+  }
+
+  /** Returns whether this replica is the leader and its current term is `term`. */
+  leadsIn(term: number): boolean {
+    return this.replica.isLeader && this.replica.raft.term === term;
+  }
+
+  private notLeaderReason(leader: string | undefined): string {
+    if (leader !== undefined) return "another broker leads it";
+    const missing = this.replica.missingQuorum();
+    return missing === null
+      ? `${this.label} has no leader just now`
+      : `${this.label} has no majority: ${missing}`;
+  }
+
+  /**
+   * Resolves when an applied entry has made `condition` true, when {@link wakeAll} is called, or
+   * after `timeoutMs`.
+   */
+  waitUntil(condition: () => boolean, timeoutMs: number, signal: AbortSignal): Promise<void> {
+    return this.changes.wait(condition, timeoutMs, signal);
+  }
+
+  /** Refuses clients from now on, because the replica is closed or about to be deleted. */
+  close(): void {
+    this.closed = true;
+    this.wakeAll();
+  }
+
+  /** Wakes all waiting requests, so that they check whether the leader has changed. */
+  wakeAll(): void {
+    this.changes.release();
+  }
+}
+
+/** Returns only the fields that identify a partition in a request to a coordinator. */
+export function partitionRefOf({ topic, partition, raftGroupId }: PartitionRef): PartitionRef {
+  return { topic, partition, raftGroupId };
+}

@@ -1,0 +1,205 @@
+/**
+ * This module runs servers as child processes of a command such as `trilog up`. Each child runs
+ * this same program and logs to a file, and all children are stopped together. It is one of the few
+ * modules that may use the `Deno` API.
+ */
+
+import { fileURLToPath } from "node:url";
+import type { Clock } from "../base/clock.ts";
+import { isErrorCode, TrilogError } from "../base/errors.ts";
+import { LogFile } from "./deno_log_file.ts";
+import type { Terminal } from "./terminal.ts";
+
+export interface ChildSpec {
+  /** The name of the node, such as `m1`. */
+  readonly id: string;
+  /** The command-line arguments to pass to trilog. */
+  readonly words: readonly string[];
+  /**
+   * The file to which the child's log is appended. If null, the child logs to this process's
+   * stderr.
+   */
+  readonly logFile: string | null;
+  /**
+   * Whether the child exits when this process does, even after kill -9. See {@link parentExited}.
+   */
+  readonly exitsWithParent?: true;
+  /** Environment variables to set in addition to those of this process. */
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+const LISTENING = /^listening on (\S+)$/m;
+
+/**
+ * The number of characters of earlier log output that are searched together with each new chunk.
+ */
+const LOG_TAIL_CHARACTERS = 8_192;
+/** Matches the line that a command prints when it exits with an error. */
+const FAILURE = /^trilog: Cannot (.*) \((\w+)\)$/;
+
+/**
+ * Returns the error for a child that exited before it began to listen. `line` is the last line of
+ * its log, or "" if the log is empty.
+ */
+function startError(id: string, line: string): TrilogError {
+  const [, failure, code] = FAILURE.exec(line) ?? [];
+  if (failure !== undefined && isErrorCode(code)) {
+    return new TrilogError(code, `Cannot start ${id}: cannot ${failure}`);
+  }
+  const reason = line === "" ? "it ended without a message" : line;
+  return new TrilogError("unavailable", `Cannot start ${id}: ${reason}`);
+}
+
+/**
+ * The environment variables that make a program load other shared libraries. They are cleared for
+ * the child, because Deno passes these variables on only if this process has permission to run all
+ * programs.
+ */
+const CLEARED_LIBRARY_VARIABLES = {
+  LD_PRELOAD: "",
+  LD_LIBRARY_PATH: "",
+  LD_AUDIT: "",
+  DYLD_LIBRARY_PATH: "",
+  DYLD_INSERT_LIBRARIES: "",
+};
+
+/** Appends a chunk to the log. Write errors, such as a full disk, must not stop the server. */
+function appendToLog(log: LogFile | null, chunk: Uint8Array): void {
+  try {
+    if (log === null) Deno.stderr.writeSync(chunk);
+    else log.append(chunk);
+  } catch {
+    // This chunk is lost. The next chunk is written as usual.
+  }
+}
+
+const EXIT_ON_STDIN_CLOSE_VARIABLE = "TRILOG_ENDS_WITH_STDIN";
+
+/**
+ * Resolves when the parent process has exited. Never resolves unless the parent started this
+ * process with `exitsWithParent`.
+ */
+export async function parentExited(terminal: Terminal): Promise<void> {
+  if (terminal.environment(EXIT_ON_STDIN_CLOSE_VARIABLE) === undefined) {
+    return await new Promise(() => {});
+  }
+  for await (const _ of terminal.stdin) { /* The parent never writes to this pipe. */ }
+}
+
+/** A server that runs as a child process. */
+export class Child {
+  private readonly process: Deno.ChildProcess;
+  readonly ended: Promise<Deno.CommandStatus>;
+  /** Whether the process is still running. */
+  isRunning = true;
+  /**
+   * Resolves with the error code in the last line of the log, once the log has ended. The result is
+   * null if that line has no error code.
+   */
+  failure: Promise<string | null> = Promise.resolve(null);
+
+  /** Starts the process immediately. Use {@link listening} to wait until it accepts connections. */
+  constructor(readonly spec: ChildSpec) {
+    const { executable, args } = selfCommand();
+    this.process = new Deno.Command(executable, {
+      args: [...args, ...spec.words],
+      env: {
+        ...CLEARED_LIBRARY_VARIABLES,
+        ...spec.env,
+        ...spec.exitsWithParent && { [EXIT_ON_STDIN_CLOSE_VARIABLE]: "1" },
+      },
+      stdin: spec.exitsWithParent ? "piped" : "null",
+      stdout: "null",
+      stderr: "piped",
+    }).spawn();
+    this.ended = this.process.status.finally(() => this.isRunning = false);
+  }
+
+  get pid(): number {
+    return this.process.pid;
+  }
+
+  /**
+   * Copies the process's log to its log file, and resolves with the server's address once it
+   * listens. Rejects with the process's own error if it exits before that.
+   */
+  listening(): Promise<string> {
+    const { promise, resolve, reject } = Promise.withResolvers<string>();
+    const { id, logFile } = this.spec;
+    const log = logFile === null ? null : new LogFile(logFile);
+    const decoder = new TextDecoder();
+    let isListening = false;
+    let logTail = "";
+    const copyLog = async () => {
+      for await (const chunk of this.process.stderr) {
+        appendToLog(log, chunk);
+        // Only the tail of the log stays in memory, because a broker may log about thousands of
+        // partitions before it listens.
+        logTail = logTail.slice(-LOG_TAIL_CHARACTERS) + decoder.decode(chunk, { stream: true });
+        if (isListening) continue;
+        const address = LISTENING.exec(logTail)?.[1];
+        if (address === undefined) continue;
+        isListening = true;
+        resolve(address);
+      }
+      log?.close();
+      const lastLine = logTail.trim().split("\n").at(-1) ?? "";
+      reject(startError(id, lastLine));
+      return FAILURE.exec(lastLine)?.[2] ?? null;
+    };
+    this.failure = copyLog().catch((error) => {
+      reject(error);
+      return null;
+    });
+    return promise;
+  }
+
+  /** Sends SIGTERM, and then SIGKILL after `graceMs`. Resolves when the process has exited. */
+  async stop(clock: Clock, graceMs: number): Promise<void> {
+    if (!this.isRunning) return;
+    this.signal("SIGTERM");
+    const timer = clock.after(graceMs, () => this.signal("SIGKILL"));
+    await this.ended;
+    timer.cancel();
+  }
+
+  /** Sends SIGKILL. */
+  kill(): void {
+    this.signal("SIGKILL");
+  }
+
+  /** Sends a signal. Does nothing if the process has already exited. */
+  signal(name: Deno.Signal): void {
+    try {
+      this.process.kill(name);
+    } catch {
+      // The process has just exited.
+    }
+  }
+}
+
+/** Returns the shell command with which a user can start the same process manually. */
+export function commandLine(spec: ChildSpec): string {
+  const { executable, args } = selfCommand();
+  return [executable, ...args, ...spec.words].map(quoted).join(" ");
+}
+
+function quoted(word: string): string {
+  return /^[a-zA-Z0-9_./:=,@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+}
+
+/**
+ * Returns the command that starts this program again. The command runs the self-extracting file
+ * named by `TRILOG_EXECUTABLE`, the compiled binary, or otherwise deno with `main.ts`. In each case
+ * the child process is the server itself and not a wrapper, because the self-extracting file uses
+ * `exec`.
+ */
+function selfCommand(): { readonly executable: string; readonly args: readonly string[] } {
+  const file = Deno.env.get("TRILOG_EXECUTABLE");
+  if (file !== undefined) return { executable: file, args: [] };
+  if (Deno.build.standalone) return { executable: Deno.execPath(), args: [] };
+  return {
+    executable: Deno.execPath(),
+    args: ["run", "--quiet", "--no-prompt", "--allow-all", fileURLToPath(Deno.mainModule)],
+  };
+}

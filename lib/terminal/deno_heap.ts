@@ -1,0 +1,76 @@
+/**
+ * This module keeps the memory use of an idle server low by triggering garbage collections.
+ *
+ * `deno_options.txt` gives V8's young generation two semi-spaces of 8 MiB, which a busy broker
+ * needs. On an idle server, garbage from heartbeats would fill them within a minute and keep all
+ * their pages resident. Collecting early confines that garbage to the first pages, so V8 releases
+ * the other pages.
+ *
+ * The same file lets the old generation grow to 96 MiB. V8 counts message buffers against that
+ * limit. With the default limit, V8 would run a full collection for every 30 MB of messages. Those
+ * collections would take a third of the time of a broker that serves consumers.
+ */
+
+import type { Clock, Timer } from "../base/clock.ts";
+import { every } from "../base/periodic.ts";
+
+export interface Heap {
+  usedBytes(): number;
+  collectYoung(): void;
+  /** Runs a full collection, which pauses the process for a time that grows with the heap. */
+  collectAll(): void;
+}
+
+const MIB = 2 ** 20;
+/**
+ * The interval between young-generation collections. Each takes under a millisecond. On a busy
+ * server, V8 runs many such collections within this interval anyway.
+ */
+const COLLECT_INTERVAL_MS = 2_000;
+/** A server counts as idle while each collection frees fewer bytes than this. */
+const IDLE_GARBAGE_BYTES = 4 * MIB;
+/**
+ * The conditions for a full collection. A full collection runs if the server was idle during the
+ * last `collections` young-generation collections and the heap has grown by `growthBytes`. The
+ * first rule removes garbage from heartbeats, and the second removes garbage from a burst of load.
+ * A heap above `maxBytes` is not collected, because the pause could trigger a Raft election.
+ */
+const FULL_COLLECTION_RULES = [
+  { collections: 30, growthBytes: 1.5 * MIB, maxBytes: 32 * MIB },
+  { collections: 5, growthBytes: 8 * MIB, maxBytes: 64 * MIB },
+];
+
+export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap: Heap): Timer {
+  let idleCollections = 0;
+  let minUsedBytes = Infinity;
+  return every(clock, COLLECT_INTERVAL_MS, () => {
+    const beforeBytes = heap.usedBytes();
+    heap.collectYoung();
+    const usedBytes = heap.usedBytes();
+    idleCollections = beforeBytes - usedBytes < IDLE_GARBAGE_BYTES ? idleCollections + 1 : 0;
+    minUsedBytes = Math.min(minUsedBytes, usedBytes);
+    const isDue = FULL_COLLECTION_RULES.some((
+      { collections, growthBytes, maxBytes: maxHeapBytes },
+    ) =>
+      idleCollections >= collections && usedBytes - minUsedBytes > growthBytes &&
+      usedBytes < maxHeapBytes
+    );
+    if (!isDue) return;
+    heap.collectAll();
+    idleCollections = 0;
+    minUsedBytes = heap.usedBytes();
+  });
+}
+
+/**
+ * Returns the heap of this process, or null if V8 was started without `--expose-gc`. The flag is
+ * absent when trilog runs from source, and V8 then uses its small default young generation anyway.
+ */
+export function denoHeap(): Heap | null {
+  const { gc } = globalThis as { gc?: (options: object) => void };
+  return gc === undefined ? null : {
+    usedBytes: () => Deno.memoryUsage().heapUsed,
+    collectYoung: () => gc({ type: "minor" }),
+    collectAll: () => gc({ type: "major" }),
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * This module stores the lines that a user has typed at an interactive prompt (the *history*), so
+ * that later sessions can recall them. The file is in the user's state directory, which is
+ * `$XDG_STATE_HOME` or `~/.local/state`.
+ */
+
+import { dirname } from "@std/path";
+
+/** The maximum number of history lines that are loaded into the editor. */
+const MAX_HISTORY_LINES = 1_000;
+
+type Environment = (variable: string) => string | undefined;
+
+export class HistoryFile {
+  /** If `path` is null, no history is stored. */
+  constructor(private readonly path: string | null) {}
+
+  /** Returns the stored lines, oldest first, or an empty list if the file cannot be read. */
+  load(): string[] {
+    if (this.path === null) return [];
+    let lines: string[];
+    try {
+      lines = Deno.readTextFileSync(this.path).split("\n").filter((line) => line !== "");
+    } catch {
+      return [];
+    }
+    const recentLines = lines.slice(-MAX_HISTORY_LINES);
+    if (lines.length > 2 * MAX_HISTORY_LINES) this.write(recentLines, false);
+    return recentLines;
+  }
+
+  /** Appends a line. Write errors are ignored. */
+  add(line: string): void {
+    if (line.trim() !== "" && !/[\r\n]/.test(line)) this.write([line], true);
+  }
+
+  private write(lines: readonly string[], append: boolean): void {
+    if (this.path === null) return;
+    try {
+      Deno.mkdirSync(dirname(this.path), { recursive: true, mode: 0o700 });
+      const text = lines.map((line) => `${line}\n`).join("");
+      Deno.writeTextFileSync(this.path, text, { append, mode: 0o600 });
+    } catch {
+      // The prompt still works if its history cannot be saved.
+    }
+  }
+}
+
+/**
+ * Returns the path of a prompt's history file. `TRILOG_HISTORY` overrides the default path, which
+ * is in the user's state directory. Returns null if `TRILOG_HISTORY` is empty or there is no state
+ * directory.
+ */
+export function historyPath(name: string, environment: Environment): string | null {
+  const override = environment("TRILOG_HISTORY");
+  if (override !== undefined) return override === "" ? null : override;
+  return stateFile(`${name}-history`, environment);
+}
+
+/**
+ * Returns the path of a file in the user's state directory, or null if neither `XDG_STATE_HOME` nor
+ * `HOME` is set.
+ */
+export function stateFile(name: string, environment: Environment): string | null {
+  const home = environment("HOME");
+  const state = environment("XDG_STATE_HOME") || (home ? `${home}/.local/state` : "");
+  return state === "" ? null : `${state}/trilog/${name}`;
+}

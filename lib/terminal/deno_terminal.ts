@@ -1,0 +1,109 @@
+/**
+ * This module implements `Terminal` with the standard streams of this process. It is one of the few
+ * modules that may use the `Deno` API.
+ */
+
+import { fstatSync } from "node:fs";
+import { sleep } from "../base/clock.ts";
+import { systemClock } from "../base/system_clock.ts";
+import { utf8 } from "../base/bytes.ts";
+import { TrilogError } from "../base/errors.ts";
+import { BufferedOutput } from "./output.ts";
+import { OutputClosed, type Terminal } from "./terminal.ts";
+
+const STDOUT = 1;
+/** The delay before retrying a write to a full pipe. */
+const FULL_PIPE_RETRY_MS = 5;
+
+export function denoTerminal(): Terminal {
+  const output = new BufferedOutput(writeStdout, systemClock.nextTurn);
+  let stdin: ReadableStream<Uint8Array> | null = null;
+  return {
+    get stdin() {
+      return stdin ??= readStdin();
+    },
+    stdinIsTerminal: Deno.stdin.isTerminal(),
+    stdoutIsTerminal: Deno.stdout.isTerminal(),
+    stderrIsTerminal: Deno.stderr.isTerminal(),
+    get stdoutIsPipe() {
+      return fstatSync(STDOUT).isFIFO();
+    },
+    write: (bytes) => output.write(bytes),
+    print: (line) => output.print(line),
+    flush: () => output.flush(),
+    writeError,
+    // A terminal without a known size reports 0.
+    columns: () => consoleSize()?.columns || 80,
+    rows: () => consoleSize()?.rows ?? Infinity,
+    setRaw: (raw) => Deno.stdin.setRaw(raw),
+    environment: (name) => Deno.env.get(name),
+  };
+}
+
+/**
+ * Returns standard input as a stream. Read errors, such as when stdin is a directory, are converted
+ * to a `TrilogError`.
+ */
+function readStdin(): ReadableStream<Uint8Array> {
+  const reader = Deno.stdin.readable.getReader();
+  return new ReadableStream({
+    async pull(controller) {
+      try {
+        const { done, value } = await reader.read();
+        if (done) controller.close();
+        else controller.enqueue(value);
+      } catch (thrown) {
+        throw streamError("read standard input", thrown);
+      }
+    },
+    cancel: (reason) => reader.cancel(reason),
+  }, { highWaterMark: 0 });
+}
+
+/**
+ * Writes to stdout, and retries while the write would block. Another program that shares the pipe
+ * or terminal may have switched stdout to non-blocking mode, in which a write fails instead of
+ * waiting.
+ */
+async function writeStdout(bytes: Uint8Array): Promise<number> {
+  for (;;) {
+    try {
+      return await Deno.stdout.write(bytes);
+    } catch (thrown) {
+      if (thrown instanceof Deno.errors.BrokenPipe) throw new OutputClosed();
+      if (!(thrown instanceof Deno.errors.WouldBlock)) {
+        throw streamError("write to standard output", thrown);
+      }
+    }
+    await sleep(systemClock, FULL_PIPE_RETRY_MS);
+  }
+}
+
+function streamError(operation: string, thrown: unknown): TrilogError {
+  const reason = thrown instanceof Error ? thrown.message : String(thrown);
+  return new TrilogError("disk_failed", `Cannot ${operation}: ${reason}`, { cause: thrown });
+}
+
+/**
+ * Writes to stderr and drops any text that cannot be written, because a server must keep running
+ * after its terminal closes or the disk that holds its log fills up.
+ */
+function writeError(text: string): void {
+  const bytes = utf8(text);
+  for (let offset = 0; offset < bytes.length;) {
+    try {
+      offset += Deno.stderr.writeSync(bytes.subarray(offset));
+    } catch (thrown) {
+      if (!(thrown instanceof Deno.errors.WouldBlock)) return;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_RETRY_MS);
+    }
+  }
+}
+
+function consoleSize(): { readonly columns: number; readonly rows: number } | null {
+  try {
+    return Deno.consoleSize();
+  } catch {
+    return null;
+  }
+}

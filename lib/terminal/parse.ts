@@ -1,0 +1,254 @@
+/**
+ * PURE. This module parses a command line against a command's declaration. It refuses unknown flags
+ * and arguments, and suggests corrections for typos. As in a shell, a "word" is one command-line
+ * argument.
+ */
+
+import { parseArgs } from "@std/cli/parse-args";
+import { TrilogError } from "../base/errors.ts";
+import { type Command, positionalName } from "./command.ts";
+import { type Flag, flagName, type FlagValue, quoted, readFlag } from "./flags.ts";
+import { suggestion } from "../base/suggest.ts";
+
+/** The flags that every command accepts. */
+export const COMMON_FLAGS = {
+  json: { type: "boolean", help: "print one JSON object per line, for scripts" },
+  help: { type: "boolean", help: "show this help" },
+  version: { type: "boolean", help: "show the version" },
+} as const;
+
+/** The command that a command line selects, and its remaining arguments. */
+export interface Resolved {
+  readonly command: Command;
+  /** The names of the command and its parents, such as `["topic", "create"]`. */
+  readonly path: readonly string[];
+  readonly words: readonly string[];
+}
+
+export interface Parsed {
+  readonly flags: Readonly<Record<string, FlagValue | undefined>>;
+  readonly args: Readonly<Record<string, string | readonly string[] | undefined>>;
+  readonly words: readonly string[];
+  readonly rawFlags: Readonly<Record<string, string>>;
+  readonly json: boolean;
+}
+
+/** Returns a `usage` error, which results in exit status 2. */
+export function usageError(message: string): TrilogError {
+  return new TrilogError("usage", message);
+}
+
+/** Returns whether the flag `name`, such as `--help`, appears before any `--`. */
+export function hasFlag(words: readonly string[], name: "help" | "version" | "json"): boolean {
+  for (const word of words) {
+    if (word === "--") return false;
+    if (word === `--${name}` || (name === "help" && word === "-h")) return true;
+  }
+  return false;
+}
+
+/** Finds the subcommand that `words` select. Throws `usage` if a required subcommand is missing. */
+export function resolveCommand(topLevelCommand: Command, words: readonly string[]): Resolved {
+  let command = topLevelCommand;
+  const path = [topLevelCommand.name];
+  let index = 0;
+  while (command.subcommands !== undefined) {
+    const word = words[index];
+    const next = command.subcommands.find((candidate) => candidate.name === word);
+    if (next === undefined) {
+      if (hasFlag(words, "help")) break;
+      throw unknownSubcommand(command.subcommands, path, word);
+    }
+    command = next;
+    path.push(next.name);
+    index += 1;
+  }
+  return { command, path, words: words.slice(index) };
+}
+
+function unknownSubcommand(
+  subcommands: readonly Command[],
+  path: readonly string[],
+  word: string | undefined,
+): TrilogError {
+  const names = subcommands.map((command) => command.name);
+  const line = ["trilog", ...path].join(" ");
+  if (word === undefined || word.startsWith("-")) {
+    return usageError(
+      `Cannot run ${line}: a subcommand is required; expected one of ${names.join(", ")}`,
+    );
+  }
+  const hint = suggestion(word, names) || `; expected ${names.join(", ")}`;
+  return usageError(`Cannot run ${line} ${word}: there is no such command${hint}`);
+}
+
+/** Parses all flags and arguments. Flags that are not given are looked up in `environment`. */
+export function parseCommand(
+  command: Command,
+  words: readonly string[],
+  environment: (name: string) => string | undefined,
+): Parsed {
+  const declared: Record<string, Flag> = { ...command.flags, ...COMMON_FLAGS };
+  const byName = new Map(Object.keys(declared).map((name) => [flagName(name), name]));
+  const split = splitWords(words, declared, byName);
+  const rawFlags: Record<string, string> = {};
+  const repeated: Record<string, readonly string[]> = {};
+  for (const [typedName, name] of byName) {
+    const texts = split.values.get(typedName) ?? [];
+    if (declared[name].type === "texts") {
+      repeated[name] = texts;
+      continue;
+    }
+    if (texts.length > 1) throw usageError(`Cannot use --${typedName}: it is given twice`);
+    if (texts.length === 1) rawFlags[name] = texts[0];
+  }
+  if (split.trailingArgs !== null && command.words === undefined) {
+    throw usageError(`Cannot run ${command.name}: it takes no arguments after --`);
+  }
+  return {
+    flags: { ...flagValues(command.flags ?? {}, rawFlags, environment), ...repeated },
+    args: positionalValues(command, split.args),
+    words: split.trailingArgs ?? [],
+    rawFlags,
+    json: rawFlags.json === "true",
+  };
+}
+
+interface SplitWords {
+  /** The raw values of each flag, keyed by its command-line name. */
+  readonly values: ReadonlyMap<string, readonly string[]>;
+  readonly args: readonly string[];
+  /** The arguments after `--`, or null if there is no `--`. */
+  readonly trailingArgs: readonly string[] | null;
+}
+
+/** Separates flags and their values from the other words. */
+function splitWords(
+  words: readonly string[],
+  declared: Readonly<Record<string, Flag>>,
+  byName: ReadonlyMap<string, string>,
+): SplitWords {
+  const names = [...byName.keys()];
+  const checked = checkFlags(words, declared, byName);
+  const parsed = parseArgs(checked, { string: ["_", ...names], collect: names, "--": true });
+  return {
+    values: new Map(names.map((name) => [name, parsed[name] as string[]])),
+    args: parsed._ as string[],
+    trailingArgs: checked.includes("--") ? parsed["--"]! : null,
+  };
+}
+
+/**
+ * Returns the words with every flag written as `--name=value` under its current name, and refuses
+ * flags that are not declared or lack a value. `parseArgs` alone would accept any name, including
+ * `__proto__`, and would not take a value that begins with a dash.
+ */
+function checkFlags(
+  words: readonly string[],
+  declared: Readonly<Record<string, Flag>>,
+  byName: ReadonlyMap<string, string>,
+): string[] {
+  const checked: string[] = [];
+  for (let index = 0; index < words.length; index += 1) {
+    const word = words[index];
+    if (word === "--") return [...checked, ...words.slice(index)];
+    if (!word.startsWith("-") || word === "-") {
+      checked.push(word);
+      continue;
+    }
+    const equals = word.indexOf("=");
+    const typedName = word.slice(2, equals < 0 ? undefined : equals);
+    const renamedFlag = Object.keys(declared).find((declaredName) =>
+      formerName(declared[declaredName]) === typedName
+    );
+    const name = word.startsWith("--") ? byName.get(typedName) ?? renamedFlag : undefined;
+    if (name === undefined) throw unknownFlag(word, byName.keys());
+    let value = equals < 0 ? undefined : word.slice(equals + 1);
+    if (declared[name].type === "boolean") {
+      value = String(readFlag(declared[name], `--${typedName}`, value ?? "true"));
+    } else if (value === undefined) {
+      index += 1;
+      value = words[index];
+      const isFlag = value?.startsWith("--") && byName.has(value.slice(2).split("=")[0]);
+      if (isFlag) value = undefined;
+    }
+    if (value === undefined || value === "") {
+      throw usageError(`Cannot use --${typedName}: it needs a value`);
+    }
+    if (name === renamedFlag) value = declared[name].former?.words?.[value] ?? value;
+    checked.push(`--${flagName(name)}=${value}`);
+  }
+  return checked;
+}
+
+function formerName({ former: renamedFlag }: Flag): string | undefined {
+  return renamedFlag === undefined ? undefined : flagName(renamedFlag.name);
+}
+
+function unknownFlag(word: string, declaredNames: Iterable<string>): TrilogError {
+  const flags = [...declaredNames].map((name) => `--${name}`);
+  const typedName = word.split("=")[0];
+  const hint = suggestion(typedName, flags) || "; see --help";
+  return usageError(`Cannot use ${typedName}: there is no such flag${hint}`);
+}
+
+function flagValues(
+  flags: Readonly<Record<string, Flag>>,
+  rawFlags: Readonly<Record<string, string>>,
+  environment: (name: string) => string | undefined,
+): Record<string, FlagValue | undefined> {
+  const values: Record<string, FlagValue | undefined> = {};
+  for (const [name, flag] of Object.entries(flags)) {
+    const fromEnvironment = flag.env === undefined ? undefined : environment(flag.env);
+    if (rawFlags[name] !== undefined) {
+      values[name] = readFlag(flag, `--${flagName(name)}`, rawFlags[name]);
+    } else if (fromEnvironment !== undefined && fromEnvironment !== "") {
+      values[name] = readFlag(flag, `${flag.env}`, fromEnvironment);
+    } else if (flag.default !== undefined) {
+      values[name] = readFlag(flag, `--${flagName(name)}`, flag.default);
+    } else if (flag.required) {
+      throw usageError(`Cannot run: --${flagName(name)} is missing (${flag.help})`);
+    } else {
+      values[name] = flag.type === "boolean" ? false : undefined;
+    }
+  }
+  return values;
+}
+
+function positionalValues(
+  command: Command,
+  words: readonly string[],
+): Record<string, string | readonly string[] | undefined> {
+  const values: Record<string, string | readonly string[] | undefined> = {};
+  let index = 0;
+  for (const [name, positional] of Object.entries(command.positionals ?? {})) {
+    if (positional.rest) {
+      values[name] = words.slice(index);
+      index = words.length;
+      continue;
+    }
+    const word = words[index];
+    if (word === undefined) {
+      if (positional.optional) continue;
+      throw usageError(
+        `Cannot run ${command.name}: ${positionalName(name)} is missing (${positional.help})`,
+      );
+    }
+    if (positional.choices !== undefined && !positional.choices.includes(word)) {
+      throw usageError(
+        `Cannot use ${quoted(word)} as ${positionalName(name)}: expected ` +
+          `${positional.choices.join(", ")}${suggestion(word, positional.choices)}`,
+      );
+    }
+    values[name] = word;
+    index += 1;
+  }
+  if (index < words.length) {
+    const hint = command.words === undefined
+      ? ""
+      : `; to pass a command, put it after --, as in: -- ${words.slice(index).join(" ")}`;
+    const reason = `unexpected argument ${quoted(words[index])}${hint}`;
+    throw usageError(`Cannot run ${command.name}: ${reason}`);
+  }
+  return values;
+}

@@ -1,0 +1,130 @@
+#!/bin/sh
+# This script is the stub of the self-extracting executable that compile.sh builds. It is followed
+# in the file by a tar archive of the program's modules, and by deno.
+# The first run unpacks both into a cache directory. Each file is moved there atomically and named
+# after a hash of its content, so concurrent first runs and crashes are harmless. Cached files are
+# used only if they belong to this user or only root could have written them. Every run verifies the
+# modules by checksum and deno (90 MiB) by size.
+set -u
+self=$0
+stub_size=1@STUB_SIZE@
+stub_size=$((stub_size - 10000000000))
+temporary=
+reasons=
+is_new=no
+
+# A shell that is process 1 of a container receives only the signals that it traps.
+trap 'exit 130' INT
+trap 'exit 143' TERM HUP
+trap '[ -z "$temporary" ] || rm -rf "$temporary"' EXIT
+
+# part OFFSET SIZE: prints a range of bytes of this file.
+part() { tail -c "+$(($1 + 1))" "$self" 2>/dev/null | head -c "$2"; }
+
+# refuse REASON: records why this cache directory cannot be used, and fails.
+refuse() {
+  reasons="$reasons${reasons:+, nor }into $cache: $1"
+  [ -z "$temporary" ] || rm -rf "$temporary"
+  temporary=
+  return 1
+}
+
+# can_run: checks that the cache is not on a file system mounted with noexec.
+can_run() {
+  temporary=$cache/probe.$$.tmp
+  { echo '#!/bin/sh' >"$temporary" && chmod 700 "$temporary"; } 2>/dev/null ||
+    refuse "no permission" || return
+  "$temporary" 2>/dev/null || refuse "programs may not run there (noexec)" || return
+  rm -f "$temporary"
+  temporary=
+}
+
+unpack_program() {
+  temporary=$program.$$.tmp
+  mkdir "$temporary" 2>/dev/null || refuse "no permission" || return
+  part "$stub_size" @ARCHIVE_SIZE@ | tar -xof - -C "$temporary" 2>/dev/null ||
+    refuse "no space" || return
+  [ "$(checksum "$temporary")" = "@PROGRAM_SUM@" ] ||
+    refuse "the unpacked files have a wrong checksum" || return
+  [ ! -L "$program" ] || rm -f "$program"
+  { mkdir -p "$program" && mv -f "$temporary"/* "$program"; } || refuse "no permission" || return
+  rm -rf "$temporary"
+  temporary=
+  is_new=yes
+}
+
+unpack_deno() {
+  temporary=$deno.$$.tmp
+  part "$((stub_size + @ARCHIVE_SIZE@))" @DENO_SIZE@ >"$temporary" || refuse "no space" || return
+  chmod 700 "$temporary" || refuse "no permission" || return
+  [ "$(cksum <"$temporary")" = "@DENO_SUM@" ] ||
+    refuse "the unpacked files have a wrong checksum" || return
+  # Sync before the rename, so that a power failure cannot leave an incomplete file under this name.
+  sync "$temporary" 2>/dev/null || sync
+  mv -f "$temporary" "$deno" || refuse "no permission"
+}
+
+# checksum DIRECTORY: prints a checksum of all modules, sorted bytewise regardless of the locale.
+checksum() (
+  LC_ALL=C
+  export LC_ALL
+  cd "$1" 2>/dev/null && cksum -- *.js 2>/dev/null | cksum
+)
+
+# is_private DIRECTORY [CONDITION...]: succeeds if only the owner can write to the directory.
+is_private() {
+  directory=$1
+  shift
+  [ -n "$(find "$directory" -prune -type d ! -perm -020 ! -perm -002 "$@" 2>/dev/null)" ]
+}
+
+# is_trusted FILE: succeeds if no other user can have created the file and it is not a symlink.
+is_trusted() { { [ -O "$1" ] || [ "$installed" = yes ]; } && [ ! -L "$1" ]; }
+program_is_valid() {
+  is_trusted "$program" || return 1
+  for module in "$program"/*.js; do is_trusted "$module" || return 1; done
+  [ "$(checksum "$program")" = "@PROGRAM_SUM@" ]
+}
+deno_is_valid() {
+  is_trusted "$deno" && [ -f "$deno" ] && [ -x "$deno" ] && [ "$(wc -c <"$deno")" -eq @DENO_SIZE@ ]
+}
+
+# use DIRECTORY: makes sure that deno and the program are unpacked in the directory. On failure, it
+# appends the reason to $reasons.
+use() {
+  cache=$1
+  deno=$cache/deno-@DENO_HASH@
+  program=$cache/trilog-@PROGRAM_HASH@
+  installed=no
+  [ -d "$cache" ] || (umask 077 && mkdir -p "$cache") 2>/dev/null || refuse "no permission" || return
+  if [ -O "$cache" ] && [ ! -L "$cache" ]; then
+    is_private "$cache" || chmod 700 "$cache" 2>/dev/null || refuse "others may write there" || return
+  elif is_private "$cache" -user 0 && is_private "$program" -user 0; then
+    # Root has unpacked the files for all users, as in a container image.
+    installed=yes
+  fi
+  program_is_valid && deno_is_valid && return
+  # Another user could have planted files there for this user to run.
+  is_trusted "$cache" && [ "$installed" = no ] || refuse "it belongs to another user" || return
+  # Remove the temporary files of earlier runs that were killed.
+  find "$cache" -name '*.tmp' -prune -mmin +60 -exec rm -rf {} + 2>/dev/null
+  can_run || return
+  program_is_valid || unpack_program || return
+  deno_is_valid || unpack_deno
+}
+
+# If XDG_CACHE_HOME is set, it is the only location tried. Service and container users may have no
+# writable home directory, so the fallback is a per-user temporary directory.
+if [ -n "${XDG_CACHE_HOME:-}" ]; then
+  use "$XDG_CACHE_HOME/trilog"
+else
+  { [ -n "${HOME:-}" ] && use "$HOME/.cache/trilog"; } || use "${TMPDIR:-/tmp}/trilog-$(id -u)"
+fi || {
+  echo "trilog: Cannot unpack $reasons; set XDG_CACHE_HOME to a directory of your own" >&2
+  exit 1
+}
+export DENO_DIR="$cache/runtime"
+# Let Deno analyse and cache the imports now. A server that did this itself would permanently use 40
+# MiB more memory.
+[ "$is_new" = no ] || DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 "$deno" cache --quiet \
+  --no-config --no-lock --no-remote --no-npm "$program"/*.js </dev/null >/dev/null 2>&1

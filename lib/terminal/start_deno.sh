@@ -1,0 +1,33 @@
+# This fragment is appended to every launcher script. It replaces the shell with $deno, running the
+# modules in $program. $self is the path of the launcher.
+case $self in
+  /*) TRILOG_EXECUTABLE=$self ;;
+  *) TRILOG_EXECUTABLE=$PWD/$self ;;
+esac
+# Deno raises the open-file limit to the hard limit, but does not let the program query it.
+TRILOG_OPEN_FILES=$(ulimit -Hn 2>/dev/null)
+export TRILOG_OPEN_FILES TRILOG_EXECUTABLE DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1
+# Deno also blocks reading the default routes, which a server uses to recognise clients that connect
+# through a port mapping.
+case ${1:-} in
+  server | broker)
+    TRILOG_ROUTES=$(for table in route ipv6_route; do
+      while read -r first second rest; do
+        case $second in 00000000 | 00) echo "$first $second $rest" ;; esac
+      done <"/proc/net/$table"
+    done 2>/dev/null) || :
+    export TRILOG_ROUTES
+    ;;
+esac
+# Grant permission to run only this file (for `trilog up`). Deno would split a path that contains a
+# comma into a list, so in that case the permission is unrestricted.
+run=--allow-run=$TRILOG_EXECUTABLE
+case $TRILOG_EXECUTABLE in
+  *,*) run=--allow-run ;;
+esac
+# `work`, `grade` and `chaos --app` run programs that the user supplies.
+case " $* " in
+  " work "* | " grade "* | " chaos"*" --app"*) run=--allow-run ;;
+esac
+exec "$deno" run --quiet --no-prompt --no-config --no-lock --no-remote --no-npm --no-check \
+  @OPTIONS@ "$run" "$program/main.js" "$@"

@@ -1,0 +1,70 @@
+/**
+ * This module produces the verdict on a program that was killed between processing messages and
+ * acknowledging them. Each message is a numbered order, such as `order 17`.
+ */
+
+import { listed } from "../../base/listed.ts";
+import { counted } from "../../base/units.ts";
+
+export interface AppVerdict {
+  readonly orders: number;
+  readonly kills: number;
+  /**
+   * The orders that were processed more than once. `missing` lists the orders that were never
+   * processed.
+   */
+  readonly repeated: readonly number[];
+  readonly missing: readonly number[];
+  /** The verdict as human-readable lines. The first line is the summary. */
+  readonly lines: readonly string[];
+}
+
+const MAX_LISTED_ORDERS = 10;
+
+/**
+ * Returns the verdict. `linesByOrder` maps each order number to the lines that the program printed for it.
+ */
+export function appVerdictOf(
+  orders: number,
+  linesByOrder: ReadonlyMap<number, readonly string[]>,
+  kills: number,
+): AppVerdict {
+  const numbers = Array.from({ length: orders }, (_, at) => at + 1);
+  const count = (number: number) => linesByOrder.get(number)?.length ?? 0;
+  const repeated = numbers.filter((number) => count(number) > 1);
+  const missing = numbers.filter((number) => count(number) === 0);
+  const verb = verbOf([...linesByOrder.values()].flat()[0] ?? "");
+  const violations = [
+    ...repeated.map((number) => `order ${number} was ${verb} ${times(count(number))}`),
+    ...missing.map((number) => `order ${number} was never ${verb}`),
+  ];
+  const shareOfOrders = (count: number) => `${count} of ${orders} orders`;
+  const violationSummaries = [
+    ...repeated.length > 0 ? [`${shareOfOrders(repeated.length)} more than once`] : [],
+    ...missing.length > 0 ? [`${shareOfOrders(missing.length)} never`] : [],
+  ];
+  const killed = `the program was killed ${counted(kills, "time")}`;
+  const summary = violationSummaries.length === 0
+    ? `KEPT: it ${verb} each of ${orders} orders once; ${killed}`
+    : `BROKEN: it ${verb} ${listed(violationSummaries)}; ${killed}`;
+  const overflowLines = violations.length > MAX_LISTED_ORDERS
+    ? [`and ${violations.length - MAX_LISTED_ORDERS} more`]
+    : [];
+  const lines = [
+    summary,
+    ...[...violations.slice(0, MAX_LISTED_ORDERS), ...overflowLines].map((line) => `  ${line}`),
+  ];
+  return { orders, kills, repeated, missing, lines };
+}
+
+/**
+ * Returns the verb of a line, such as `charged` for `charged order 17`. The verdict uses it both as
+ * a past tense and as a participle.
+ */
+function verbOf(line: string): string {
+  return /^(\p{L}+) order \d+$/u.exec(line)?.[1] ?? "handled";
+}
+
+function times(count: number): string {
+  return count === 2 ? "twice" : `${count} times`;
+}

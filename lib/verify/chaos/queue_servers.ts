@@ -1,0 +1,101 @@
+/** This module starts the managers and brokers of one run and creates its topic. */
+
+import { Client } from "../../queue/client/client.ts";
+import {
+  type ClusterStatus,
+  clusterStatusMethod,
+  createTopicMethod,
+} from "../../queue/protocol/mod.ts";
+import { partitionRows } from "../../monitor/explain/cluster_state.ts";
+import { clientAccess } from "../../cli/credentials/caller.ts";
+import { type Fleet, SEGMENT_BYTES } from "./fleet.ts";
+import type { RunContext } from "./workload.ts";
+
+const MANAGERS = 3;
+/**
+ * The timeout for finding the leaders. A leader that is not found in time is not singled out for a
+ * fault.
+ */
+const LEADER_TIMEOUT_MS = 1_000;
+const STATUS_TIMEOUT_MS = 5_000;
+const CREATE_TIMEOUT_MS = 30_000;
+/** The timeout for recovery. It is long because replicas may have to be rebuilt from scratch. */
+const RECOVERY_TIMEOUT_MS = 90_000;
+
+export class QueueServers {
+  readonly client: Client;
+
+  private constructor(
+    private readonly fleet: Fleet,
+    private readonly brokers: number,
+    private readonly bootstrap: readonly string[],
+  ) {
+    this.client = this.newClient();
+  }
+
+  static async start({ fleet, random, nodes }: Omit<RunContext, "history">): Promise<QueueServers> {
+    // In half of the runs, the replicas of an unavailable broker are quickly rebuilt on other
+    // brokers.
+    const fastReplacementArgs = random.chance(0.5)
+      ? ["--time-to-dead", "2s", "--replace-after", "1s"]
+      : [];
+    const managers = await fleet.launchPeers("manager", MANAGERS, fastReplacementArgs);
+    const managerAddresses = managers.map(({ advertised }) => advertised).join(",");
+    for (let at = 1; at <= nodes; at += 1) {
+      const location = fleet.allocate(`b${at}`);
+      await fleet.launch(location, "broker", [
+        "--managers",
+        managerAddresses,
+        "--segment-bytes",
+        SEGMENT_BYTES,
+      ]);
+    }
+    await fleet.listening();
+    const servers = new QueueServers(fleet, nodes, managers.map(({ address }) => address));
+    await servers.waitUntilHealthy();
+    return servers;
+  }
+
+  /** Returns a client with an empty metadata cache. The caller must close it. */
+  newClient(): Client {
+    return Client.unconnected({ bootstrap: this.bootstrap, ...clientAccess({}), name: "chaos" });
+  }
+
+  async createTopic(name: string, partitions: number): Promise<void> {
+    const settings = { retentionBytes: 0, retentionMs: 0 };
+    const request = { requestId: this.client.newRequestId(), name, partitions, settings };
+    await this.client.managers.request(createTopicMethod, request, CREATE_TIMEOUT_MS);
+    await this.waitUntilHealthy();
+  }
+
+  /**
+   * Waits until all brokers are alive and every partition has all its replicas, with none
+   * quarantined.
+   */
+  async waitUntilHealthy(): Promise<void> {
+    await this.fleet.waitUntil("a healthy cluster", RECOVERY_TIMEOUT_MS, async () => {
+      const status = await this.status(STATUS_TIMEOUT_MS);
+      const alive = status.brokers.filter((broker) => broker.alive).length;
+      const states = partitionRows(status).map(({ state }) => state);
+      const isHealthy = alive === this.brokers && states.every((state) => state === "ok");
+      return isHealthy ? null : `${alive} brokers are alive, and the partitions are ${states}`;
+    });
+  }
+
+  /** Returns the leader of the managers and the leader of each partition. */
+  async leaders(): Promise<ReadonlyMap<string, string>> {
+    const status = await this.status(LEADER_TIMEOUT_MS);
+    const manager = status.managers.find(({ role }) => role === "leader");
+    const leaders = new Map<string, string>();
+    if (manager !== undefined) leaders.set("managers", manager.id);
+    for (const { topic, partition, leader } of partitionRows(status)) {
+      if (leader !== null) leaders.set(`${topic}/${partition}`, leader);
+    }
+    return leaders;
+  }
+
+  private status(deadlineMs: number): Promise<ClusterStatus> {
+    const request = { consistency: "linearizable" } as const;
+    return this.client.managers.request(clusterStatusMethod, request, deadlineMs);
+  }
+}

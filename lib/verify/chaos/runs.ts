@@ -1,0 +1,81 @@
+/**
+ * This module runs the workloads of `trilog chaos` one after the other, prints their verdicts, and
+ * writes the HTML page.
+ */
+
+import { systemRandom } from "../../base/system_random.ts";
+import type { OutputContext } from "../../terminal/command.ts";
+import { writeTextFile } from "../../terminal/deno_text_file.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { printError } from "../../terminal/terminal.ts";
+import { formatDuration } from "../../base/units.ts";
+import { type AppSettings, runAppWithKills } from "./app.ts";
+import { renderPage } from "./picture.ts";
+import type { RunReport } from "./report.ts";
+import { runWorkload } from "./run.ts";
+import { FAULT_NAMES, MAX_SEED, parseNames, type Settings, WORKLOAD_NAMES } from "./settings.ts";
+
+export interface ChaosOptions extends Pick<Settings, "nodes" | "basePort"> {
+  readonly workload: readonly string[];
+  readonly chaos: readonly string[];
+  /** The duration of each workload in milliseconds. */
+  readonly duration: number;
+  /** The seed. A random seed is used if it is undefined. */
+  readonly seed?: number | undefined;
+  /** The path of the HTML page. If it is undefined, the file is named after the seed. */
+  readonly html?: string | undefined;
+}
+
+/** Runs the workloads and resolves with the exit status. */
+export async function runChaos(
+  options: ChaosOptions,
+  { json, terminal, signal }: OutputContext,
+): Promise<number> {
+  const { nodes, basePort, duration } = options;
+  const workloads = parseNames("workload", options.workload, WORKLOAD_NAMES);
+  const faults = parseNames("chaos", options.chaos, FAULT_NAMES);
+  const seed = options.seed ?? systemRandom.below(MAX_SEED);
+  const settings: Settings = { faults, seed, durationMs: duration, nodes, basePort };
+  const command = `trilog chaos --workload ${workloads} --chaos ${faults} ` +
+    `--duration ${formatDuration(duration)} --nodes ${nodes} --seed ${seed}`;
+  const report = (line: string) => printError(terminal, line);
+  report(command);
+  const runs: RunReport[] = [];
+  for (const workload of workloads) {
+    report(`${workload}: starting the servers`);
+    const run = await runWorkload(workload, settings, report, signal);
+    if (run === null) return exitStatus.interrupted;
+    runs.push(run);
+    await terminal.print(json ? JSON.stringify(resultOf(run)) : linesOf(run).join("\n"));
+    await terminal.flush();
+  }
+  const path = options.html ?? `chaos-${seed}.html`;
+  writeTextFile(path, renderPage(runs, command));
+  report(`the run as a picture: ${path}`);
+  return runs.every(({ failure }) => failure === null) ? exitStatus.done : exitStatus.failed;
+}
+
+/** Tests a user's program (see `app.ts`) and resolves with the exit status. */
+export async function testApp(
+  options: Omit<AppSettings, "seed"> & Pick<ChaosOptions, "seed">,
+  { json, terminal, signal }: OutputContext,
+): Promise<number> {
+  const report = (line: string) => printError(terminal, line);
+  const seed = options.seed ?? systemRandom.below(MAX_SEED);
+  report(`seed ${seed}: starting the servers`);
+  const verdict = await runAppWithKills({ ...options, seed }, report, signal);
+  if (verdict === null) return exitStatus.interrupted;
+  const { lines, ...result } = verdict;
+  await terminal.print(json ? JSON.stringify({ seed, ...result }) : lines.join("\n"));
+  const isExactlyOnce = result.repeated.length + result.missing.length === 0;
+  return isExactlyOnce ? exitStatus.done : exitStatus.failed;
+}
+
+function linesOf({ failure, verdict, proofs }: RunReport): readonly string[] {
+  if (failure !== null) return [`BROKEN: ${verdict}`, ...failure.split("\n").slice(1)];
+  return [`KEPT: ${verdict}`, ...proofs.map((line) => `  ${line}`)];
+}
+
+function resultOf({ workload, seed, failure, verdict, proofs, operations }: RunReport) {
+  return { workload, seed, kept: failure === null, verdict, proofs, operations: operations.length };
+}

@@ -1,0 +1,63 @@
+/** PURE. This module lists the rules that a run can break, with their sources in the Raft paper. */
+
+export interface Rule {
+  /** The statement of the rule. */
+  readonly title: string;
+  /** The figure or section in the extended version of the Raft paper. */
+  readonly source: string;
+}
+
+export const RULES = {
+  oneVote: { title: "A server votes at most once per term.", source: "figure 2" },
+  upToDate: {
+    title: "A server votes only for a candidate whose log is up to date.",
+    source: "section 5.4.1",
+  },
+  monotonicTerms: { title: "The term of a server never decreases.", source: "figure 2" },
+  oneLeader: { title: "A term has at most one leader.", source: "figure 3" },
+  inOrder: { title: "Each command is applied once, in order.", source: "figure 2" },
+  sameCommands: { title: "All servers apply the same command at an index.", source: "figure 3" },
+  durable: { title: "A server persists its state before it responds.", source: "figure 2" },
+  logMatching: {
+    title: "Logs that agree on an entry agree on all earlier entries.",
+    source: "figure 3",
+  },
+  leaderCompleteness: {
+    title: "Every later leader has all committed entries.",
+    source: "figure 3",
+  },
+  leaderElection: { title: "A majority without a leader elects one.", source: "section 5.2" },
+  logReplication: {
+    title: "A leader resends its entries until all servers have them.",
+    source: "section 5.3",
+  },
+  linearizable: { title: "Each operation takes effect once, at one moment.", source: "section 8" },
+} as const satisfies Readonly<Record<string, Rule>>;
+
+export type RuleName = keyof typeof RULES;
+
+/**
+ * Patterns that match the simulator's messages about broken invariants, each with the corresponding
+ * rule.
+ */
+const INVARIANTS: readonly (readonly [pattern: RegExp, rule: RuleName])[] = [
+  [/^one vote/, "oneVote"],
+  [/^election safety|durable votes of a majority/, "oneLeader"],
+  [/^state.machine safety/, "sameCommands"],
+  [/^log matching/, "logMatching"],
+  [
+    /^leader completeness|committed entries are never removed|commit index went back/,
+    "leaderCompleteness",
+  ],
+  [/^durability|was acknowledged by a majority|what is applied is durable/, "durable"],
+  [/term (never goes|went) back/, "monotonicTerms"],
+  [/applied once each|applied index went back|applied in order/, "inOrder"],
+];
+
+/**
+ * Returns the rule that a message of the simulator refers to, or null if it refers to no rule of
+ * the paper.
+ */
+export function ruleNamedIn(text: string): RuleName | null {
+  return INVARIANTS.find(([pattern]) => pattern.test(text))?.[1] ?? null;
+}

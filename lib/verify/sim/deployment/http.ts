@@ -1,0 +1,86 @@
+/**
+ * This module implements HTTP between simulated machines, with one request per connection. Servers
+ * respond through their real API. Only `node:http`, which parses requests in production, is
+ * replaced, because it runs on the real event loop, which the virtual clock does not control.
+ */
+
+import { concatBytes, textOf, utf8 } from "../../../base/bytes.ts";
+import {
+  type OtherConnection,
+  type OtherProtocol,
+  startsWithLetter,
+} from "../../../consensus/net/other_protocols.ts";
+import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
+import type { HttpRequest, HttpResponse, JsonFields } from "../../../queue/http/message.ts";
+
+const CHUNK_BYTES = 4_096;
+const HEADER_END = "\r\n\r\n";
+
+export class SimHttpAdapter implements OtherProtocol {
+  constructor(private readonly handle: (request: HttpRequest) => Promise<HttpResponse>) {}
+
+  accepts(firstBytes: Uint8Array): boolean {
+    return startsWithLetter(firstBytes);
+  }
+
+  async serve(connection: OtherConnection): Promise<void> {
+    const { socket, firstBytes, signal } = connection;
+    connection.admit({ kind: "anonymous" });
+    const { first: startLine, headers, body } = await receive(socket, firstBytes);
+    const [method, path] = startLine.split(" ");
+    const from = socket.remote;
+    const response = await this.handle({ from, method, path, query: "", headers, body, signal });
+    await send(socket, `HTTP/1.1 ${response.status} -`, {}, response.body);
+  }
+}
+
+/** Posts a JSON object, and resolves with the status and the JSON object of the response. */
+export async function post(
+  sockets: Sockets,
+  address: string,
+  path: string,
+  fields: JsonFields,
+): Promise<{ readonly status: number; readonly fields: JsonFields }> {
+  const socket = await sockets.connect(address);
+  try {
+    const headers = { host: address, "content-type": "application/json" };
+    await send(socket, `POST ${path} HTTP/1.1`, headers, JSON.stringify(fields));
+    const { first: startLine, body } = await receive(socket, new Uint8Array());
+    return { status: Number(startLine.split(" ")[1]), fields: JSON.parse(textOf(body)) };
+  } finally {
+    socket.close();
+  }
+}
+
+async function send(
+  socket: Socket,
+  startLine: string,
+  headers: Readonly<Record<string, string>>,
+  text: string,
+): Promise<void> {
+  const body = utf8(text);
+  const lines = Object.entries({ ...headers, "content-length": String(body.length) })
+    .map(([name, value]) => `${name}: ${value}`);
+  let unsent = concatBytes([utf8([startLine, ...lines].join("\r\n") + HEADER_END), body]);
+  while (unsent.length > 0) unsent = unsent.subarray(await socket.write(unsent));
+}
+
+/** Reads one HTTP message. Rejects if the stream ends before the message does. */
+async function receive(socket: Socket, firstBytes: Uint8Array) {
+  let bytes = firstBytes;
+  for (;;) {
+    const head = textOf(bytes).split(HEADER_END)[0];
+    const [startLine, ...lines] = head.split("\r\n");
+    const headers: Record<string, string> = Object.fromEntries(
+      lines.map((line) => line.split(": ") as [string, string]),
+    );
+    const start = head.length + HEADER_END.length;
+    const end = start + Number(headers["content-length"]);
+    // `end` is NaN until the headers are complete.
+    if (bytes.length >= end) return { first: startLine, headers, body: bytes.subarray(start, end) };
+    const chunk = new Uint8Array(CHUNK_BYTES);
+    const count = await socket.read(chunk);
+    if (count === null) throw new Error("the stream ended within a message");
+    bytes = concatBytes([bytes, chunk.subarray(0, count)]);
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * This module defines the machines that run `trilog manager`, `trilog broker` and `trilog server`
+ * in a deployment.
+ */
+
+import { limits } from "../../../base/limits.ts";
+import { Histogram } from "../../../base/metrics.ts";
+import { Prng } from "../../../base/prng.ts";
+import { Access } from "../../../queue/access/access.ts";
+import type { Broker } from "../../../queue/broker/broker.ts";
+import { MetadataMachine } from "../../../queue/metadata/machine.ts";
+import type { Node } from "../../../consensus/node/node.ts";
+import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
+import { startBroker } from "../../../server/broker.ts";
+import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
+import { type ManagerSettings, startManager } from "../../../server/manager.ts";
+import { startServer } from "../../../server/server.ts";
+import { subDisk } from "../sub_disk.ts";
+import { SimHttpAdapter } from "./http.ts";
+import { identityFrom, Machine, type Program } from "./machine.ts";
+import type { DeploymentOptions } from "./options.ts";
+
+export class ManagerMachine extends Machine {
+  node: Node | null = null;
+  metadata = new MetadataMachine();
+
+  protected override launch(options: ProcessOptions): Program {
+    const { peers, options: { managerSegmentBytes: segmentBytes } } = this.world;
+    const settings = managerSettings(this.world.options);
+    const access = new Access(true);
+    const started = startManager({ ...options, peers }, settings, access, { segmentBytes });
+    this.node = started.node;
+    this.metadata = started.machine;
+    return { server: started.node.process, stop: started.stop };
+  }
+}
+
+export class BrokerMachine extends Machine {
+  broker: Broker | null = null;
+  rack = "";
+  /** The value of `--public` for the machine's next process. */
+  publicAddress = "";
+  /**
+   * The generator of request ids. It is independent of all others, so that an additional request
+   * changes nothing else in a run.
+   */
+  private readonly requests = new Prng(Number(this.name.slice(1)));
+
+  protected override launch(options: ProcessOptions): Program {
+    const managers = this.world.peers.map(({ address }) => address);
+    const broker = startBroker({ ...options, ...this.brokerSettings(), managers });
+    this.broker = broker;
+    const { process, access } = broker;
+    const api = this.world.options.hasOtherClients ? openApi({ process, access, managers }) : null;
+    return {
+      server: process,
+      async stop() {
+        api?.close();
+        await broker.stop();
+      },
+    };
+  }
+
+  protected brokerSettings() {
+    const { segmentBytes, journalBytes, retentionEveryMs } = this.world.options;
+    return {
+      ...{ segmentBytes, journalBytes, retentionEveryMs },
+      rack: this.rack,
+      publicAddress: this.publicAddress,
+      logDirectory: this.name,
+      autoCreatesTopics: false,
+      newRequestId: () => identityFrom(this.requests),
+    };
+  }
+}
+
+export class ServerMachine extends BrokerMachine {
+  metadata = new MetadataMachine();
+  /**
+   * The value of `--join`. If it is null, the server joins the servers that exist when it starts.
+   */
+  join: readonly string[] | null = null;
+  protected override readonly roots = ["broker", "manager"];
+  private node: Node | null = null;
+
+  protected override launch({ disk, ...options }: ProcessOptions): Program {
+    for (const root of this.roots) disk.makeDirectory(root);
+    disk.syncDirectory("");
+    const [broker, manager] = this.roots
+      .map((root) => ({ disk: subDisk(disk, root), syncTimes: new Histogram() }));
+    const started = startServer({
+      ...options,
+      disks: { manager, broker },
+      join: this.joinAddresses(),
+      manager: { ...managerSettings(this.world.options), recordsHistory: true },
+      managerSizes: { segmentBytes: this.world.options.managerSegmentBytes },
+      broker: this.brokerSettings(),
+      openHttp(host) {
+        const api = openApi(host);
+        return { stop: () => Promise.resolve(api.close()) };
+      },
+    });
+    ({ node: this.node, metadata: this.metadata, broker: this.broker } = started);
+    return { server: started.broker.process, manager: started.node.process, stop: started.stop };
+  }
+
+  private joinAddresses(): readonly string[] {
+    const members = Object.keys(this.node?.replica?.raft.membership.nodes ?? {});
+    // The operator follows the advice in the server's log to set `--join` once the cluster has
+    // grown.
+    if (this.join?.length === 0 && members.length > 1) this.join = null;
+    const others = this.world.peers.filter(({ name }) => name !== this.name);
+    return this.join ?? others.map(({ address }) => address);
+  }
+}
+
+function managerSettings({ liveness, maintenance }: DeploymentOptions): ManagerSettings {
+  return { liveness, maintenance, maxPartitions: limits.defaultPartitions, groupRetentionMs: 0 };
+}
+
+/** Serves the HTTP API on the port of a process. */
+function openApi(host: Omit<ClusterApiOptions, "hostNames" | "operations">): ClusterApi {
+  const api = new ClusterApi({ ...host, hostNames: [], operations: false });
+  host.process.mux.register(new SimHttpAdapter(api.handle.bind(api)));
+  return api;
+}

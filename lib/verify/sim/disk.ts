@@ -1,0 +1,439 @@
+/**
+ * This module simulates a disk that can lose power, corrupt data and fail calls on request. The
+ * disk outlives the processes of its machine. `crash` ends the process that uses it, and `attach`
+ * passes the disk to the next process.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { Disk, DiskFile, DiskLock } from "../../consensus/storage/disk.ts";
+import { Counts } from "./counts.ts";
+import { FileContent, type Misdirection } from "./disk_file.ts";
+import { copyDurable, Directory, DirectoryTree, partsOf } from "./disk_names.ts";
+import type { SimProcess } from "./process.ts";
+
+export interface SimDiskOptions {
+  /** The minimum and maximum duration of a sync. */
+  readonly syncMs: readonly [number, number];
+  /** The capacity for file contents in bytes, or null for no limit. */
+  readonly capacityBytes: number | null;
+}
+
+export const quickDisk: SimDiskOptions = { syncMs: [0.2, 0.8], capacityBytes: null };
+
+/** The durable contents of a disk at one moment. See {@link SimDisk.snapshotState}. */
+export interface DiskState {
+  readonly root: Directory;
+}
+
+/**
+ * The ways in which a process ends. After `kill`, the operating system keeps running and keeps the
+ * unsynced data. `power` and `lost` are power losses. After `power`, an arbitrary part of the
+ * unsynced data survives, and after `lost`, none of it survives.
+ */
+export type CrashKind = "kill" | "power" | "lost";
+
+export class SimDisk implements Disk {
+  /**
+   * The number of faults of each kind that took effect, so that a run can show that it tested them.
+   */
+  readonly faultsFired = new Counts();
+  /** Called when a file has been renamed, before the new name is durable. */
+  onRename: ((to: string) => void) | null = null;
+  /** Called before a file is written to. */
+  onWrite: ((path: string, position: number) => void) | null = null;
+  private process: SimProcess;
+  private readonly random: Prng;
+  private readonly syncMs: readonly [number, number];
+  private capacityBytes: number | null;
+  private directoryTree = new DirectoryTree();
+  private locks = new Set<string>();
+  /**
+   * The number of the process that uses the disk. File handles of earlier processes are invalid.
+   */
+  private generation = 0;
+  /** The number of power losses. A sync that is in flight during a power loss never completes. */
+  private powerLosses = 0;
+  private failingSyncs = 0;
+  private failingReads = 0;
+  private extraSyncMs = 0;
+  private misdirectNext: "lost" | "elsewhere" | null = null;
+
+  constructor(process: SimProcess, random: Prng, options: SimDiskOptions = quickDisk) {
+    this.process = process;
+    this.random = random;
+    this.syncMs = options.syncMs;
+    this.capacityBytes = options.capacityBytes;
+  }
+
+  // The following methods are the interface that a process uses.
+
+  makeDirectory(path: string): void {
+    let parent = this.directoryTree.root;
+    for (const name of partsOf(path)) {
+      const existing = parent.visible.get(name);
+      if (existing instanceof FileContent) {
+        throw diskError("make directory", path, "a file has that name");
+      }
+      const directory = existing ?? new Directory();
+      if (existing === undefined) {
+        this.directoryTree.change([{ directory: parent, name, node: directory }]);
+      }
+      parent = directory;
+    }
+  }
+
+  list(path: string): string[] {
+    const node = this.directoryTree.find(path);
+    return node instanceof Directory ? [...node.visible.keys()].sort() : [];
+  }
+
+  exists(path: string): boolean {
+    return this.directoryTree.find(path) !== null;
+  }
+
+  remove(path: string): void {
+    const location = this.directoryTree.locate(path);
+    if (location === null || !location.directory.visible.has(location.name)) return;
+    this.directoryTree.change([{ ...location, node: null }]);
+  }
+
+  rename(from: string, to: string): void {
+    const source = this.directoryTree.locate(from);
+    const target = this.directoryTree.locate(to);
+    const node = source?.directory.visible.get(source.name);
+    if (source === null || target === null || node === undefined) {
+      throw diskError("rename", from, "there is no such file or no such target directory");
+    }
+    this.directoryTree.change([{ ...source, node: null }, { ...target, node }]);
+    this.onRename?.(to);
+  }
+
+  syncDirectory(path: string): void {
+    const directory = this.directoryTree.find(path);
+    if (!(directory instanceof Directory)) throw diskError("sync", path, "no such directory");
+    this.process.block(this.syncTimeMs());
+    this.throwIfSyncFails(path);
+    this.directoryTree.makeDurable(directory);
+  }
+
+  syncDirectories(paths: readonly string[]): Promise<void> {
+    for (const path of paths) this.syncDirectory(path);
+    return Promise.resolve();
+  }
+
+  open(path: string, mode: "read" | "write" | "create"): DiskFile {
+    const existing = this.directoryTree.find(path);
+    if (mode !== "create") {
+      if (!(existing instanceof FileContent)) throw diskError("open", path, "no such file");
+      return new SimFile(this, this.generation, path, existing, mode === "write");
+    }
+    const location = this.directoryTree.locate(path);
+    if (location === null) throw diskError("create", path, "no such directory");
+    if (existing !== null) throw diskError("create", path, "it exists");
+    const file = new FileContent();
+    this.directoryTree.change([{ ...location, node: file }]);
+    return new SimFile(this, this.generation, path, file, true);
+  }
+
+  lock(path: string): DiskLock {
+    if (this.locks.has(path)) {
+      throw new TrilogError("data_directory_locked", `Cannot lock ${path}: it is locked already`);
+    }
+    if (!this.exists(path)) this.open(path, "create").close();
+    this.locks.add(path);
+    const locks = this.locks;
+    return { release: () => locks.delete(path) };
+  }
+
+  freeBytes(): number | null {
+    return this.capacityBytes === null
+      ? null
+      : Math.max(0, this.capacityBytes - this.directoryTree.sizeBytes());
+  }
+
+  // The following methods inject faults and inspect the disk.
+
+  /** Ends the process that uses the disk. `kind` determines what happens to the unsynced data. */
+  crash(kind: CrashKind): void {
+    this.generation += 1;
+    this.locks = new Set();
+    if (kind === "kill") return;
+    this.powerLosses += 1;
+    this.directoryTree.losePower(kind === "lost" ? null : this.random);
+  }
+
+  /** Passes the disk to the next process of its machine. */
+  attach(process: SimProcess): void {
+    this.process = process;
+  }
+
+  setCapacity(capacityBytes: number | null): void {
+    this.capacityBytes = capacityBytes;
+  }
+
+  /** Reduces the capacity so that only `freeBytes` are free. */
+  fill(freeBytes: number): void {
+    this.capacityBytes = this.directoryTree.sizeBytes() + freeBytes;
+  }
+
+  /** Adds a delay to each sync. The value 0 removes the delay. */
+  setSlow(extraMs: number): void {
+    this.extraSyncMs = extraMs;
+  }
+
+  get isSlow(): boolean {
+    return this.extraSyncMs > 0;
+  }
+
+  /**
+   * Makes the next `count` syncs fail with EIO. The data of a failed sync never becomes durable.
+   */
+  failSyncs(count: number): void {
+    this.failingSyncs = count;
+  }
+
+  /** Makes the next `count` reads fail with EIO. */
+  failReads(count: number): void {
+    this.failingReads = count;
+  }
+
+  /** Removes the capacity limit, the sync delay, and all pending sync and read errors. */
+  heal(): void {
+    this.capacityBytes = null;
+    this.extraSyncMs = this.failingSyncs = this.failingReads = 0;
+  }
+
+  /**
+   * Makes the next write go to another position in its file, or be lost. The caller gets no error.
+   */
+  misdirectWrite(how: "lost" | "elsewhere"): void {
+    this.misdirectNext = how;
+  }
+
+  /**
+   * Corrupts one byte of a file's durable contents. This is counted as the fault `rot` (bit rot).
+   */
+  corrupt(path: string, position: number, mask: number): void {
+    const node = this.directoryTree.find(path);
+    if (!(node instanceof FileContent) || position >= node.durableBytes().length) return;
+    node.corrupt(position, mask);
+    this.faultsFired.add("rot");
+  }
+
+  /**
+   * Returns all files with the sizes of their durable contents, from which a byte to corrupt is
+   * chosen.
+   */
+  durableFiles(): { path: string; sizeBytes: number }[] {
+    return this.directoryTree.files().map(({ path, file }) => ({
+      path,
+      sizeBytes: file.durableBytes().length,
+    }));
+  }
+
+  /** Returns views of a file's contents in the page cache and on the storage medium. */
+  contentOf(path: string): { readonly cached: Uint8Array; readonly durable: Uint8Array } {
+    const node = this.directoryTree.find(path);
+    if (!(node instanceof FileContent)) throw diskError("inspect", path, "no such file");
+    return { cached: node.bytes(), durable: node.durableBytes() };
+  }
+
+  /** Makes all unsynced data durable. */
+  flush(): void {
+    this.directoryTree.makeAllDurable();
+  }
+
+  /** Returns a copy of the durable contents, for `restoreState`. */
+  snapshotState(): DiskState {
+    return { root: copyDurable(this.directoryTree.root) };
+  }
+
+  /**
+   * Resets the disk to an earlier state, as if a backup were restored. Call it only while no
+   * process is running.
+   */
+  restoreState(state: DiskState): void {
+    this.directoryTree = new DirectoryTree();
+    this.directoryTree.root = copyDurable(state.root);
+    this.faultsFired.add("rollback");
+  }
+
+  /** Durably removes a directory and its contents. Call it only while no process is running. */
+  removeDurably(path: string): void {
+    const location = this.directoryTree.locate(path);
+    if (location === null) return;
+    this.directoryTree.change([{ ...location, node: null }]);
+    this.directoryTree.makeDurable(location.directory);
+    this.faultsFired.add("lost_group");
+  }
+
+  /** Replaces the disk with an empty one. Call it only while no process is running. */
+  wipe(): void {
+    this.directoryTree = new DirectoryTree();
+    this.failingSyncs = this.failingReads = 0;
+    this.misdirectNext = null;
+    this.faultsFired.add("wipe");
+  }
+
+  // The following methods are used by the disk's open files.
+
+  /** @internal */
+  throwIfReadFails(path: string): void {
+    if (this.failingReads === 0) return;
+    this.failingReads -= 1;
+    this.faultsFired.add("read_error");
+    throw diskError("read", path, "input/output error");
+  }
+
+  /** @internal Throws `disk_full` if the disk has no space for a file to grow. */
+  grow(path: string, byBytes: number): void {
+    const free = this.freeBytes();
+    if (free !== null && byBytes > free) {
+      this.faultsFired.add("disk_full");
+      throw new TrilogError("disk_full", `Cannot write ${path}: no space is left on the disk`);
+    }
+  }
+
+  /** @internal */
+  isCurrent(generation: number): boolean {
+    return generation === this.generation;
+  }
+
+  /**
+   * @internal Returns the wrong destination of the current write, or undefined if the write is not
+   * misdirected.
+   */
+  takeMisdirection(file: FileContent): Misdirection | undefined {
+    const how = this.misdirectNext;
+    if (how === null) return undefined;
+    this.misdirectNext = null;
+    this.faultsFired.add("misdirected_write");
+    const durable = file.durableBytes().length;
+    if (how === "lost" || durable === 0) return null;
+    return { file, position: this.random.below(durable) };
+  }
+
+  /** @internal */
+  beforeWrite(path: string, position: number, bytes: number): void {
+    this.onWrite?.(path, position);
+    const trace = this.process.scheduler.trace;
+    trace.number(position);
+    trace.number(bytes);
+  }
+
+  /** @internal */
+  syncFile(path: string, file: FileContent): Promise<void> {
+    const mark = file.mark();
+    const { process, powerLosses } = this;
+    const delayMs = process.nowMs - process.scheduler.nowMs + this.syncTimeMs();
+    return new Promise((resolve, reject) => {
+      process.scheduler.after(delayMs, `disk ${process.name}`, () => {
+        if (powerLosses !== this.powerLosses) return;
+        try {
+          this.makeDurable(path, file, mark);
+          process.deliver("synced", resolve);
+        } catch (thrown) {
+          process.deliver("sync failed", () => reject(thrown));
+        }
+      });
+    });
+  }
+
+  /** @internal */
+  syncFileNow(path: string, file: FileContent): void {
+    this.process.block(this.syncTimeMs());
+    this.makeDurable(path, file, file.mark());
+  }
+
+  private makeDurable(path: string, file: FileContent, mark: number): void {
+    try {
+      this.throwIfSyncFails(path);
+    } catch (thrown) {
+      file.dropPending(mark);
+      throw thrown;
+    }
+    file.makeDurable(mark);
+  }
+
+  private syncTimeMs(): number {
+    const [low, high] = this.syncMs;
+    if (this.extraSyncMs > 0) this.faultsFired.add("slow_disk");
+    return low + this.random.next() * (high - low) + this.extraSyncMs;
+  }
+
+  private throwIfSyncFails(path: string): void {
+    if (this.failingSyncs === 0) return;
+    this.failingSyncs -= 1;
+    this.faultsFired.add("sync_error");
+    throw diskError("sync", path, "input/output error");
+  }
+}
+
+class SimFile implements DiskFile {
+  private open = true;
+
+  constructor(
+    private readonly disk: SimDisk,
+    private readonly generation: number,
+    private readonly path: string,
+    private readonly content: FileContent,
+    private readonly writable: boolean,
+  ) {}
+
+  size(): number {
+    this.check("measure");
+    return this.content.size;
+  }
+
+  readAt(position: number, into: Uint8Array): number {
+    this.check("read");
+    this.disk.throwIfReadFails(this.path);
+    const part = this.content.bytes().subarray(position, position + into.length);
+    into.set(part);
+    return part.length;
+  }
+
+  writeAt(position: number, bytes: Uint8Array): void {
+    this.checkWritable();
+    this.disk.grow(this.path, Math.max(0, position + bytes.length - this.content.size));
+    this.disk.beforeWrite(this.path, position, bytes.length);
+    this.content.write(position, bytes, this.disk.takeMisdirection(this.content));
+  }
+
+  truncate(size: number): void {
+    this.checkWritable();
+    this.disk.grow(this.path, size - this.content.size);
+    this.content.truncate(size);
+  }
+
+  sync(): Promise<void> {
+    this.check("sync");
+    return this.disk.syncFile(this.path, this.content);
+  }
+
+  syncNow(): void {
+    this.check("sync");
+    this.disk.syncFileNow(this.path, this.content);
+  }
+
+  close(): void {
+    this.open = false;
+  }
+
+  private checkWritable(): void {
+    this.check("write");
+    if (!this.writable) throw diskError("write", this.path, "the file is read-only");
+  }
+
+  private check(operation: string): void {
+    if (!this.open) throw diskError(operation, this.path, "the file is closed");
+    if (!this.disk.isCurrent(this.generation)) {
+      throw diskError(operation, this.path, "the process that opened it is dead");
+    }
+  }
+}
+
+function diskError(operation: string, path: string, state: string): TrilogError {
+  return new TrilogError("disk_failed", `Cannot ${operation} ${path}: ${state}`);
+}

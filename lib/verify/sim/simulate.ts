@@ -1,0 +1,151 @@
+/**
+ * This module runs one simulation. A cluster runs under faults and load, is healed (all faults
+ * end), and must then make progress and show that it lost no data. The seed determines the whole
+ * run. See DESIGN.md.
+ */
+
+import { type DeploymentFault, deploymentScheduleOf } from "./deployment/faults.ts";
+import {
+  DEPLOYMENT_FAULT_KINDS,
+  type DeploymentFaultKind,
+  deploymentOptionsOf,
+  serverOptionsOf,
+} from "./deployment/options.ts";
+import { DeploymentSimulation, MICROTASK_TURNS } from "./deployment/simulation.ts";
+import { type Fault, scheduleOf } from "./faults.ts";
+import { GroupSimulation } from "./group_simulation.ts";
+import {
+  FAULT_KINDS,
+  type FaultKind,
+  isDeployment,
+  type SimOptions,
+  type SystemName,
+} from "./options.ts";
+import { BrokenInvariant } from "./oracle.ts";
+import { Rejections } from "./rejections.ts";
+import { Scheduler } from "./scheduler.ts";
+import { optionsOf } from "./seed_options.ts";
+import { NoProgress, type Simulation } from "./simulation.ts";
+import type { Operations } from "./system.ts";
+import type { TlaWriter } from "./tla_trace.ts";
+import { type TransactionFault, transactionScheduleOf } from "./transactions/faults.ts";
+import {
+  TRANSACTION_FAULT_KINDS,
+  type TransactionFaultKind,
+  transactionOptionsOf,
+} from "./transactions/options.ts";
+import { TransactionSimulation } from "./transactions/simulation.ts";
+
+export interface SimResult {
+  readonly seed: number;
+  /**
+   * Whether the run passed, broke an invariant, made no progress after healing, or crashed in a
+   * node's code.
+   */
+  readonly outcome: "ok" | "invariant" | "no_progress" | "crash";
+  /** A human-readable description of the failure, which is empty if the run passed. */
+  readonly detail: string;
+  readonly traceHash: string;
+  readonly steps: number;
+  /** The duration of the run in virtual milliseconds. */
+  readonly virtualMs: number;
+  /** The kinds of faults that the seed or the caller enabled. */
+  readonly kinds: readonly string[];
+  /** The number of times that each kind of fault occurred. */
+  readonly faultsFired: Readonly<Record<string, number>>;
+  readonly operations: Operations;
+}
+
+export type AnyFault = Fault | DeploymentFault | TransactionFault;
+export type AnyFaultKind = FaultKind | DeploymentFaultKind | TransactionFaultKind;
+
+export interface SimOverrides {
+  readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
+    readonly system?: SystemName;
+    readonly kinds?: readonly AnyFaultKind[];
+  };
+  /** A schedule that replaces the one that the seed would generate. */
+  readonly faults?: readonly AnyFault[];
+  /** Called for every event, with its virtual time and its description. */
+  readonly onEvent?: (atMs: number, label: string) => void;
+  /**
+   * Receives the run of the first group as a trace for the TLA+ specification of Raft. Deployments
+   * do not support this.
+   */
+  readonly onTla?: TlaWriter;
+}
+
+/** The choices that a seed makes before the run begins, in the form that all systems share. */
+export interface Plan {
+  readonly faults: readonly AnyFault[];
+  /** The virtual time during which faults are injected. */
+  readonly faultsMs: number;
+  /** The kinds of faults that are enabled. */
+  readonly kinds: readonly AnyFaultKind[];
+  readonly start: () => Simulation<unknown, unknown>;
+}
+
+/** Returns the plan of a seed. */
+export function planOf(seed: number, { options: requested = {}, faults }: SimOverrides = {}): Plan {
+  const { system = "atm", kinds, ...otherOptions } = requested;
+  const selectKinds = <Kind extends AnyFaultKind>(supported: readonly Kind[]) =>
+    kinds && { kinds: supported.filter((kind) => kinds.includes(kind)) };
+  const { faultsMs, faultEveryMs } = otherOptions;
+  const timing = {
+    ...(faultsMs === undefined ? {} : { faultsMs }),
+    ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
+  };
+  if (system === "transactions") {
+    const options = transactionOptionsOf(seed, {
+      ...timing,
+      ...selectKinds(TRANSACTION_FAULT_KINDS),
+    });
+    const schedule = faults as TransactionFault[] ?? transactionScheduleOf(seed, options);
+    const start = () =>
+      new TransactionSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: schedule, start };
+  }
+  if (isDeployment(system)) {
+    const options = (system === "cluster" ? deploymentOptionsOf : serverOptionsOf)(seed, {
+      ...timing,
+      ...selectKinds(DEPLOYMENT_FAULT_KINDS),
+    });
+    const schedule = faults as DeploymentFault[] ?? deploymentScheduleOf(seed, options);
+    const start = () =>
+      new DeploymentSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: schedule, start };
+  }
+  const options = optionsOf(seed, { ...otherOptions, system, ...selectKinds(FAULT_KINDS) });
+  const schedule = faults as Fault[] ?? scheduleOf(seed, options);
+  const start = () => new GroupSimulation(seed, options, schedule, new Scheduler());
+  return { ...options, faults: schedule, start };
+}
+
+/** Runs the simulation of a seed. It never rejects, because every failure becomes an outcome. */
+export async function simulate(seed: number, overrides: SimOverrides = {}): Promise<SimResult> {
+  const plan = planOf(seed, overrides);
+  const simulation = plan.start();
+  const { scheduler } = simulation;
+  scheduler.onEvent = overrides.onEvent ?? null;
+  if (overrides.onTla !== undefined) simulation.writeTla?.(overrides.onTla);
+  const result = (outcome: SimResult["outcome"], detail: string): SimResult => ({
+    seed,
+    outcome,
+    detail,
+    traceHash: scheduler.trace.digest(),
+    steps: scheduler.steps,
+    virtualMs: Math.round(scheduler.nowMs),
+    kinds: plan.kinds,
+    faultsFired: simulation.injector.report(),
+    operations: simulation.operations,
+  });
+  const rejections = new Rejections();
+  // A thrown `undefined` must not be mistaken for a successful run.
+  const thrown = await simulation.run().catch((error: unknown) => error ?? String(error));
+  const rejection = await rejections.end();
+  const error = thrown ?? rejection;
+  if (error === undefined) return result("ok", "");
+  if (error instanceof BrokenInvariant) return result("invariant", error.message);
+  if (error instanceof NoProgress) return result("no_progress", error.message);
+  return result("crash", error instanceof Error ? error.stack ?? "" : String(error));
+}

@@ -1,0 +1,173 @@
+/**
+ * This module implements a transactional producer that uses Kafka's protocol as the Java client and
+ * librdkafka do without KIP-890. It keeps the same epoch across transactions, so a late request
+ * looks like a current one.
+ */
+
+import { utf8 } from "../../../base/bytes.ts";
+import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
+import { kafkaError } from "../../../queue/kafka/error_codes.ts";
+import type { ProducerIdentity } from "../../../queue/protocol/mod.ts";
+import type { ClientProcess } from "../deployment/clients.ts";
+import { type CoordinatorKey, KafkaSession, responseOrNull, RETRIABLE } from "./kafka_session.ts";
+import { INPUT, OUTPUT } from "./options.ts";
+
+/**
+ * The consumer whose offsets a transaction commits. A consumer that uses no group protocol has the
+ * generation -1.
+ */
+export interface GroupMetadata {
+  readonly groupId: string;
+  readonly memberId: string;
+  readonly generationId: number;
+}
+
+interface Batch {
+  readonly baseSequence: number;
+  readonly bytes: Uint8Array;
+}
+
+const NO_IDENTITY: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
+
+/**
+ * A transactional producer. Each step resolves with whether it succeeded, and after a failure the
+ * transaction must be aborted.
+ */
+export class KafkaTransactionalProducer {
+  private readonly session: KafkaSession;
+  private readonly coordinator: CoordinatorKey;
+  private readonly transactionTimeoutMs: number;
+  /** The maximum number of batches in flight per partition. */
+  private readonly maxInFlight: number;
+  /** A batch is abandoned after this many attempts without a response. */
+  private readonly maxTimeouts: number;
+  /**
+   * Whether the producer keeps its epoch and reuses the sequence numbers after an abandoned batch,
+   * as librdkafka may.
+   */
+  private readonly reusesSequences: boolean;
+  private identity = NO_IDENTITY;
+  private needsEpoch = true;
+  private readonly sequences = new Map<number, number>();
+  /** The partitions that the open transaction has added. */
+  private readonly added = new Set<number>();
+
+  constructor(private readonly process: ClientProcess, private readonly transactionalId: string) {
+    const { random } = process;
+    this.session = new KafkaSession(process, random.pick([300, 1_000, 3_000, 10_000]));
+    this.coordinator = { key: transactionalId, keyType: 1 };
+    this.transactionTimeoutMs = random.pick([3_000, 20_000, 20_000]);
+    this.maxInFlight = random.pick([1, 5]);
+    this.maxTimeouts = random.pick([1, Infinity]);
+    this.reusesSequences = random.chance(0.5);
+  }
+
+  /** Obtains a new epoch, unless the current one is still usable after the last transaction. */
+  async begin(): Promise<void> {
+    const { transactionalId, transactionTimeoutMs, coordinator, session } = this;
+    this.added.clear();
+    while (this.needsEpoch) {
+      const request = { transactionalId, transactionTimeoutMs, ...this.identity };
+      const { code, response: { producerId, producerEpoch } } = await session
+        .callCoordinator(coordinator, "InitProducerId", 4, request, ({ errorCode }) => errorCode);
+      // A producer can be fenced by its own late InitProducerId. The application then creates a new
+      // producer.
+      this.needsEpoch = code !== kafkaError.none;
+      this.identity = this.needsEpoch ? NO_IDENTITY : { producerId, producerEpoch };
+      this.sequences.clear();
+      await session.backOff();
+    }
+  }
+
+  /** Writes one batch for each key to a partition of the output. */
+  async produce(partition: number, keys: readonly string[]): Promise<boolean> {
+    if (!await this.addPartition(partition)) return false;
+    const first = this.sequences.get(partition) ?? 0;
+    const batches = keys.map((key, at) => this.batchOf(key, first + at));
+    for (let timeouts = 0; batches.length > 0;) {
+      const sent = batches.slice(0, this.maxInFlight).map((batch) => this.send(partition, batch));
+      const codes = await Promise.all(sent);
+      while (codes[0] === kafkaError.none) {
+        codes.shift();
+        this.sequences.set(partition, batches.shift()!.baseSequence + 1);
+      }
+      if (codes.length === 0) continue;
+      // Only the first failure matters, because it causes the later batches to be refused.
+      const [code] = codes;
+      if (code !== null && !RETRIABLE.includes(code)) return this.check(code);
+      await this.session.backOff();
+      if (code === null && ++timeouts >= this.maxTimeouts) {
+        this.needsEpoch ||= !this.reusesSequences;
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Adds a group's offset in a partition of the input to the transaction. */
+  async sendOffset(group: GroupMetadata, partitionIndex: number, offset: number): Promise<boolean> {
+    const { transactionalId, identity, coordinator, session } = this;
+    const common = { transactionalId, ...identity, ...group };
+    const added = await session
+      .callCoordinator(coordinator, "AddOffsetsToTxn", 3, common, ({ errorCode }) => errorCode);
+    if (!this.check(added.code)) return false;
+    const partitions = [{ partitionIndex, committedOffset: offset, committedMetadata: null }];
+    const { code } = await session.callCoordinator(
+      { key: group.groupId, keyType: 0 },
+      "TxnOffsetCommit",
+      3,
+      { ...common, topics: [{ name: INPUT, partitions }] },
+      ({ topics }) => topics[0].partitions[0].errorCode,
+    );
+    return code === kafkaError.none;
+  }
+
+  async end(committed: boolean): Promise<boolean> {
+    const { transactionalId, identity, coordinator, session } = this;
+    const request = { transactionalId, ...identity, committed };
+    const { code } = await session
+      .callCoordinator(coordinator, "EndTxn", 3, request, ({ errorCode }) => errorCode);
+    return this.check(code);
+  }
+
+  /**
+   * Adds a partition of the output to the transaction. {@link produce} calls this when necessary.
+   */
+  async addPartition(partition: number): Promise<boolean> {
+    if (this.added.has(partition)) return true;
+    const { code } = await this.session.callCoordinator(this.coordinator, "AddPartitionsToTxn", 3, {
+      v3AndBelowTransactionalId: this.transactionalId,
+      v3AndBelowProducerId: this.identity.producerId,
+      v3AndBelowProducerEpoch: this.identity.producerEpoch,
+      v3AndBelowTopics: [{ name: OUTPUT, partitions: [partition] }],
+    }, (response) => response.resultsByTopicV3AndBelow[0].resultsByPartition[0].partitionErrorCode);
+    if (code === kafkaError.none) this.added.add(partition);
+    return this.check(code);
+  }
+
+  private batchOf(key: string, baseSequence: number): Batch {
+    const builder = new BatchBuilder();
+    builder.add(utf8(key), utf8(key), this.process.clock.wallMs());
+    const bytes = builder.finish({ ...this.identity, baseSequence, isTransactional: true });
+    return { baseSequence, bytes };
+  }
+
+  /**
+   * Makes one attempt to send a batch. Resolves with the error code, or with null if no response
+   * arrived.
+   */
+  private async send(index: number, { bytes }: Batch): Promise<number | null> {
+    const { transactionalId, session: { cluster } } = this;
+    const topicData = [{ name: OUTPUT, partitionData: [{ index, records: [bytes] }] }];
+    const request = { transactionalId, acks: -1, timeoutMs: 30_000, topicData };
+    const response = await responseOrNull(cluster.callLeader(OUTPUT, index, "Produce", 7, request));
+    const code = response?.responses[0].partitionResponses[0].errorCode ?? null;
+    return code === kafkaError.duplicateSequenceNumber ? kafkaError.none : code;
+  }
+
+  /** Returns whether a request succeeded. After any final error, the producer needs a new epoch. */
+  private check(code: number): boolean {
+    this.needsEpoch ||= code !== kafkaError.none;
+    return code === kafkaError.none;
+  }
+}

@@ -1,0 +1,52 @@
+/** These tests check that the `atm` and `kv` prompts leave the user's terminal intact. */
+
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { TerminalSession } from "../../lib/cli/apps/terminal_session.ts";
+import type { Repl, Reply } from "../../lib/terminal/repl.ts";
+import { type FakeOptions, FakeTerminal } from "../terminal/fake_terminal.ts";
+
+/** An escape sequence that sets the title of a terminal's window. */
+const ESCAPE = "\x1b]0;name\x07";
+
+/** Returns a REPL that refuses every command with the given message. */
+function refusing(words: string): Repl {
+  const reply: Reply = { code: "unavailable", quit: false, show: () => words };
+  const response = () => Promise.resolve(reply);
+  return { line: response, words: response, unreadable: () => reply };
+}
+
+function prompt(options: FakeOptions, signal = new AbortController().signal) {
+  const environment = { TRILOG_HISTORY: "" };
+  const terminal = new FakeTerminal({ isTerminal: true, environment, ...options });
+  const session = new TerminalSession({ terminal, words: [], json: false, signal }, {
+    prompt: "a1",
+    language: "atm",
+    interruptedStatus: 130,
+    complete: () => {
+      session.printLogLine(`not in a cluster: ${ESCAPE}`);
+      return [];
+    },
+  });
+  return { terminal, session };
+}
+
+Deno.test("attack: control characters from a server do not reach the client's terminal", async () => {
+  const { terminal, session } = prompt({ input: ["status\r", "\t", "\x04"] });
+  assertEquals(await session.serve(refusing(`error unavailable: ${ESCAPE}`)), 0);
+  assertEquals(terminal.stdout, "error unavailable: \\u{1b}]0;name\\u{7}\n");
+  assertStringIncludes(terminal.stderr, "not in a cluster: \\u{1b}]0;name\\u{7}\r\n");
+  assertEquals(terminal.screen.includes(ESCAPE), false);
+});
+
+Deno.test("a signal at the prompt restores the terminal's settings", async () => {
+  const controller = new AbortController();
+  const { terminal, session } = prompt({ staysOpen: true }, controller.signal);
+  const served = session.serve(refusing("no"));
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  assertEquals(terminal.rawModes, [true]);
+  controller.abort();
+  await served;
+  assertEquals(terminal.rawModes, [true, false]);
+  // This sequence turns bracketed paste off.
+  assertStringIncludes(terminal.stderr, "\x1b[?2004l");
+});

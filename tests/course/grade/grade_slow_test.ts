@@ -1,0 +1,134 @@
+/**
+ * These tests check that a submission passes only if the grader itself has run its scenarios
+ * successfully.
+ */
+
+import {
+  assert,
+  assertEquals,
+  assertMatch,
+  assertRejects,
+  assertStringIncludes,
+} from "@std/assert";
+import { basename, join } from "@std/path";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { grade, type GradeOptions, handOut } from "../../../lib/course/grade/grading.ts";
+import { submissionsIn } from "../../../lib/course/grade/submissions.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
+import { solution, VOTES_TWICE } from "./solution.ts";
+
+const ROOT = join(import.meta.dirname!, "../../..");
+const SERVER = `
+  start() { return { index: 0, term: 0, isLeader: false }; }
+  getState() { return { term: 0, isLeader: false }; }
+  snapshot() {}
+  async handle() { return new Uint8Array(); }
+  kill() {}`;
+
+/**
+ * Programs that cannot be graded or that falsely claim to pass, with the message that the grader
+ * reports for each.
+ */
+const SUBMISSIONS: Record<string, readonly [program: string, message: RegExp]> = {
+  claims: [
+    `const word = { name: "initial election", seeds: 1, failed: [], message: null };
+     console.log(JSON.stringify(word));
+     Deno.exit(0);`,
+    /ended the process with status 0/,
+  ],
+  halved: [`export class KvServer {}`, /raft.ts does not export make/],
+  idle: [`export const make = () => new class {${SERVER} };`, /no server asks for votes/],
+  late: [
+    `export const make = (peers, me, persister, apply, { clock }) => new class {
+      constructor() { clock.after(1, () => void this.begin()); }
+      async begin() {
+        await null;
+        this.peers.ask();
+      }${SERVER}
+    };`,
+    /promise was rejected: .*reading 'ask'/,
+  ],
+  nosy: [`Deno.readTextFileSync("player.js");`, /read access/],
+  nothing: [`export function make() { throw null; }`, /null was thrown/],
+  ours: [`export { make } from "trilog/raft";`, /"trilog\/raft" not a dependency/],
+  rewords: [
+    `Object.prototype.toJSON = function () { return { ...this, failed: [], message: null }; };`,
+    /not extensible/,
+  ],
+};
+
+/** Grades one seed of the first assignment, with time limits that no run reaches. */
+function gradeIn(folder: string, out: string, overrides: Partial<GradeOptions> = {}) {
+  const defaults = { assignment: ["election"], seeds: 1, limit: 300_000, total: 900_000 };
+  return grade(folder, { ...defaults, out, pseudonyms: false, ...overrides }, async () => {});
+}
+
+Deno.test("a correct Raft passes, and submissions that exit, hang, fake results or borrow code fail", async () => {
+  const folder = temporaryDirectory();
+  const given = join(folder, "given");
+  for (const [name, [program]] of Object.entries(SUBMISSIONS)) {
+    await Deno.mkdir(join(given, name), { recursive: true });
+    await Deno.writeTextFile(join(given, name, "raft.ts"), program);
+  }
+  const module = join(ROOT, "lib/consensus/embedded/mod.ts");
+  const args = ["bundle", "--quiet", "--output", join(given, "works.ts"), module];
+  assert((await new Deno.Command(Deno.execPath(), { args }).output()).success);
+  const out = join(folder, "grades");
+  const graded = await gradeIn(given, out);
+  assertEquals(graded.map(({ name }) => name), [...Object.keys(SUBMISSIONS), "works"]);
+  for (const { name, marks: [first, ...others] } of graded) {
+    for (const { passed } of [first, ...others]) assertEquals(passed, name === "works", name);
+    if (name !== "works") assertMatch(first.message!, SUBMISSIONS[name][1], name);
+  }
+  const late = graded.find(({ name }) => name === "late")!.marks[0];
+  assertEquals(late.where, "raft.ts:5", "the student's line");
+  assert((await Deno.readTextFile(join(out, late.page!))).length > 0, "a page shows the run");
+  assertMatch(await Deno.readTextFile(join(out, "index.html")), new RegExp(late.page!));
+});
+
+Deno.test("a double vote is shown with its source line and output, and an unfinished service does not fail the Raft scenarios", async () => {
+  const folder = temporaryDirectory();
+  const program = solution(VOTES_TWICE);
+  await Deno.writeTextFile(join(folder, "raft.ts"), program);
+  await Deno.writeTextFile(join(folder, "kv.ts"), "export class KvServer {");
+  const out = join(folder, "grades");
+  const [{ name, marks }] = await gradeIn(folder, out, { pseudonyms: true });
+  const { message, where, page } = marks.at(-1)!;
+  assertMatch(message!, /^n\d voted for .* in term \d+, figure 2$/);
+  const line = Number(where!.replace("raft.ts:", ""));
+  assertMatch(program.split("\n").slice(line - 5, line).join(), /this.vote = from/);
+  const html = await Deno.readTextFile(join(out, page!));
+  for (const shown of ["this.vote = from;", "n7 votes for"]) assertStringIncludes(html, shown);
+  assertEquals([name, html.includes(basename(folder))], ["s001", false]);
+});
+
+Deno.test("a submission has a total time limit, and one that is too large does not affect the others", async () => {
+  const folder = temporaryDirectory();
+  await Deno.writeTextFile(join(folder, "endless.ts"), "export function make() { for (;;); }");
+  await Deno.writeTextFile(join(folder, "large.ts"), " ".repeat(17 * 2 ** 20));
+  const graded = await gradeIn(folder, join(folder, "grades"), { total: 1_000 });
+  assertEquals(graded.map(({ marks }) => [...new Set(marks.map(({ message }) => message))]), [
+    ["the submission exceeded its time limit of 1s (--total)"],
+    ["the submission has more than 1000 modules, or more than 16 MiB of modules"],
+  ]);
+});
+
+Deno.test("a submission with an infinite loop is killed and graded", async () => {
+  const folder = temporaryDirectory();
+  await Deno.writeTextFile(join(folder, "raft.ts"), "export function make() { for (;;); }");
+  const options = { assignment: ["leases"], limit: 3_000 };
+  const [{ marks }] = await gradeIn(folder, join(folder, "grades"), options);
+  for (const { passed, message } of marks) {
+    assertEquals([passed, message], [false, "no progress within 3 s: check for an infinite loop"]);
+  }
+});
+
+Deno.test("the starter files type-check in any folder, and existing files are not overwritten", async () => {
+  const folder = temporaryDirectory();
+  assertEquals(await handOut(folder), ["raft.ts", "kv.ts", "trilog.d.ts"]);
+  const args = ["check", "--quiet", "--no-config", "raft.ts", "kv.ts"];
+  const { success } = await new Deno.Command(Deno.execPath(), { args, cwd: folder }).output();
+  assert(success);
+  await assertRejects(() => handOut(folder), TrilogError, "it already exists in");
+  assertEquals(submissionsIn(folder).map(({ name }) => name), [basename(folder)]);
+});

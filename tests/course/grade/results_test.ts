@@ -1,0 +1,33 @@
+/** These tests check the CSV and Gradescope formats of grades. */
+
+import { assertEquals } from "@std/assert";
+import { csvOf, type GradedSubmission, gradescopeOf } from "../../../lib/course/grade/results.ts";
+
+Deno.test("results are written in formats that spreadsheets and Gradescope can read", () => {
+  const mark = { assignment: "log", seeds: 5, failed: [], message: null, where: null, page: null };
+  const graded: GradedSubmission[] = [
+    { name: '=Ada "A", L.', marks: [{ ...mark, name: "agreement", passed: true }] },
+    {
+      name: "José",
+      marks: [{
+        ...mark,
+        ...{ name: "agreement", passed: false, failed: [2, 4], message: "no agreement" },
+        where: "raft.ts:7",
+      }],
+    },
+  ];
+  assertEquals(
+    csvOf(graded),
+    `\uFEFFsubmission,agreement,passed\r\n"'=Ada ""A"", L.",1,1\r\nJosé,0,0\r\n`,
+  );
+  const result = { name: "log: agreement", max_score: 1 };
+  assertEquals(graded.map(gradescopeOf), [
+    { tests: [{ ...result, score: 1, status: "passed", output: "5 seeds passed" }] },
+    {
+      tests: [{
+        ...result,
+        ...{ score: 0, status: "failed", output: "no agreement\nat raft.ts:7\nfailed seeds: 2, 4" },
+      }],
+    },
+  ]);
+});

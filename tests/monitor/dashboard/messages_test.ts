@@ -1,0 +1,77 @@
+/** These tests check how the dashboard reads and searches the messages of a partition. */
+
+import { assertEquals } from "@std/assert";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
+import type { Exchange, Queue, Route } from "../../../lib/queue/http/exchange.ts";
+import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
+import { messagesRoute, searchRoute } from "../../../lib/monitor/dashboard/messages.ts";
+import { batchOf } from "../../queue/partition/support.ts";
+
+/** Calls a route for a topic with three partitions. `fetch` returns the batches at an offset. */
+async function ask(
+  route: (queue: Queue) => Route,
+  query: string,
+  endOffset: number,
+  fetch: (offset: number) => readonly Uint8Array[],
+) {
+  const queue = {
+    clock: { monotonicMs: () => 0, nextTurn: (run: () => void) => run() },
+    topic: () => Promise.resolve({ partitions: [0, 1, 2] }),
+    partitionRequest: (_: string, __: number, { name }: { name: string }, { offset = 0 }) => {
+      if (name !== fetchMethod.name) return Promise.resolve({ offset: 0 });
+      return Promise.resolve({ batches: fetch(offset), startOffset: 0, endOffset });
+    },
+  } as unknown as Queue;
+  const parameters = Parameters.of({ query, body: new Uint8Array() });
+  const exchange = { parameters, remainingMs: () => 1_000 } as unknown as Exchange;
+  const answer = JSON.parse((await route(queue).run(exchange)).body);
+  return { ...answer, offsets: answer.messages.map(({ offset }: { offset: number }) => offset) };
+}
+
+Deno.test("the next messages come after the last one shown, also over a gap in the offsets", async () => {
+  // An unclean recovery left the gap.
+  const batches = [batchOf(3), batchOf(3)];
+  batches.forEach((batch, at) => patchBaseOffset(batch, at * 100, 1));
+  const query = "topic=logs&partition=0&from=1";
+  const { offset, next, offsets } = await ask(messagesRoute, query, 103, () => batches);
+  assertEquals([offset, next, offsets], [1, 103, [1, 2, 100, 101, 102]]);
+});
+
+/** Returns the messages that are shown for a partition with these batches. */
+async function shown(batches: readonly Uint8Array[]) {
+  return (await ask(messagesRoute, "topic=t&partition=0", batches.length, () => batches)).messages;
+}
+
+Deno.test("a value is shown as text only where all of its bytes are text", async () => {
+  const value = async (bytes: Uint8Array) => {
+    const builder = new BatchBuilder();
+    builder.add(null, bytes, 1_000);
+    return (await shown([builder.finish()]))[0].value;
+  };
+  // The last byte begins a character that does not follow.
+  assertEquals(await value(Uint8Array.of(97, 0xc3)), { size: 2, base64: "YcM=" });
+  const long = new TextEncoder().encode("a".repeat(16 * 1024 - 1) + "é");
+  const { size, text } = await value(long);
+  assertEquals([size, text.length], [long.length, 16 * 1024 - 1]);
+});
+
+Deno.test("no more batches are unpacked than are shown", async () => {
+  const unreadable = batchOf(1);
+  unreadable[unreadable.length - 1] = 1;
+  assertEquals((await shown([batchOf(100), unreadable])).length, 100);
+});
+
+Deno.test("a search for a key reads to the end and reports its partition", async () => {
+  const batches = [["a", "b"], ["a", "c"]].map((keys, at) => {
+    const builder = new BatchBuilder();
+    for (const key of keys) builder.add(new TextEncoder().encode(key), new Uint8Array(), 1_000);
+    const batch = builder.finish();
+    patchBaseOffset(batch, at * 2, 1);
+    return batch;
+  });
+  const fetch = (offset: number) => [batches[offset / 2]];
+  const { offsets, next, partition } = await ask(searchRoute, "topic=t&key=a", 4, fetch);
+  assertEquals([offsets, next, partition], [[0, 2], 4, 1]);
+});

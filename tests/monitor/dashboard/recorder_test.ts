@@ -1,0 +1,68 @@
+/** These tests check how a cluster's history is recorded and read. */
+
+import { VirtualClock } from "../../virtual_time.ts";
+import { assert, assertEquals } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { limits } from "../../../lib/base/limits.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
+import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
+import type { Moment } from "../../../lib/monitor/explain/recent_history.ts";
+import { clusterOf } from "../../queue/metadata/fixture.ts";
+import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { clientOf, gauge } from "./managers.ts";
+
+Deno.test("the record of a quiet minute is short, and an event is recorded at once with only its changes", async () => {
+  const clock = new VirtualClock();
+  let status = cluster();
+  const gone = new Set<string>();
+  const client = clientOf(() => status, (address) => {
+    if (!gone.has(address)) return [gauge("trilog_data_info", 1, ["directory", "/data/b"])];
+    throw new TrilogError("unavailable", "Cannot connect: Connection refused");
+  });
+  const kept: Moment[] = [];
+  const recorder = new Recorder({
+    clock,
+    logger: silentLogger,
+    client,
+    term: () => 3,
+    status: () => Promise.resolve(status),
+    store: (_, seen) => Promise.resolve(kept.push(JSON.parse(seen))),
+  });
+
+  await clock.run(3_000);
+  status = cluster({ partitions: [partition({ endOffset: 1_510 + 600 })] });
+  await clock.run(62_000);
+  const [first, minute] = kept;
+  assertEquals(first.servers?.m1, ["alive", 1, 0]);
+  assertEquals(first.directories?.b2, "/data/b");
+  assertEquals(minute, { behind: {}, rate: 10 });
+  gone.add("b3:9101");
+  status = cluster({ brokers: [broker("b1"), broker("b2"), broker("b3", { alive: false })] });
+  await clock.run(4_000);
+  const event = kept.at(-1)!;
+  assertEquals(event.topics, { logs: [1, 1, 0] });
+  assertEquals([event.directories, kept.length], [undefined, 3]);
+  recorder.stop();
+  client.close();
+});
+
+Deno.test("the history is limited in age and size, and survives a restart", () => {
+  const managers = clusterOf(1);
+  const keep = (seen: string, afterMs = 0) => {
+    managers.timeMs += afterMs;
+    managers.run(recordHistorySample, { term: 1, seen });
+  };
+  const list = () => managers.machine.state.history.list;
+  keep("old");
+  keep("new", limits.historyMs + 10);
+  assertEquals(list().map(({ seen }) => seen), ["new"]);
+  for (let at = 0; at < 70; at += 1) keep("x".repeat(limits.momentCharacters));
+  keep("x".repeat(limits.momentCharacters + 1));
+  const characters = list().reduce((sum, { seen }) => sum + seen.length, 0);
+  assert(characters <= limits.historyCharacters && list().length === 64);
+  const restored = new MetadataMachine();
+  restored.restore(managers.machine.snapshot());
+  assertEquals(restored.state.history.list, list());
+});

@@ -1,0 +1,91 @@
+/** These tests request the dashboard's files and event stream as a browser does. */
+
+import { assert, assertEquals } from "@std/assert";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
+import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
+import { Client } from "../../../lib/queue/client/client.ts";
+import { Access } from "../../../lib/queue/access/access.ts";
+import { Admission } from "../../../lib/queue/http/admission.ts";
+import { HttpApi } from "../../../lib/queue/http/api.ts";
+import type { HttpRequest } from "../../../lib/queue/http/message.ts";
+import { dashboardRoutes } from "../../../lib/monitor/dashboard/mod.ts";
+
+function newApi(operations: boolean): HttpApi & Disposable {
+  const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
+  const clock = systemClock;
+  const manager = { client, clock, logger: silentLogger, name: "m1" };
+  const api = new HttpApi({
+    queue: client,
+    managers: client.managers,
+    logger: silentLogger,
+    admission: new Admission({
+      token: "s3cret",
+      access: new Access(true),
+      attempts: new LoginAttempts(clock),
+    }),
+    hostNames: new Set(),
+    observation: {
+      name: "m1",
+      ready: () => Promise.resolve(),
+      metrics: () => Promise.resolve([]),
+    },
+    pages: dashboardRoutes({ ...manager, managersGroup: "metadata", operations }),
+  });
+  return Object.assign(api, { [Symbol.dispose]: () => client.close() });
+}
+
+function ask(api: HttpApi, line: string, headers: HttpRequest["headers"] = {}) {
+  const [method, path] = line.split(" ");
+  const [body, { signal }] = [new Uint8Array(), new AbortController()];
+  return api.handle({ from: "127.0.0.1:1", method, path, query: "", headers, body, signal });
+}
+
+Deno.test("browsers get the page and all its files without a token, and only from this server", async () => {
+  using api = newApi(false);
+  const page = await ask(api, "GET /", { accept: "text/html,*/*" });
+  assertEquals([page.status, page.headers["content-type"]], [200, "text/html; charset=utf-8"]);
+  assert(page.headers["content-security-policy"].includes("default-src 'none'"));
+  const seen = new Set<string>();
+  const follow = async (text: string) => {
+    const names = text.matchAll(/(?:src=|href=|from )"([\w./]+\.\w+)"/g);
+    for (const [, link] of names) {
+      const name = new URL(link, "http://x/dashboard/app.js").pathname;
+      if (seen.has(name)) continue;
+      seen.add(name);
+      const file = await ask(api, `GET ${name}`);
+      assertEquals(file.status, 200, name);
+      // User-supplied names and messages must reach the page only as text, so that no foreign
+      // script runs.
+      assert(!/\bunsafe-/.test(file.headers["content-security-policy"]), name);
+      if (!name.includes("preact")) assert(!/innerHTML|outerHTML|insertAdjacent/i.test(file.body));
+      await follow(file.body);
+    }
+  };
+  await follow(page.body);
+  assert(seen.has("/dashboard/overview.js") && seen.has("/web/vendor/preact.js"), [...seen].join());
+  assertEquals((await ask(api, "GET /")).status, 401, "the API itself needs the token");
+});
+
+Deno.test("the stream needs the token or a session, operations also need their flag", async () => {
+  using api = newApi(false);
+  assertEquals((await ask(api, "GET /dashboard/events")).status, 401);
+  const authorization = "Bearer s3cret";
+  const { headers } = await ask(api, "POST /session", { authorization });
+  const [cookie, ...rules] = headers["set-cookie"].split("; ");
+  assertEquals(rules, ["Path=/", "HttpOnly", "SameSite=Strict"]);
+  const secure = await ask(api, "POST /session", {
+    authorization,
+    host: "127.0.0.1",
+    origin: "https://127.0.0.1",
+    "content-type": "application/json",
+  });
+  assert(secure.headers["set-cookie"].endsWith("; Secure"));
+  const stream = await ask(api, "GET /dashboard/events", { cookie: `other=1; ${cookie}` });
+  assertEquals([stream.status, stream.headers["content-type"]], [200, "text/event-stream"]);
+  const stranger = `${cookie.slice(0, -1)}x`;
+  assertEquals((await ask(api, "GET /dashboard/events", { cookie: stranger })).status, 401);
+  assertEquals((await ask(api, "POST /dashboard/operation", { authorization })).status, 404);
+  using allowed = newApi(true);
+  assertEquals((await ask(allowed, "POST /dashboard/operation", { authorization })).status, 400);
+});

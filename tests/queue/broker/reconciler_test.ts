@@ -1,0 +1,43 @@
+/** These tests check how a busy broker applies its assignments. */
+
+import { assert, assertEquals } from "@std/assert";
+import type { Clock } from "../../../lib/base/clock.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { Reconciler, type ReconcilerOptions } from "../../../lib/queue/broker/reconciler.ts";
+
+Deno.test("new replicas are created even if every timer of the process fires late", async () => {
+  let nowMs = 0;
+  const clock: Clock = {
+    monotonicMs: () => nowMs,
+    wallMs: () => nowMs,
+    after(delayMs, run) {
+      assert(nowMs < 60_000, "nothing was made for a minute");
+      nowMs += delayMs + 50;
+      queueMicrotask(run);
+      return { cancel() {} };
+    },
+    nextTurn: queueMicrotask,
+  };
+  const steering = new Reconciler({ clock, logger: silentLogger } as ReconcilerOptions);
+  await steering["pause"](10);
+  assert(nowMs > 100, "the process was left to its other work");
+});
+
+Deno.test("a replica knows its first leader immediately, even if it starts with an earlier batch", async () => {
+  const started = new Map<string, { partition: { replica: { firstLeader: string | null } } }>();
+  const admitted = Promise.withResolvers<void>();
+  const hosting = { startPending: () => admitted.promise, get: (id: string) => started.get(id) };
+  const options = { self: "b1", hosting, logger: silentLogger };
+  const steering = new Reconciler(options as unknown as ReconcilerOptions);
+  const admission = steering["startPending"]();
+  steering["bootstrapped"].push(["early", "b2"], ["late", "b3"]);
+  const start = (id: string) => started.set(id, { partition: { replica: { firstLeader: null } } });
+  const firstLeaders = () => [...started.values()].map((one) => one.partition.replica.firstLeader);
+  start("early");
+  admitted.resolve();
+  await admission;
+  assertEquals(firstLeaders(), ["b2"]);
+  start("late");
+  await steering["startPending"]();
+  assertEquals(firstLeaders(), ["b2", "b3"]);
+});

@@ -1,0 +1,53 @@
+/** These tests check HTTP on a port that is shared with other protocols. */
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
+import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
+import { HttpServer } from "../../../lib/queue/http/system_server.ts";
+import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";
+import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
+
+/** Starts a node whose port also serves HTTP. It stops at the end of the block. */
+function nodeWithHttp(arrivalMs = 60_000) {
+  const seen: HttpRequest[] = [];
+  const handle = (request: HttpRequest) => {
+    seen.push(request);
+    return Promise.resolve(success({ path: request.path, body: displayText(request.body) }));
+  };
+  const node = new TestNode();
+  const server = HttpServer.withoutListener({ clock: systemClock, handle, arrivalMs });
+  node.mux.register(new HttpAdapter(server));
+  const close = () => server.close().then(() => node.close());
+  return { node, seen, [Symbol.asyncDispose]: close };
+}
+
+Deno.test("HTTP and our own protocol share a port", async () => {
+  await using door = nodeWithHttp();
+  const { node, seen } = door;
+  const body = "x".repeat(200_000);
+  const response = await fetch(`http://${node.address}/a?b=c`, { method: "POST", body });
+  const { path, body: returned } = await response.json();
+  assertEquals([path, returned.length], ["/a", body.length]);
+  assertEquals([seen[0].method, seen[0].query], ["POST", "b=c"]);
+  assert(seen[0].from.startsWith("127.0.0.1:"), seen[0].from);
+  using client = newClient();
+  assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
+});
+
+Deno.test("a request that does not arrive in time is refused, and its connection is released", async () => {
+  await using door = nodeWithHttp(300);
+  const { node, seen } = door;
+  const slow = await RawSocket.connect(node.address);
+  await slow.write(utf8("GET / HT"));
+  assertStringIncludes(displayText(await slow.bytesUntilClosed()), "408 Request Timeout");
+  await until(() => node.counters.connections === 0, "it is gone");
+  assertEquals(seen, []);
+});
+
+Deno.test("a TLS connection is closed without a response", async () => {
+  await using door = nodeWithHttp();
+  const socket = await RawSocket.connect(door.node.address);
+  await socket.write(Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0));
+  assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
+});

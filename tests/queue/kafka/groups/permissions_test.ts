@@ -1,0 +1,49 @@
+/** These tests check which group members a client may act as. */
+
+import { assertEquals } from "@std/assert";
+import { ANY_TOPIC } from "../../../../lib/queue/access/access.ts";
+import type { KafkaPeer, RequestContext } from "../../../../lib/queue/kafka/dispatcher.ts";
+import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";
+import {
+  MemberPermissions,
+  type NamedMember,
+} from "../../../../lib/queue/kafka/groups/permissions.ts";
+import type { KafkaGroupView } from "../../../../lib/queue/protocol/mod.ts";
+import { subscription } from "./fixture.ts";
+
+const REFUSED = 30;
+
+Deno.test("attack: a client that may act as one member acts as others through their instance ids", async () => {
+  const member = (id: string, instance: string | null, topic: string) => ({
+    id,
+    instance,
+    client: "",
+    host: "",
+    metadata: subscription(topic),
+    assignment: new Uint8Array(0),
+  });
+  const view: KafkaGroupView = {
+    name: "g",
+    state: "stable",
+    born: 1,
+    generation: 1,
+    protocolType: "consumer",
+    protocol: "range",
+    topics: [],
+    members: [member("own", null, "u"), member("victim", "place", "t")],
+  };
+  const groups = { request: () => Promise.resolve({ groups: [view] }) };
+  const rights = new MemberPermissions({ groups } as unknown as GroupsHost);
+  const allows = (_: string, topic: string) => topic === "u" || topic === ANY_TOPIC;
+  const peer = { allows } as unknown as KafkaPeer;
+  const context = { peer } as RequestContext;
+  const refusal = (id: string, instance: string | null) =>
+    rights.accessError(context, "g", [{ id, instance }]);
+  const spokenFor: NamedMember[] = [{ id: "own", instance: null }, { id: "", instance: null }];
+  for (const own of spokenFor) {
+    assertEquals(await refusal(own.id, own.instance), 0);
+    rights.rememberMember(peer, "g", own);
+    assertEquals(await refusal(own.id, own.instance), 0);
+    assertEquals(await refusal(own.id, "place"), REFUSED);
+  }
+});

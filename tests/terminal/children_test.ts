@@ -1,0 +1,36 @@
+/** These tests check how server child processes are started and logged. */
+
+import { assertEquals } from "@std/assert";
+import { Child } from "../../lib/terminal/children.ts";
+import { stubEnv } from "../surroundings.ts";
+
+const ignore = Deno.build.os !== "linux";
+
+/** Starts a shell script as a server. */
+function serverOf(script: string, logFile: string): Child {
+  using _ = stubEnv("TRILOG_EXECUTABLE", "/bin/sh");
+  return new Child({ id: "b1", words: ["-c", script], logFile });
+}
+
+for (const logFile of ["/dev/full", "/no/such/directory/b1.log"]) {
+  Deno.test(
+    `a server keeps running if its log ${logFile} cannot be written`,
+    { ignore },
+    async () => {
+      const script =
+        "echo first >&2; echo listening on h:1 >&2; sleep 0.1; echo more >&2 && exit 7";
+      const child = serverOf(script, logFile);
+      assertEquals(await child.listening(), "h:1");
+      assertEquals((await child.ended).code, 7);
+    },
+  );
+}
+
+Deno.test(
+  "a server is detected as listening after many lines of log output",
+  { ignore },
+  async () => {
+    const script = "seq 1 9999 >&2; sleep 0.1; echo listening on h:1 >&2";
+    assertEquals(await serverOf(script, "/dev/null").listening(), "h:1");
+  },
+);

@@ -1,0 +1,47 @@
+/** These tests simulate whole deployments. `deno task sim:night` runs more seeds. */
+
+import { assertEquals } from "@std/assert";
+import { DEPLOYMENT_FAULT_KINDS } from "../../../lib/verify/sim/deployment/options.ts";
+import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
+
+const CLUSTER_SEEDS = 30;
+
+Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and make progress after healing`, async () => {
+  const { faultsFired, operations } = await cleanRuns(seedsFrom(101, CLUSTER_SEEDS), {
+    system: "cluster",
+  });
+  const missing = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) => !faultsFired[kind]);
+  assertEquals(missing, [], "every kind of fault must really have happened");
+  // Few jobs die, and only in the seeds whose work group has few retries.
+  const minimum = (name: string) => ["usedUp", "letters"].includes(name) ? 20 : 20 * CLUSTER_SEEDS;
+  const rare = Object.entries(operations).filter(([name, count]) => count < minimum(name));
+  assertEquals(rare, [], "every kind of operation must really have happened");
+});
+
+/**
+ * Options with a shorter fault phase and more frequent faults, under which the seeds of
+ * {@link REGRESSIONS} run.
+ */
+const DENSE = { system: "cluster", faultsMs: 12_000, faultEveryMs: 600 } as const;
+
+const REGRESSIONS = [
+  [41, ["wipe", "partition", "move"], "a voter whose promotion was unreported was deleted"],
+  [146, null, "an initial voter never bootstrapped after the partition was moved away"],
+  [220, null, "the same, after two brokers were retired"],
+  [4, ["new_address", "wipe"], "a member's new address was not dialled while there was no leader"],
+  [4, ["lost_move"], "two replicas lost at the end of a move, and no recovery was allowed"],
+] as const;
+
+for (const [seed, kinds, fault] of REGRESSIONS) {
+  Deno.test(`seed ${seed} of the cluster is clean: ${fault}`, async () => {
+    await cleanRun(seed, kinds === null ? DENSE : { ...DENSE, kinds });
+  });
+}
+
+Deno.test("a partition is recovered although the lost leader's last message arrived after the first check", async () => {
+  await cleanRun(812_028, { system: "cluster" });
+});
+
+Deno.test("a rebuilt manager applies the first commands at the same feature level as the others", async () => {
+  await cleanRun(3_012, { system: "cluster" });
+});

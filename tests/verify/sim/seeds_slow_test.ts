@@ -1,0 +1,59 @@
+/** These tests run many seeds of the simulator. `trilog sim` runs more. */
+
+import { assert, assertEquals } from "@std/assert";
+import { FAULT_KINDS, SYSTEMS } from "../../../lib/verify/sim/options.ts";
+import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
+import { simulate } from "../../../lib/verify/sim/simulate.ts";
+import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { runDeno } from "../../programs.ts";
+
+const SEEDS = 200;
+
+/**
+ * Returns `count` seeds. Half of them are dense, because some kinds of faults occur only in dense
+ * seeds.
+ */
+function seeds(count: number): number[] {
+  return seedsFrom(1, count / 2).flatMap((seed) => [seed, DENSE_FROM + seed]);
+}
+
+Deno.test(`${SEEDS} seeds keep every invariant, lose nothing and make progress after healing`, async () => {
+  const { faultsFired, operations: { acknowledged, reads } } = await cleanRuns(seeds(SEEDS));
+  // Only the store can be restarted with another read setting, and only brokers quarantine a
+  // replica.
+  const kinds = FAULT_KINDS.filter((kind) => kind !== "reads" && kind !== "quarantine");
+  const missing = [...kinds, "loss", "replay", "cut"].filter((kind) => !faultsFired[kind]);
+  assertEquals(missing, [], "every kind of fault must really have happened");
+  assert(acknowledged > 50 * SEEDS, `only ${acknowledged} operations were acknowledged`);
+  assert(reads > 20 * SEEDS, `only ${reads} reads were answered`);
+});
+
+const OTHER_SEEDS = 30;
+
+/** The other systems, each with the kind of fault that only it has. */
+const OTHERS = [["kv", "reads"], ["queue", "quarantine"]] as const;
+
+for (const [system, fault] of OTHERS) {
+  Deno.test(`${OTHER_SEEDS} seeds of ${system} keep every invariant and make progress after healing`, async () => {
+    const { operations, faultsFired } = await cleanRuns(seeds(OTHER_SEEDS), { system });
+    const rare = Object.entries(operations).filter(([, count]) => count < OTHER_SEEDS);
+    assertEquals(rare, [], "every kind of operation must really have happened");
+    assert(faultsFired[fault] > 0, `no fault of the kind ${fault} happened`);
+  });
+}
+
+/** Seeds whose runs have many nodes, many groups and every kind of fault. */
+const DETERMINISM_SEEDS = [2, 12];
+
+Deno.test("the same seed gives the same run, twice in one process and in another", async () => {
+  const main = new URL("../../../main.ts", import.meta.url).pathname;
+  for (const system of SYSTEMS) {
+    for (const seed of DETERMINISM_SEEDS) {
+      const once = await simulate(seed, { options: { system } });
+      assertEquals(await simulate(seed, { options: { system } }), once);
+      const words = ["sim", "--json", "--system", system, "--seed", `${seed}`];
+      const { stdout } = await runDeno(["run", "-A", "--no-check", main, ...words]);
+      assertEquals(JSON.parse(stdout), once);
+    }
+  }
+});

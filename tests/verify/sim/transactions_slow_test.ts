@@ -1,0 +1,49 @@
+/**
+ * These tests check that the system `transactions` passes on the current code, and fails if any of
+ * the listed fixes is undone.
+ */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { TRANSACTION_FAULT_KINDS } from "../../../lib/verify/sim/transactions/options.ts";
+import { MUTANTS } from "../../mutants/mutants.ts";
+import { copyOfTree, mutated } from "../../mutants/tree.ts";
+import { runDeno } from "../../programs.ts";
+import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
+import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
+
+const SEEDS = 24;
+/**
+ * The number of seeds that are searched if a code change has altered the run of the listed seed.
+ */
+const SEARCHED_SEEDS = 60;
+const SEARCH_MS = 900_000;
+
+Deno.test(`${SEEDS} seeds of transactions keep every invariant and make progress after healing`, async () => {
+  const { faultsFired, operations } = await cleanRuns(seedsFrom(1, SEEDS), {
+    system: "transactions",
+  });
+  const missing = TRANSACTION_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
+  assertEquals(missing, [], "every kind of fault must really have happened");
+  const { acknowledged, aborted } = operations;
+  assert(acknowledged > 20 * SEEDS && aborted > 5 * SEEDS, JSON.stringify(operations));
+});
+
+for (const { mutant: name, seed, faults } of TRANSACTION_MISTAKES) {
+  Deno.test(`seed ${seed} of transactions is clean, and a seed fails with the mutant ${name}`, async () => {
+    await cleanRun(seed, { system: "transactions", kinds: faults });
+    const mutant = MUTANTS.find((one) => one.name === name)!;
+    const words = ["transactions", seed, SEARCHED_SEEDS, Infinity, ...faults].map(String);
+    const search = ["run", "-A", "--no-check", "tests/verify/sim/until_found.ts", ...words];
+    const cwd = copyOfTree();
+    try {
+      const { stdout } = await mutated(
+        cwd,
+        mutant,
+        () => runDeno(search, { cwd, timeoutMs: SEARCH_MS }),
+      );
+      assertMatch(String(JSON.parse(stdout).found), /^invariant: transactions: /);
+    } finally {
+      Deno.removeSync(cwd, { recursive: true });
+    }
+  });
+}
