@@ -255,6 +255,7 @@ export class JobPrefetcher {
         delivery,
         outcome,
         delayMs,
+        error: null,
         resolve,
         reject,
       });
@@ -302,6 +303,7 @@ export class JobPrefetcher {
       fromEnd: false,
       settings,
       maxBytes: MAX_FETCH_BYTES,
+      immediate: null,
     };
     const fullRequest = {
       ...request,

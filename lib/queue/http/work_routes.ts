@@ -76,7 +76,14 @@ async function leaseJobs(queue: Queue, exchange: Exchange): Promise<HttpResponse
  */
 function release(queue: Queue, exchange: Exchange, worker: string, jobs: readonly WorkJob[]) {
   const results = jobs.map(({ sharePartition, offset, delivery }) => {
-    return { sharePartition, offset, delivery, outcome: "release", delayMs: null } as const;
+    return {
+      sharePartition,
+      offset,
+      delivery,
+      outcome: "release",
+      delayMs: null,
+      error: null,
+    } as const;
   });
   const work = { worker, results, sequence: 0, maxJobs: 0, held: [], maxWaitMs: 0 };
   return sendWorkRequest(queue, { ...exchange, principal: { kind: "client" } }, work);
@@ -90,7 +97,7 @@ async function reportOutcome(
   const { worker, ...delivery } = parseJobName(exchange);
   const seconds = exchange.parameters.optionalWhole("pause_seconds");
   const delayMs = seconds === null ? null : seconds * 1_000;
-  const results = [{ ...delivery, outcome, delayMs }];
+  const results = [{ ...delivery, outcome, delayMs, error: null }];
   // The request lists no running jobs, which makes the worker leave the group after its last job.
   await sendWorkRequest(queue, exchange, {
     worker,
@@ -125,6 +132,7 @@ function sendWorkRequest(
     client: "http",
     topics,
     partitionRefs: null,
+    immediate: null,
     fromEnd: false,
     settings: UNCHANGED_SETTINGS,
     maxBytes: MAX_RESPONSE_BYTES,

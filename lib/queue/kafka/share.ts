@@ -419,6 +419,7 @@ class ShareRequests {
       // As in Kafka, a new group starts at the end of each partition unless it is configured
       // otherwise.
       fromEnd: true,
+      immediate: null,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS + work.maxWaitMs, signal: context.peer.signal };

@@ -65,7 +65,7 @@ export function partitionKey(topicId: string, partition: number): string {
  * immediately.
  */
 export function workResultOf(delivery: Delivery, outcome: Outcome): WorkResult {
-  return { ...delivery, outcome, delayMs: 0 };
+  return { ...delivery, outcome, delayMs: 0, error: null };
 }
 
 /**

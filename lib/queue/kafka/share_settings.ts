@@ -114,6 +114,7 @@ export async function changeShareGroup(
     client: "kafka",
     topics: [],
     partitionRefs: null,
+    immediate: null,
   };
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries
   // (`held`) and requests none, so it leaves the group immediately.

@@ -5,6 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 import { receiver } from "./partitions.ts";
 
@@ -18,6 +19,11 @@ export const NOT_BEFORE_HEADER = "trilog-not-before";
  * format.
  */
 export const EXPIRES_HEADER = "trilog-expires";
+/** The header that holds a job's priority. A missing or unknown value means `normal`. */
+export const PRIORITY_HEADER = "trilog-priority";
+/** The priorities of jobs, highest first. */
+export const PRIORITIES = ["high", "normal", "low"] as const;
+export type JobPriority = typeof PRIORITIES[number];
 
 /** Explains why a group delivers no new jobs from a partition, and how to fix that. */
 export const FULL_TABLE_REASON =
@@ -107,11 +113,16 @@ export type Delivery = t.Decoded<typeof delivery>;
 /** The outcome of a delivery. `release` returns the job without counting the attempt. */
 export type Outcome = "done" | "retry" | "release" | "reject";
 
+/** The reason for a failed attempt, as the worker reports it. */
+export const jobError = t.record({ message: t.text, stack: t.nullable(t.text) });
+export type JobError = t.Decoded<typeof jobError>;
+
 const workResult = t.record({
   ...deliveryFields,
   outcome: t.word("done", "retry", "release", "reject"),
   /** The delay before the next attempt, or null to use the group's settings. */
   delayMs: t.nullable(t.whole),
+  error: t.since(THIRD_LEVEL, t.nullable(jobError), null),
 });
 export type WorkResult = t.Decoded<typeof workResult>;
 
@@ -125,6 +136,11 @@ const job = t.record({
   key: t.nullable(t.binary),
   value: t.nullable(t.binary),
   headers: t.list(t.record({ key: t.text, value: t.nullable(t.binary) })),
+  /**
+   * Whether a lease of this job has expired before, so that the job may be the cause of a crash.
+   * Such a job is the only one in its response, and the worker must start it at once.
+   */
+  isSuspect: t.since(THIRD_LEVEL, t.flag, false),
 });
 export type WorkJob = t.Decoded<typeof job>;
 
@@ -162,11 +178,23 @@ export const workMethod = method("groups.work", {
   held: t.nullable(t.list(delivery)),
   /** How long the coordinator may wait for a job before it responds. */
   maxWaitMs: t.whole,
+  /**
+   * How many of the returned jobs start at once, or null if all do. These come first in the
+   * response. The others are prefetched, and lose no attempt if their lease expires.
+   */
+  immediate: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
 }, {
   jobs: t.list(job),
   leaseMs: t.whole,
-  /** The deliveries in `held` that have ended, so that other workers may now have those jobs. */
+  /**
+   * The deliveries in `held` that have ended, because the lease expired or the job timed out or was
+   * cancelled. Other workers may now have those jobs.
+   */
   lost: t.list(delivery),
+  /** The time for which a job may run, or 0 if there is no limit. */
+  timeoutMs: t.since(THIRD_LEVEL, t.whole, 0),
+  /** Whether the worker may request jobs that it does not start at once. */
+  mayPrefetch: t.since(THIRD_LEVEL, t.flag, true),
 }, WORK);
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
@@ -337,3 +365,61 @@ export const traceJobMethod = readMethod(
   { receivers: t.list(receiver) },
   WORK,
 );
+
+const COUNTS = { since: THIRD_LEVEL, act: "count jobs" } as const;
+
+const jobCounts = t.record({
+  /** The number of jobs that a worker could start now. */
+  ready: t.whole,
+  /** The number of jobs that are scheduled for later or waiting for a retry. */
+  delayed: t.whole,
+  /** The number of jobs of an ordered group that wait for an earlier job with the same key. */
+  blocked: t.whole,
+  /** The number of jobs that workers hold, including prefetched ones. */
+  running: t.whole,
+  /** The number of dead jobs, including those that stay listed after they were dead-lettered. */
+  dead: t.whole,
+  /** The number of offsets that the coordinator has not read yet. */
+  unscanned: t.whole,
+  /** How long the oldest ready job has been ready, or null if no job is ready. */
+  oldestReadyAgeMs: t.nullable(t.whole),
+  /** The number of jobs that workers have completed. This and the next fields are totals. */
+  completed: t.whole,
+  failedAttempts: t.whole,
+  /** The number of jobs that were cancelled, and of dead jobs that were dropped. */
+  cancelled: t.whole,
+  expired: t.whole,
+  /** The number of jobs whose messages retention deleted before they were finished. */
+  lost: t.whole,
+});
+export type JobCounts = t.Decoded<typeof jobCounts>;
+
+/** Returns the counts of a group, in total and for each of its share partitions. */
+export const jobCountsMethod = readMethod(
+  "groups.job_counts",
+  { ...partitionFields, group: t.name },
+  {
+    counts: jobCounts,
+    partitions: t.list(t.record({
+      topic: t.name,
+      partition: t.whole,
+      /** Whether the table of jobs is full. See {@link FULL_TABLE_REASON}. */
+      isFull: t.flag,
+      counts: jobCounts,
+    })),
+  },
+  COUNTS,
+);
+export type GroupJobCounts = ResponseOf<typeof jobCountsMethod>;
+
+/** Returns the counts of all groups of a coordinator partition that the caller may see. */
+export const listJobCountsMethod = readMethod("groups.list_job_counts", partitionFields, {
+  groups: t.list(t.record({
+    group: t.name,
+    topics: t.list(t.name),
+    settings: workSettings,
+    workers: t.whole,
+    counts: jobCounts,
+  })),
+}, COUNTS);
+export type JobCountsSummary = ResponseOf<typeof listJobCountsMethod>["groups"][number];

@@ -62,6 +62,7 @@ export class UserSession {
         worker,
         client: "test",
         partitionRefs: null,
+        immediate: null,
         fromEnd: false,
         results: [],
       },

@@ -173,6 +173,7 @@ export const workerRequest = {
   client: "c",
   topics: ["orders"],
   partitionRefs: null,
+  immediate: null,
   fromEnd: false,
   settings: UNCHANGED_SETTINGS,
   results: [],

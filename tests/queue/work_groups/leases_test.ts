@@ -62,7 +62,13 @@ Deno.test("a retried request is answered with the current lease length", async (
   const jobs = await ask(world, "a", TAKE);
   await setLease(world, SHORT_MS);
   await ask(world, "a", { held: jobs });
-  assertEquals(await world.settle(world.call("a", TAKE)), { jobs, leaseMs: SHORT_MS, lost: [] });
+  assertEquals(await world.settle(world.call("a", TAKE)), {
+    jobs,
+    leaseMs: SHORT_MS,
+    lost: [],
+    timeoutMs: 0,
+    mayPrefetch: true,
+  });
 });
 
 Deno.test("every new coordinator waits for the longest lease that a running job may have", async () => {

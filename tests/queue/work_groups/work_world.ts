@@ -186,6 +186,7 @@ export class WorkWorld extends VirtualTime {
       maxBytes: 1_000_000,
       held: null,
       maxWaitMs: 0,
+      immediate: null,
       ...more,
     };
   }
@@ -218,7 +219,7 @@ export function resultOf(
   { sharePartition, offset, delivery }: WorkJob,
   outcome: Outcome,
 ): WorkResult {
-  return { sharePartition, offset, delivery, outcome, delayMs: null };
+  return { sharePartition, offset, delivery, outcome, delayMs: null, error: null };
 }
 
 /** Sends one request, advances time until it is answered, and returns its jobs. */

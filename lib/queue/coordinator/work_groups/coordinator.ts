@@ -493,7 +493,8 @@ export class WorkGroupCoordinator {
     }
     // Only a request with sequence number 0 renews the jobs in `held`. A request for new jobs lists
     // them only so that lost responses can be detected.
-    resolve({ jobs, leaseMs: this.announceLease(worker, sequence === 0 ? held ?? [] : []), lost });
+    const leaseMs = this.announceLease(worker, sequence === 0 ? held ?? [] : []);
+    resolve({ jobs, leaseMs, lost, timeoutMs: 0, mayPrefetch: true });
   }
 
   /** Returns the lease length for a response, and records that the worker has received it. */

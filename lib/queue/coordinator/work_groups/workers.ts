@@ -53,7 +53,7 @@ export function jobOf(
 ): WorkJob {
   const { offset, timestampMs, key, value, headers } = record;
   const position = { sharePartition, topic, partition, offset, delivery: 0, attempt: 0 };
-  return { ...position, timestampMs, key, value, headers };
+  return { ...position, timestampMs, key, value, headers, isSuspect: false };
 }
 
 function keyOf({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): string {

@@ -231,6 +231,7 @@ const settingsOnly = async (user: UserSession) => ({
 const worker = {
   ...{ worker: "w", client: "test", partitionRefs: null, fromEnd: false, results: [], held: [] },
   ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 0, maxWaitMs: 0 },
+  immediate: null,
 };
 
 const workGroupRows: readonly Row[] = [

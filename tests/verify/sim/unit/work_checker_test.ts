@@ -27,7 +27,7 @@ class Scenario {
   job(offset: number, delivery: number, more: Partial<WorkJob> = {}): WorkJob {
     const place = { topic: "t", partition: 0, sharePartition: 1, offset, delivery };
     const content = { timestampMs: 0, key: null, value: null, headers: [] };
-    return { ...place, ...content, attempt: 1, ...more };
+    return { ...place, ...content, attempt: 1, isSuspect: false, ...more };
   }
 
   deliver(worker: string, atMs: number, ...jobs: WorkJob[]): void {
@@ -35,14 +35,20 @@ class Scenario {
   }
 
   report(worker: string, atMs: number, job: WorkJob, outcome: Outcome): void {
-    const results = [{ ...job, outcome, delayMs: null }];
+    const results = [{ ...job, outcome, delayMs: null, error: null }];
     this.call({ worker, results, maxJobs: 0, held: null }, atMs, []);
   }
 
   private call(request: Call["request"], atMs: number, jobs: WorkJob[]): void {
     const call = { request, sentMs: atMs - 1, term: this.term };
     this.judge.recordRequest(call);
-    this.judge.recordResponse(call, { jobs, leaseMs: LEASE_MS, lost: [] }, atMs);
+    this.judge.recordResponse(call, {
+      jobs,
+      leaseMs: LEASE_MS,
+      lost: [],
+      timeoutMs: 0,
+      mayPrefetch: true,
+    }, atMs);
   }
 
   audit(state: "finished" | "dead", ordered = false, offsets = [0, 1]): void {
