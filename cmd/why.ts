@@ -12,9 +12,8 @@ export const command = defineCommand({
   details: [
     "Brokers keep this information in memory, so it is lost when they restart. They keep the\n" +
     "last 64 producers and readers of each partition, and the last 10,000 jobs of each coordinator",
-    "partition. Older times are less precise. A reader may have fetched a message that it " +
-    "never",
-    "processed.",
+    "partition. The times shown for an old message are less precise than those for a recent one.",
+    "A reader may have fetched a message that it never processed.",
   ].join("\n"),
   examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],
   positionals: { message: { help: "the message, as TOPIC/PARTITION@OFFSET" } },

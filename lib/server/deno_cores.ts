@@ -56,7 +56,8 @@ export interface CoresOptions {
 /** Throws `usage` if the cores' ports would exceed the highest port number. */
 export function checkPorts(listen: string, count: number): void {
   if (parseAddress(listen).port + (count - 1) * PORT_SPACING <= HIGHEST_PORT) return;
-  const reason = `the ports of --cores ${count} start at ${listen} and are ${PORT_SPACING} apart`;
+  const reason = `--cores starts ${count} processes, whose ports begin at ${listen} and are ` +
+    `${PORT_SPACING} apart`;
   throw new TrilogError(
     "usage",
     `Cannot run trilog server: ${reason}, so the last port number is too high`,

@@ -58,7 +58,10 @@ export const runRemoveManager = membershipCommand<RequiredArgs<"manager">>(
   async (changes, args) => {
     const names = (await changes.currentManagers()).map(({ id }) => id);
     if (!names.includes(args.manager)) {
-      const message = `Cannot remove manager ${args.manager}: the managers are ${names.join(", ")}`;
+      const message =
+        `Cannot remove manager ${args.manager}: there is no such manager; the managers are ${
+          names.join(", ")
+        }`;
       throw new TrilogError("invalid_membership", message);
     }
     if (await changes.remove(args.manager)) await changes.report(`${args.manager} is removed`);

@@ -46,7 +46,9 @@ export async function runNode(context: KvContext): Promise<number> {
 function kvNodeOptions(context: KvContext) {
   const { flags, terminal, words } = context;
   if (words.length > 0) {
-    throw kv.usage("a node does not run commands; add --connect HOST:PORT to run a client");
+    throw kv.usage(
+      "without --connect it starts a server, which takes no command after --; add --connect HOST:PORT",
+    );
   }
   kv.refuseFlags(context, ["base64", "timeout", "record"], (flag) => {
     return `${flag} applies only to clients; add --connect HOST:PORT to run one`;

@@ -93,7 +93,9 @@ function parseSiblings(text: string | undefined): Map<string, string> {
   return new Map((text?.split(",") ?? []).map((pair) => {
     const addresses = pair.split("=");
     if (addresses.length !== 2) {
-      const reason = `${JSON.stringify(pair)} in --siblings is not ADVERTISED=LISTEN`;
+      const reason = `${
+        JSON.stringify(pair)
+      } in --siblings does not have the form ADVERTISED=LISTEN`;
       throw new TrilogError("usage", `Cannot run trilog broker: ${reason}`);
     }
     addresses.forEach(parseAddress);

@@ -214,7 +214,9 @@ function refuseIfNameInUse(
   view: MemberView,
 ): Step | null {
   const { voters, nodes } = view.status.membership;
-  const conflict = `Cannot admit ${name}: identity ${id} at ${nodes[id].address} has that name`;
+  const conflict = `Cannot admit ${name}: the member with identity ${id} at ${
+    nodes[id].address
+  } already has that name`;
   if (isAlive(id, view)) return refuse(new TrilogError("unavailable", `${conflict} and is alive`));
   const invitation = view.invitations.valid(name, view.logTimeMs());
   const isReplaced = invitation?.address === address && invitation.replaced.includes(id);

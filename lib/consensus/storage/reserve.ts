@@ -44,7 +44,7 @@ export class Reserve {
 
   /**
    * Recreates the reserve and as much of the spare file as fits. Throws `disk_full` if there is no
-   * space for the reserve and entries may not be written without it.
+   * space for the reserve, unless enough of the spare file remains to take its place.
    */
   restore(): void {
     if (this.hasReserveFile && this.remainingSpareBytes >= this.spareBytes) return;

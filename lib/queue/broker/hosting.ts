@@ -278,7 +278,7 @@ export class Hosting {
     if (groupDir.identity === null) {
       throw new TrilogError(
         "corrupt",
-        `Cannot identify the partition in ${groupDir.directory}: neither its hosting file nor ` +
+        `Cannot identify the partition in ${groupDir.directory}: neither its manifest nor ` +
           "its log names the partition",
       );
     }

@@ -90,8 +90,8 @@ export class ServedPartition extends ServedReplica {
    */
   get startOffset(): number {
     const { machine, replica } = this;
-    // Compaction has appended the first messages again, so the first entry of the log does not
-    // determine the start offset.
+    // Compaction keeps an old message by copying it to the end of the log with its original offset.
+    // The first entry of a compacted log therefore does not determine the start offset.
     if (!machine.compactedBatches.isEmpty) return machine.startOffset;
     return Math.max(machine.startOffset, machine.offsetFrom(replica.store.firstIndex()));
   }

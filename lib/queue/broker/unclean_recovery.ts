@@ -109,7 +109,10 @@ function forEachUnapplied(replica: Replica, visit: (entry: Entry) => void): void
     const entries = replica.repair.read(next, READ_BYTES);
     if (entries === null) {
       const reason = "corrupt entries are being repaired from another replica";
-      throw new TrilogError("unavailable", `Cannot survey ${replica.group} yet: ${reason}`);
+      throw new TrilogError(
+        "unavailable",
+        `Cannot report the end of ${replica.group} for a recovery yet: ${reason}`,
+      );
     }
     for (const entry of entries) visit(entry);
     next += entries.length;

@@ -360,7 +360,7 @@ export class Client {
     const latest = await this.route(topic, partition);
     if (matchesPin(latest, pin)) return latest;
     const reason = "its topic was deleted and created again";
-    throw new TrilogError("topic_replaced", `Cannot continue in ${topic}/${partition}: ${reason}`);
+    throw new TrilogError("topic_replaced", `Cannot keep using ${topic}/${partition}: ${reason}`);
   }
 
   /** @internal */

@@ -15,6 +15,7 @@ import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../b
 import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
+import { reworded } from "../compat/released_refusals.ts";
 import { type Changed, changed } from "../protocol/method.ts";
 import type { MetadataState } from "./state.ts";
 
@@ -152,6 +153,9 @@ export function decodeCommandResult<Reply>(
     boolean,
     Packable,
   ];
-  if (!isSuccess) throw errorFromWire(content as unknown as WireError);
+  if (!isSuccess) {
+    const [code, message, retryable, leader] = content as unknown as WireError;
+    throw errorFromWire([code, reworded(message), retryable, leader]);
+  }
   return command.answer.decode(content, `answer to ${command.name}`);
 }

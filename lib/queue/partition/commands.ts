@@ -13,6 +13,7 @@ import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { reworded } from "../compat/released_refusals.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that
@@ -360,7 +361,7 @@ export function catchRefusal(action: () => Packable): Packable {
 function unwrapResponse(packed: Packable): Packable {
   if (Array.isArray(packed) && packed[0] === 0) return packed[1];
   if (Array.isArray(packed) && packed[0] === 1 && isErrorCode(packed[1])) {
-    throw new TrilogError(packed[1], String(packed[2]));
+    throw new TrilogError(packed[1], reworded(String(packed[2])));
   }
   throw new TrilogError("malformed", "Cannot decode partition response: its format is unknown");
 }

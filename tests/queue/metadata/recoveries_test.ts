@@ -28,12 +28,12 @@ Deno.test("during a move, the survivor's log determines which majority is lost",
   for (const quorums of [[AFTER, BEFORE], [AFTER]]) {
     const cluster = placed();
     const attempt = () => cluster.run(recover, recoveryRequest(quorums));
-    assertThrows(attempt, TrilogError, "is alive and sound", "every majority is there");
+    assertThrows(attempt, TrilogError, "is running and intact", "every majority is there");
     cluster.declareDead("r-b4", "r-b5");
     assertThrows(
       () => cluster.run(recover, recoveryRequest([BEFORE])),
       TrilogError,
-      "is alive and sound",
+      "is running and intact",
     );
     attempt();
     const { epoch, replicas } = cluster.partition("t");
@@ -64,7 +64,7 @@ Deno.test("a partition that has moved away from dead brokers is not recovered be
   assertThrows(
     () => cluster.run(recover, recoveryRequest([AFTER])),
     TrilogError,
-    "is alive and sound",
+    "is running and intact",
   );
   cluster.run(recover, recoveryRequest([]));
   assertEquals(cluster.partition("t").epoch, 2, "without a log's word the last report counts");
@@ -74,7 +74,7 @@ Deno.test("a partition whose two other initial voters lost their disks continues
   const cluster = clusterOf(3).withTopic("t");
   cluster.register("b2", "r-new2");
   const attempt = () => cluster.run(recover, { ...recoveryRequest([]), survivor: "r-b1" });
-  assertThrows(attempt, TrilogError, "is alive and sound", "two founders are there");
+  assertThrows(attempt, TrilogError, "is running and intact", "two founders are there");
   cluster.register("b3", "r-new3");
   attempt();
   const { epoch, replicas, initialMembers } = cluster.partition("t");

@@ -57,7 +57,7 @@ Deno.test("a topic has one replica on one broker, and a second, non-voting one o
     assertEquals([replicas, initialMembers], [["r-b1", "r-b2"], ["r-b1"]]);
   }
   assertThrows(() => small(0).createTopic("t"), TrilogError, "no broker is registered yet");
-  assertThrows(() => clusterOf(2).createTopic("t"), TrilogError, "3 and 2 are needed");
+  assertThrows(() => clusterOf(2).createTopic("t"), TrilogError, "it needs 3, of which 2 must");
 });
 
 Deno.test("partitions gain replicas as brokers join, and leaders are balanced only afterwards", () => {
@@ -82,7 +82,7 @@ Deno.test("either of two brokers can be drained", () => {
   assertThrows(
     () => drainBroker(cluster, "b2"),
     TrilogError,
-    "other brokers alive: 0; 1 are needed",
+    "needs 1 other running brokers for its replicas, but the cluster has 0",
   );
 });
 
@@ -123,7 +123,7 @@ Deno.test("the brokers of one server hold one replica of each partition between 
     );
   }
   for (const broker of ["b1-2", "b2"]) drainBroker(cluster, broker);
-  assertThrows(() => drainBroker(cluster, "b1"), TrilogError, "1 are needed");
+  assertThrows(() => drainBroker(cluster, "b1"), TrilogError, "needs 1 other running");
 });
 
 Deno.test("a server's replicas are balanced over its brokers, and never leave the server for balancing", () => {

@@ -37,12 +37,12 @@ Deno.test("the first user must be an administrator, and the last administrator c
   );
   add("alice", administers);
   add("bob");
-  refuses("user_exists", () => add("bob"), "Cannot add user bob: it exists");
+  refuses("user_exists", () => add("bob"), "Cannot add user bob: it already exists");
   const last = "alice is the only user that administers the cluster";
   const remove = () => cluster.run(removeUser, { user: "alice" });
   const revoke = () => cluster.run(setGrant, { user: "alice", grant: administers, granted: false });
   refuses("last_admin", remove, `Cannot remove user alice: ${last}`);
-  refuses("last_admin", revoke, `Cannot revoke rights of user alice: ${last}`);
+  refuses("last_admin", revoke, `Cannot revoke permissions of user alice: ${last}`);
   cluster.run(setGrant, { user: "bob", grant: administers, granted: true });
   cluster.run(removeUser, { user: "alice" });
   cluster.run(removeUser, { user: "bob" });
@@ -60,7 +60,8 @@ Deno.test("permissions are granted once, revoked exactly, and apply to a topic n
   const grants = () => cluster.machine.state.users.get("alice")!.grants.slice(1);
   const granted = grants().map(({ right, topics }) => `${right} ${topics}`);
   assertEquals(granted, ["consume logs", "produce logs-*"]);
-  const lacks = "Cannot revoke rights of user alice: it has no right produce for logs";
+  const lacks =
+    "Cannot revoke permissions of user alice: the user has no produce permission for logs";
   refuses("invalid_argument", () => change("produce", "logs", false), lacks);
   change("produce", "logs-*", false);
   assertEquals(grants().length, 1);
@@ -98,7 +99,11 @@ Deno.test("an administrative operation and its audit entry are one command", () 
     const response = machine.apply(command, { index, term: 1, timeMs: 1_000 * index });
     return decodeCommandResult(createTopic, response);
   };
-  assertThrows(() => run("r1", "logs"), TrilogError, "registered brokers: 0, alive: 0");
+  assertThrows(
+    () => run("r1", "logs"),
+    TrilogError,
+    "has 0 registered brokers, of which 0 are running",
+  );
   assertEquals(machine.state.audit, [{
     timeMs: 1_000,
     who: "alice",
