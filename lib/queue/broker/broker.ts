@@ -17,6 +17,8 @@ import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
 import {
   advanceMethod,
+  appendTickMethod,
+  appendUniqueMethod,
   type Assignments,
   backupFetchMethod,
   closeTransactionsMethod,
@@ -28,6 +30,8 @@ import {
   cutPartitionMethod,
   exportOffsetsMethod,
   fetchMethod,
+  findIdMethod,
+  forgetIdsMethod,
   type KnownLeader,
   leadersMethod,
   listOffsetsMethod,
@@ -65,6 +69,7 @@ import { FinishedMessages } from "./finished_messages.ts";
 import { offsetMethods } from "../coordinator/service/offset_service.ts";
 import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
 import { Hosting } from "./hosting.ts";
+import { JobIds } from "./job_ids.ts";
 import { LatestAssignments } from "./latest_assignments.ts";
 import { type Heartbeat, ManagerLink } from "./manager_link.ts";
 import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
@@ -116,6 +121,7 @@ export class Broker {
   private readonly retention: Retention;
   private readonly finishedMessages: FinishedMessages;
   private readonly offsetCleaner: OffsetCleaner;
+  private readonly jobIds: JobIds;
   private readonly clock: Clock;
   /** The cluster's feature level, as last reported by the managers. */
   level = FIRST_LEVEL;
@@ -176,6 +182,7 @@ export class Broker {
       logger,
       access,
       queue,
+      clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.coordinatorPartitions(),
       coordinatorPartition: (raftGroupId, epoch) =>
         this.requireReplica(raftGroupId, epoch, CoordinatorPartition),
@@ -191,6 +198,7 @@ export class Broker {
     this.retention = new Retention({ clock, logger, random });
     this.finishedMessages = new FinishedMessages(this.committedOffsets, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
+    this.jobIds = new JobIds(this.committedOffsets, () => this.knownLevel(), logger);
   }
 
   /** Returns the coordinator partitions that have a replica on this broker. */
@@ -388,6 +396,17 @@ export class Broker {
     });
   }
 
+  private serveJobIds(): void {
+    const { jobIds } = this;
+    this.handle(appendUniqueMethod, "produce", jobIds.append.bind(jobIds));
+    this.handle(findIdMethod, "consume", jobIds.find.bind(jobIds));
+    this.handle(forgetIdsMethod, "consume", jobIds.forget.bind(jobIds));
+    serve(this.process.rpc, appendTickMethod, (request) => {
+      const partition = this.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+      return jobIds.appendTick(partition, request);
+    }, "peers");
+  }
+
   private serveOffsets(): void {
     this.handle(
       listOffsetsMethod,
@@ -411,6 +430,7 @@ export class Broker {
 
   private serve(): void {
     this.serveMessages();
+    this.serveJobIds();
     this.serveOffsets();
     this.handleIn(
       ServedReplica,
@@ -660,6 +680,7 @@ export class Broker {
       if (assigned === undefined || assigned.isRestoring) continue;
       this.retention.maintain(partition, assigned.settings);
       if (assigned.untilDone) this.finishedMessages.maintain(partition);
+      this.jobIds.maintain(partition);
       void partition.participant.resolveStale();
     }
   }

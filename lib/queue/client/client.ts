@@ -22,6 +22,8 @@ import { TlsSockets } from "../../consensus/net/tls.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./access.ts";
 import { Consumer } from "./consumer.ts";
 import type { ConsumerOptions } from "./consumer_options.ts";
+import { enqueueJob } from "./enqueue.ts";
+import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { GroupRequests } from "./group_requests.ts";
 import { OffsetRequests } from "./offset_requests.ts";
 import { LeaderWatch } from "./leader_watch.ts";
@@ -32,11 +34,18 @@ import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 import { callMethod, levelCheckFor } from "../protocol/calls.ts";
-import { type ClusterMetadata, COORDINATOR_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
+import {
+  type ClusterMetadata,
+  COORDINATOR_LEVEL,
+  COORDINATOR_TOPIC,
+  type TopicMetadata,
+} from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
 import { publicAddressOf } from "./public_addresses.ts";
 import { PartitionReads } from "./partition_reads.ts";
 import { noSuchPartition, type Route, ROUTE_RETRY_DELAY_MS, Routing } from "./routing.ts";
+import type { Schedules } from "./schedule_options.ts";
+import { TopicSchedules } from "./schedules.ts";
 import type { Transaction } from "./transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions.ts";
 import { PartitionErrors } from "./partition_errors.ts";
@@ -122,6 +131,8 @@ export class Client {
   private readonly leaders: LeaderWatch;
   private readonly offsetRequests: OffsetRequests;
   private readonly transactions: Transactions;
+  /** The producer that batches jobs without an id. It is created on first use. */
+  private jobProducer: Producer | null = null;
 
   private constructor(options: ClientOptions) {
     this.clock = options.clock ?? systemClock;
@@ -203,6 +214,24 @@ export class Client {
   }
 
   /**
+   * Adds a job to a topic, and resolves when it is durable. Text and bytes are sent as they are, and
+   * any other value as JSON. The job is stored exactly once, even if the client has to retry.
+   *
+   * Rejects with `invalid_argument`, `message_too_large` or `no_such_topic`, or with `storage_full`
+   * if the partition cannot remember another id. After 30 seconds without a response it rejects with
+   * `unavailable` or `outcome_unknown`. A job with an `id` can then safely be enqueued again.
+   */
+  enqueue(topic: string, value: unknown, options: EnqueueOptions = {}): Promise<Enqueued> {
+    const producer = this.jobProducer ??= this.producer({ lingerMs: 0 });
+    return enqueueJob(this, topic, value, options, { producer });
+  }
+
+  /** Returns the schedules of a topic, which add jobs at the times of cron expressions. */
+  schedules(topic: string): Schedules {
+    return new TopicSchedules(this, topic);
+  }
+
+  /**
    * Creates a consumer that reads topics as a member of a consumer group. The group is created when
    * its first member joins.
    */
@@ -267,6 +296,15 @@ export class Client {
   }
 
   /**
+   * Like {@link topic}, but waits for a refresh if the cached metadata is old.
+   *
+   * @internal
+   */
+  recentTopic(name: string): Promise<TopicMetadata> {
+    return this.metadata.recentTopic(name, REQUEST_TIMEOUT_MS);
+  }
+
+  /**
    * Returns the cached number of partitions of a topic, or null if the topic is not cached.
    *
    * @internal
@@ -325,7 +363,9 @@ export class Client {
       const attemptMs = Math.min(retry.remainingMs, longPollMs(request) + ATTEMPT_TIMEOUT_MS);
       const response = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
-          throw topic === COORDINATOR_TOPIC ? coordinatorError(toTrilogError(thrown)) : thrown;
+          const isUpgrading = topic === COORDINATOR_TOPIC &&
+            (method.later?.since ?? 0) <= COORDINATOR_LEVEL;
+          throw isUpgrading ? coordinatorError(toTrilogError(thrown)) : thrown;
         });
       // Set the pin only after a response, because a cached route may belong to a topic that was
       // deleted long ago.

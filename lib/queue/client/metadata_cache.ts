@@ -50,6 +50,7 @@ export class MetadataCache {
   private pausedUntilMs = -Infinity;
   private readonly backoff: Backoff;
   private unchangedRefreshes = 0;
+  private hasLastRefreshFailed = false;
   private managersRefreshedAtMs = -Infinity;
 
   constructor(
@@ -93,6 +94,18 @@ export class MetadataCache {
       // include the topic.
       if (remainingLookups === 0 && this.cached(name) === undefined) this.topicsInUse.delete(name);
     }
+  }
+
+  /**
+   * Like {@link topic}, but waits for the refresh if the client has been idle. An idle client would
+   * otherwise use metadata of any age once. It does not wait while the managers are unreachable.
+   */
+  async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
+    const topic = await this.topic(name, deadlineMs);
+    const isRecent = this.clock.monotonicMs() - this.updatedAtMs < 2 * MAX_AGE_MS;
+    if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
+    await this.updating.catch(() => {});
+    return await this.topic(name, deadlineMs);
   }
 
   /** Fetches a topic that has just come into use. */
@@ -183,6 +196,7 @@ export class MetadataCache {
     try {
       const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
       this.updatedAtMs = this.clock.monotonicMs();
+      this.hasLastRefreshFailed = false;
       if (metadata === null) this.refreshManagers().catch(() => {});
       const changed = metadata !== null && this.applyMetadata(metadata, topics);
       if (changed) this.forgetDeleted(topics);
@@ -195,6 +209,7 @@ export class MetadataCache {
       // Without a quorum linearizable reads fail, but a stale read may still return something
       // newer.
       this.unchangedRefreshes = 0;
+      this.hasLastRefreshFailed = true;
       throw thrown;
     } finally {
       this.pausedUntilMs = this.clock.monotonicMs() + this.backoff.next();

@@ -143,12 +143,15 @@ export type {
   StopOptions,
   TopicPartition,
 } from "./consumer_options.ts";
+export type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
+export { formatJobAddress, type JobAddress, parseJobAddress } from "./job_address.ts";
 export type { Message, MessageBatch } from "./message.ts";
 export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts";
 export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 export { Producer } from "./producer.ts";
 export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
 export type { Job, PauseOptions } from "./job.ts";
+export type { Schedule, ScheduleOptions, Schedules } from "./schedule_options.ts";
 export type { Transaction } from "./transaction.ts";
 export type { TransactionOptions } from "./transactions.ts";
 export { Worker } from "./worker.ts";

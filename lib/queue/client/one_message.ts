@@ -5,8 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { BatchBuilder, type RecordHeader } from "../batch/batch_writer.ts";
-import type { PartitionPin } from "./access.ts";
-import type { Client } from "./client.ts";
+import type { PartitionPin, PartitionRequests } from "./access.ts";
 import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../protocol/mod.ts";
 
@@ -14,6 +13,22 @@ export interface OneMessage {
   readonly key?: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
+}
+
+/** Returns the batch of a request that consists of one message. See {@link sendOneMessage}. */
+export function singleMessageBatch(
+  { key = null, value, headers = [] }: OneMessage,
+  timestampMs: number,
+  identity: number,
+): Uint8Array {
+  assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
+  const builder = new BatchBuilder();
+  builder.add(key, value, timestampMs, headers);
+  return builder.finish({
+    producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
+    producerEpoch: 0,
+    baseSequence: 0,
+  });
 }
 
 /**
@@ -26,22 +41,15 @@ export interface OneMessage {
  * With `pin`, which binds the request to one Raft group, it can also reject with `topic_replaced`.
  */
 export async function sendOneMessage(
-  client: Pick<Client, "clock" | "partitionRequest">,
+  client: Pick<PartitionRequests, "clock" | "partitionRequest">,
   topic: string,
   partition: number,
-  { key = null, value, headers = [] }: OneMessage,
+  message: OneMessage,
   identity: number,
   deadlineMs: number,
   pin?: PartitionPin,
 ): Promise<Delivered> {
-  assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
-  const builder = new BatchBuilder();
-  builder.add(key, value, client.clock.wallMs(), headers);
-  const batch = builder.finish({
-    producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
-    producerEpoch: 0,
-    baseSequence: 0,
-  });
+  const batch = singleMessageBatch(message, client.clock.wallMs(), identity);
   const request = { batch, acks: "quorum" as const };
   const requestOptions = { deadlineMs, pin };
   const response = await client.partitionRequest(

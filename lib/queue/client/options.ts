@@ -5,6 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
+import { visible } from "../../base/visible.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 
 /** System timers take a 31-bit delay. A longer timer would fire immediately. */
@@ -65,6 +66,20 @@ export function addressesOption(name: string, addresses: readonly string[]): rea
   }
   for (const address of addresses) parseAddress(address);
   return addresses;
+}
+
+/**
+ * Throws `invalid_argument` if an options object has a property that is not in `names`. A misspelt
+ * option such as `delay` would otherwise be ignored.
+ */
+export function requireKnownOptions(options: object, names: readonly string[]): void {
+  if (typeof options !== "object" || options === null) {
+    throw new TrilogError("invalid_argument", "Cannot use options: they are not an object");
+  }
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  const reason = `it is unknown. The options are ${names.join(", ")}`;
+  throw new TrilogError("invalid_argument", `Cannot use option ${visible(unknown)}: ${reason}`);
 }
 
 function invalidOption(name: string, value: unknown, expected: string): TrilogError {

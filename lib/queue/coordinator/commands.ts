@@ -13,6 +13,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
+import { scheduleDefinition } from "../protocol/schedules.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
 
@@ -214,6 +215,33 @@ const commandTypes = {
      */
     memberId: t.since(THIRD_LEVEL, t.nullable(t.text), null),
   }),
+  /** Creates or changes a schedule. This and the next three commands require feature level 3. */
+  set_schedule: defineCommand(123, {
+    name: t.name,
+    /** The partition that receives the messages. */
+    target: partitionRef,
+    definition: scheduleDefinition,
+    /**
+     * The first tick after `plannedAtMs`. It is ignored if the cron expression, the zone and the
+     * partition are unchanged.
+     */
+    plannedAtMs: t.whole,
+    nextAtMs: t.whole,
+    /** Whether a stored schedule of this name belongs to the same topic, and not to a deleted one. */
+    isSameTopic: t.flag,
+  }),
+  delete_schedule: defineCommand(124, { topic: t.name, name: t.name, requestId: t.token }),
+  /** Records the last and the next tick of a schedule, if it still has this version. */
+  advance_schedule: defineCommand(125, {
+    topic: t.name,
+    name: t.name,
+    version: t.whole,
+    plannedAtMs: t.whole,
+    nextAtMs: t.nullable(t.whole),
+    lastAtMs: t.nullable(t.whole),
+  }),
+  /** Records the time against which the next leader checks its clock before it sends ticks. */
+  record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
   /** Applies the outcomes of transactions in which this coordinator partition is a participant. */
   close_transactions: defineCommand(19, { ended: t.list(ended) }),
 };

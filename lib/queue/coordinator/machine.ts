@@ -18,6 +18,7 @@ import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./comman
 import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offsets.ts";
 import { MembershipState } from "./consumer_groups/membership_state.ts";
 import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
+import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
 import { STATES, WorkTable } from "./work_groups/work_table.ts";
 
@@ -67,6 +68,7 @@ export class GroupMachine implements StateMachine {
   members = new MembershipState();
   transactions = new TransactionTable();
   pendingOffsets = new PendingOffsets();
+  schedules = new ScheduleTable();
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
 
@@ -158,6 +160,7 @@ export class GroupMachine implements StateMachine {
       committedOffsets,
       members,
       transactions,
+      schedules: this.schedules.store(),
     };
     return packFast([SNAPSHOT_VERSION, storedState.encode(state)]);
   }
@@ -192,6 +195,7 @@ export class GroupMachine implements StateMachine {
       : PendingOffsets.restore(packedPendingOffsets);
     this.storedOffsets = OffsetStore.restore(committedOffsets);
     this.members = MembershipState.restore(members);
+    this.schedules = ScheduleTable.restore(stored.schedules);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -225,7 +229,7 @@ export class GroupMachine implements StateMachine {
       const counts = STATES.map((state) => table.count(state));
       sum = (sum + mixOf(number, table.first, table.next, ...counts)) >>> 0;
     }
-    return sum;
+    return this.schedules.mixInto(sum);
   }
 
   /**
@@ -257,6 +261,14 @@ export class GroupMachine implements StateMachine {
         if (levelOf(context) < THIRD_LEVEL) return false;
         transactions.transfer(command);
         return true;
+      case "set_schedule":
+      case "delete_schedule":
+      case "advance_schedule":
+      case "record_clock":
+        if (levelOf(context) < THIRD_LEVEL) return false;
+        return catchRefusal(() =>
+          scheduleResponse.encode(this.schedules.apply(command, context.index))
+        );
       case "hold_offsets":
         return catchRefusal(() => this.holdOffsets(command, context));
       default:
@@ -331,6 +343,7 @@ export class GroupMachine implements StateMachine {
           this.removeSharePartition(sharePartition);
           if (levelOf(context) >= THIRD_LEVEL) this.rememberDeletedTopic(sharePartition);
         }
+        this.schedules.forget(deletedIds);
         return this.storedOffsets.forget(command.raftGroupIds);
       }
       case "adopt":
@@ -510,5 +523,6 @@ const state = t.record({
   members: t.packed,
   /** This field is null in snapshots that were written before transactions existed. */
   transactions: t.packed,
+  schedules: t.since(THIRD_LEVEL, t.packed, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

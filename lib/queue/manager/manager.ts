@@ -323,6 +323,8 @@ export class Manager {
     serve(rpc, protocol.createCoordinatorTopicMethod, async ({ topics }, call) => {
       await leadership.awaitCurrentUsers(call);
       for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
+        // A producer needs the coordinator partitions for the schedules of its topic.
+        if (topic !== CLUSTER && gate.allows(call, "produce", topic)) continue;
         gate.require(call, "consume", topic);
       }
       await this.createCoordinatorTopic(call);

@@ -120,7 +120,7 @@ const definitions = {
   advance: defineCommand(7, { offset: t.whole }),
   /**
    * Changes no message. Its timestamp rolls the active segment, so that retention can delete that
-   * segment.
+   * segment. It also removes expired pins and job ids.
    */
   stamp: defineCommand(9, {}),
   /**
@@ -168,6 +168,29 @@ const definitions = {
    * Releases the pin if `pinMs` is 0. See `backup_state.ts`.
    */
   pin: defineCommand(41, { backupId: t.token, pinMs: t.whole, isRenewal: t.flag }, THIRD_LEVEL),
+  /**
+   * Appends a batch of one message, unless the partition remembers its id. The id is remembered for
+   * `uniqueForMs`, counted from `dueAtMs` or from the log append time, whichever is later. See
+   * `id_table.ts`.
+   */
+  append_unique: defineCommand(120, {
+    batch: t.binary,
+    idHash: t.binary,
+    dueAtMs: t.whole,
+    uniqueForMs: t.whole,
+  }, THIRD_LEVEL),
+  /** Appends a batch of one message, unless its schedule has sent this tick or a later one. */
+  append_tick: defineCommand(
+    121,
+    { batch: t.binary, idHash: t.binary, tickMs: t.whole },
+    THIRD_LEVEL,
+  ),
+  /** Forgets one id, or all ids if `idHash` is null, but none from `beforeOffset` on. */
+  forget_ids: defineCommand(
+    122,
+    { idHash: t.nullable(t.binary), beforeOffset: t.whole },
+    THIRD_LEVEL,
+  ),
   /**
    * Replaces consecutive batches with one compacted batch, which contains their surviving messages
    * at the original offsets. See `compacted_batches.ts`.
@@ -251,8 +274,7 @@ export function isBatch(data: Uint8Array): boolean {
 export function batchIn(data: Uint8Array): Uint8Array {
   if (isBatch(data)) return data;
   const command = decodeCommand(data);
-  if (command.kind === "place" || command.kind === "restore") return command.batch;
-  if (command.kind === "restore_at" && command.batch !== null) return command.batch;
+  if ("batch" in command && command.batch !== null) return command.batch;
   throw new TrilogError("malformed", "Cannot read batch: its entry holds a command");
 }
 

@@ -2,7 +2,7 @@
  * This module implements the state machine of a message partition. The Raft log itself is the
  * queue: record batches stay in their log entries, and the state machine stores no message. It
  * decides, in log order, which offsets each batch receives and which batches are duplicates. It
- * also tracks transactions, compaction and backups.
+ * also tracks transactions, job ids, compaction and backups.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -32,6 +32,7 @@ import {
   type ProduceResult,
   summaryResponse,
 } from "./commands.ts";
+import { IdTable } from "./id_table.ts";
 import { type Location, OffsetIndex } from "./offset_index.ts";
 import {
   type CompactedBatch,
@@ -39,7 +40,7 @@ import {
   compactedBatchOf,
 } from "./compacted_batches.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
-import { RequestTable } from "./requests.ts";
+import { type RememberedRequest, RequestTable } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions, TRANSACTIONS_SINCE } from "./transactions.ts";
 import {
@@ -57,13 +58,18 @@ import { StoredOffsets } from "../compat/partition/stored_offsets.ts";
  */
 const MAX_ADVANCE_OFFSET = 2 ** 52;
 
+/** The latest time at which an id can expire. Differences between such times fit in a varlong. */
+const MAX_ID_EXPIRY_MS = 2 ** 50;
+
 const SNAPSHOT_VERSION = 2;
 /**
- * The maximum number of fields in a snapshot. The last two are optional. They hold the transaction
- * state and the backup state, if the partition has any.
+ * The maximum number of fields in a snapshot. The last three are optional. They hold the
+ * transaction state, the backup state and the job ids, if the partition has any.
  */
-const MAX_FIELDS = 10;
+const MAX_FIELDS = 11;
 const FIELDS_BEFORE_SUMMARIES = 7;
+/** The maximum number of expired job ids that one `stamp` command removes. */
+const IDS_PER_STAMP = 20_000;
 
 export class PartitionMachine implements StateMachine {
   private index = new OffsetIndex();
@@ -72,6 +78,7 @@ export class PartitionMachine implements StateMachine {
   private storedOffsets = new StoredOffsets();
   private transactionState = new Transactions();
   backups = new BackupState();
+  ids = new IdTable();
   /**
    * The log index before which the broker may delete entries. It comes from the `trim` commands
    * that were applied since the process started, and is 0 if there were none. It is not part of the
@@ -311,21 +318,23 @@ export class PartitionMachine implements StateMachine {
       this.storedOffsets.groups.store(),
       this.storedOffsets.consumers.store(),
       this.storedOffsets.store(),
-      ...this.transactionState.isUnused && this.backups.isEmpty
+      ...this.transactionState.isUnused && this.backups.isEmpty && this.ids.isEmpty
         ? []
         : [this.transactionState.store()],
-      ...this.backups.isEmpty ? [] : [this.backups.store()],
+      ...this.backups.isEmpty && this.ids.isEmpty ? [] : [this.backups.store()],
+      ...this.ids.isEmpty ? [] : [this.ids.store()],
     ]);
   }
 
   /**
-   * Returns a checksum of the offsets, transactions and backup state. Committed offsets are
+   * Returns a checksum of the offsets, transactions, job ids and backup state. Committed offsets are
    * excluded, because a replica that replays the log may find that entries with outdated commits
    * have been emptied.
    */
   checksum(): number {
-    const { index, backups } = this;
-    const sum = backups.isEmpty ? index.checksum() : mixOf(index.checksum(), backups.checksum());
+    const { index, backups, ids } = this;
+    let sum = backups.isEmpty ? index.checksum() : mixOf(index.checksum(), backups.checksum());
+    if (!ids.isEmpty) sum = mixOf(sum, ids.checksum());
     return this.transactionState.isUnused ? sum : mixOf(sum, this.transactionState.checksum());
   }
 
@@ -341,7 +350,7 @@ export class PartitionMachine implements StateMachine {
     this.requireKnown([snapshot]);
     const packed = unpack(snapshot) as readonly Packable[];
     const [version, index, timeIndex, producers, requests, ...laterFields] = packed;
-    const [groups, consumers, storedOffsets = null, transactionState, backups] = laterFields;
+    const [groups, consumers, storedOffsets = null, transactionState, backups, ids] = laterFields;
     this.index = OffsetIndex.restore(index);
     this.timeIndex = TimeIndex.restore(timeIndex);
     this.senders = version === FIRST_VERSION
@@ -352,6 +361,7 @@ export class PartitionMachine implements StateMachine {
       ? new Transactions()
       : Transactions.restore(transactionState);
     this.backups = backups === undefined ? new BackupState() : BackupState.restore(backups);
+    this.ids = ids === undefined ? new IdTable() : IdTable.restore(ids);
     if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
   }
 
@@ -362,6 +372,27 @@ export class PartitionMachine implements StateMachine {
    */
   requireCapacity(header: BatchHeader, timeMs: number): void {
     if (header.producerId !== NO_PRODUCER) this.senderTable(header).requireCapacity(header, timeMs);
+  }
+
+  /** Like {@link requireCapacity}, but also throws `storage_full` if there is no room for an id. */
+  requireCapacityForId(header: BatchHeader, idHash: Uint8Array, timeMs: number): void {
+    if (this.ids.find(idHash, timeMs) !== null || this.originalOf(header, timeMs) !== null) return;
+    this.ids.requireCapacity(idHash, timeMs);
+  }
+
+  /**
+   * Returns the original result if a batch with an id is the retry of a request, and null otherwise.
+   * Throws if such a batch is not valid, or if its request cannot be remembered.
+   */
+  private originalOf(header: BatchHeader, timeMs: number): RememberedRequest | null {
+    const { count, isTransactional, producerId } = header;
+    const hasSequence = producerId !== NO_PRODUCER && producerId < FIRST_SINGLE_BATCH_PRODUCER_ID;
+    if (count !== 1 || isTransactional || hasSequence) {
+      const reason =
+        "a batch with an id must hold one message, outside any transaction or sequence";
+      throw new TrilogError("invalid_batch", `Cannot append batch: ${reason}`);
+    }
+    return producerId === NO_PRODUCER ? null : this.senders.requests.check(header, timeMs);
   }
 
   private senderTable({ producerId }: BatchHeader): ProducerTable | RequestTable {
@@ -396,7 +427,39 @@ export class PartitionMachine implements StateMachine {
     return { baseOffset, timeMs, duplicate: false };
   }
 
+  private appendUnique(command: CommandOf<"append_unique">, context: ApplyContext): ProduceResult {
+    const { batch, idHash, dueAtMs, uniqueForMs } = command;
+    const { timeMs } = context;
+    // A retry is recognised first, because its id may have expired or been forgotten meanwhile.
+    const original = this.originalOf(readBatchHeader(batch), timeMs);
+    if (original !== null) return { ...original, duplicate: false };
+    const existing = this.ids.find(idHash, timeMs);
+    if (existing !== null) return { baseOffset: existing.offset, timeMs, duplicate: true };
+    this.ids.requireCapacity(idHash, timeMs);
+    const result = this.append(batch, context);
+    const expiresAtMs = Math.min(Math.max(timeMs, dueAtMs) + uniqueForMs, MAX_ID_EXPIRY_MS);
+    this.ids.remember(idHash, result.baseOffset, expiresAtMs, timeMs);
+    return result;
+  }
+
+  /** The response to a duplicate has the end offset, because the offsets of ticks are not kept. */
+  private appendTick(command: CommandOf<"append_tick">, context: ApplyContext): ProduceResult {
+    const { batch, idHash, tickMs } = command;
+    if (this.ids.hasTick(idHash, tickMs)) {
+      return { baseOffset: this.endOffset, timeMs: context.timeMs, duplicate: true };
+    }
+    const result = this.append(batch, context);
+    this.ids.rememberTick(idHash, tickMs);
+    return result;
+  }
+
   private run(command: PartitionCommand, context: ApplyContext): Packable {
+    if (command.kind === "append_unique") {
+      return produceResponse.encode(this.appendUnique(command, context));
+    }
+    if (command.kind === "append_tick") {
+      return produceResponse.encode(this.appendTick(command, context));
+    }
     if (isOffsetCommand(command)) return this.storedOffsets.apply(command, context, this.index);
     if (command.kind === "summary") {
       return summaryResponse.encode({
@@ -409,7 +472,7 @@ export class PartitionMachine implements StateMachine {
   }
 
   private change(
-    command: Exclude<PartitionCommand, OffsetCommand | CommandOf<"summary">>,
+    command: Exclude<PartitionCommand, OffsetCommand | { kind: "summary" | `append_${string}` }>,
     context: ApplyContext,
   ): void {
     switch (command.kind) {
@@ -432,7 +495,10 @@ export class PartitionMachine implements StateMachine {
       case "drop_positions":
         this.storedOffsets = new StoredOffsets();
         return;
+      case "forget_ids":
+        return this.ids.forget(command.idHash, command.beforeOffset);
       case "stamp":
+        this.ids.removeExpired(context.timeMs, IDS_PER_STAMP);
         return this.backups.expirePins(context.timeMs);
       case "close":
         return this.close(command, context);

@@ -46,7 +46,7 @@ export function noSuchWorkGroup(group: string): TrilogError {
 }
 
 /**
- * Creates the coordinator partitions if they do not exist, on behalf of a consumer of these topics.
+ * Creates the coordinator partitions if they do not exist, on behalf of a user of these topics.
  */
 export const createCoordinatorTopicMethod = method(
   "manager.open_homes",

@@ -19,6 +19,8 @@ import { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import type { GroupMachine } from "../machine.ts";
 import { MembershipService } from "../consumer_groups/membership_service.ts";
 import { OffsetManager } from "../consumer_groups/offset_manager.ts";
+import { serveSchedules } from "../schedules/schedule_service.ts";
+import { Scheduler } from "../schedules/scheduler.ts";
 import { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { AUDITED_METHODS } from "../consumer_groups/context.ts";
 import { workFamilies } from "../work_groups/work_metrics.ts";
@@ -77,6 +79,8 @@ export interface CoordinatorServiceOptions {
   readonly access: Access;
   readonly queue: Client;
   readonly rpc: Handlers<Call>;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
   readonly coordinatorPartitions: () => Iterable<CoordinatorPartition>;
   /**
@@ -97,6 +101,7 @@ interface Leadership {
   readonly offsetManager: OffsetManager;
   readonly groupCoordinator: MembershipService;
   readonly transactions: TransactionCoordinator;
+  readonly scheduler: Scheduler;
   /** The work group coordinator. It is null until there is a work group or a request about one. */
   work: WorkGroupCoordinator | null;
 }
@@ -124,6 +129,12 @@ export class CoordinatorService {
     });
     this.serveOffsets();
     this.serveBackups();
+    serveSchedules({
+      ...this.options,
+      handle: this.handle.bind(this),
+      schedulerOf: async (coordinatorPartition) =>
+        (await this.leadership(coordinatorPartition)).scheduler,
+    });
     serveTransactions({
       access,
       queue,
@@ -309,10 +320,14 @@ export class CoordinatorService {
     }
   }
 
-  /** Starts and stops the coordinators as leadership changes, even without requests. */
+  /**
+   * Starts and stops the coordinators as leadership changes, even without requests, and sends the
+   * ticks that are due.
+   */
   private checkLeaderships(): void {
-    for (const [coordinatorPartition, { term }] of this.leaderships) {
+    for (const [coordinatorPartition, { term, scheduler }] of this.leaderships) {
       if (!coordinatorPartition.leadsIn(term)) this.stopCoordinators(coordinatorPartition);
+      else scheduler.step();
     }
     for (const coordinatorPartition of this.options.coordinatorPartitions()) {
       if (!coordinatorPartition.replica.isLeader || this.leaderships.has(coordinatorPartition)) {
@@ -354,7 +369,7 @@ export class CoordinatorService {
   }
 
   /**
-   * Deletes the state that groups have in partitions that no longer exist. This is safe because
+   * Deletes the state that groups and schedules have in partitions that no longer exist. This is safe because
    * partition ids are never reused.
    */
   async forgetDeleted(): Promise<void> {
@@ -363,7 +378,11 @@ export class CoordinatorService {
       const sharePartitions = ledPartition.machine.list().flatMap((
         { sharePartitions },
       ) => [...sharePartitions.values()]);
-      const topicPartitions = [...ledPartition.machine.storedOffsets.all(), ...sharePartitions];
+      const topicPartitions = [
+        ...ledPartition.machine.storedOffsets.all(),
+        ...sharePartitions,
+        ...ledPartition.machine.schedules.all().map(({ target }) => target),
+      ];
       const exists = await Promise.all(
         topicPartitions.map((topicPartition) => this.mayExist(topicPartition)),
       );
@@ -551,7 +570,8 @@ export class CoordinatorService {
     const work = coordinatorPartition.machine.hasWork
       ? this.newWorkCoordinator(coordinatorPartition, term)
       : null;
-    return { term, offsetManager, groupCoordinator, transactions, work };
+    const scheduler = new Scheduler({ ...context, queue });
+    return { term, offsetManager, groupCoordinator, transactions, scheduler, work };
   }
 
   private newWorkCoordinator(

@@ -187,7 +187,9 @@ function groupRows<Request extends { readonly group: string }, Reply>(
 
 const consumerGroupRows: readonly Row[] = [
   row("login", protocol.listGroupsMethod, linearizable, { note: "names, topics and counts" }),
-  row(CONSUME, protocol.createCoordinatorTopicMethod, { topics: [topic] }),
+  row(CONSUME, protocol.createCoordinatorTopicMethod, { topics: [topic] }, {
+    alternative: "produce",
+  }),
   ...groupRows(CONSUME, protocol.joinGroupMethod, ({ cluster }) => {
     return joinRequest(cluster.newName(), "m", [topic]);
   }),
@@ -332,6 +334,25 @@ const partitionRows: readonly Row[] = [
   { ...row("server", releaseMethod, {}), denial: "lacks the admin permission for orders" },
 ];
 
+const idHash = new Uint8Array(16);
+const schedule = ({ cluster }: UserSession) => {
+  const definition = {
+    ...{ cron: "@yearly", zone: "UTC", key: null, value: batch, headers: [] },
+    ...{ priority: "normal", missed: "latest" } as const,
+  };
+  return { ...cluster.coordinatorOf(topic), topic, name: "yearly", definition, from: "", limit: 1 };
+};
+
+const jobIdAndScheduleRows: readonly Row[] = [
+  row("produce orders", protocol.appendUniqueMethod, { batch, idHash, dueAtMs: 0, uniqueForMs: 1 }),
+  row(CONSUME, protocol.findIdMethod, { idHash }),
+  row(CONSUME, protocol.forgetIdsMethod, { idHash, beforeOffset: 0 }),
+  internal(protocol.appendTickMethod.name),
+  row("produce orders", protocol.setScheduleMethod, schedule),
+  row("produce orders", protocol.listSchedulesMethod, schedule),
+  row("produce orders", protocol.deleteScheduleMethod, schedule),
+];
+
 const restore = { restoreId: "r" };
 const backup = { backupId: "b" };
 
@@ -403,6 +424,7 @@ export const nativeRows: readonly Row[] = [
   ...workGroupRows,
   ...transactionRows,
   ...partitionRows,
+  ...jobIdAndScheduleRows,
   ...backupRows,
   ...internalRows,
 ];

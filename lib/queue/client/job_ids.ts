@@ -1,0 +1,172 @@
+/** This module sends messages that have a job id, and looks up and forgets such ids. */
+
+import { createHash } from "node:crypto";
+import { utf8, viewOf } from "../../base/bytes.ts";
+import { toTrilogError } from "../../base/errors.ts";
+import { partitionOfKey } from "../batch/murmur2.ts";
+import {
+  appendUniqueMethod,
+  findIdMethod,
+  forgetIdsMethod,
+  type TopicMetadata,
+} from "../protocol/mod.ts";
+import type { PartitionRequests } from "./access.ts";
+import { formatJobAddress, parseJobAddress } from "./job_address.ts";
+import { validJobId } from "./job_message.ts";
+import { singleMessageBatch } from "./one_message.ts";
+import type { EncodedMessage } from "./outgoing.ts";
+import { noSuchPartition } from "./routing.ts";
+
+/** How long an id is remembered after its job is due, unless the caller chooses another time. */
+export const DEFAULT_UNIQUE_FOR_MS = 3_600_000;
+const REQUEST_MS = 5_000;
+/** The number of partitions that a lookup asks at a time. */
+const CONCURRENT_LOOKUPS = 32;
+
+/** The part of the client that job ids need. */
+export interface JobIdAccess extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
+  topic(name: string): Promise<TopicMetadata>;
+  /** Like `topic`, but waits for a refresh if the cached metadata is old. */
+  recentTopic?(name: string): Promise<TopicMetadata>;
+}
+
+export interface UniqueOptions {
+  readonly id: string;
+  /** The id is remembered for `uniqueForMs`, counted from `dueAtMs` if that lies in the future. */
+  readonly uniqueForMs: number;
+  readonly dueAtMs: number;
+  /** The partition. By default the key selects it, or the id if there is no key. */
+  readonly partition?: number | undefined;
+  /** The number by which the partition recognises retries. See `sendOneMessage`. */
+  readonly identity: number;
+  readonly deadlineMs: number;
+}
+
+export interface UniqueDelivery {
+  readonly partition: number;
+  readonly offset: number;
+  readonly duplicate: boolean;
+}
+
+/** Returns the 128-bit hash by which a partition identifies a job id or a schedule. */
+export function idHashOf(id: string): Uint8Array {
+  return new Uint8Array(createHash("sha256").update(utf8(id)).digest().subarray(0, 16));
+}
+
+/** Returns the 52-bit number by which a partition recognises the retries of a request. */
+export function identityOf(requestId: string): number {
+  return Number(viewOf(idHashOf(requestId)).getBigUint64(0) >> 12n);
+}
+
+/** Returns the metadata of a topic, as recent as the caller can provide it. */
+export function recentTopicOf(access: JobIdAccess, topic: string): Promise<TopicMetadata> {
+  return access.recentTopic?.(topic) ?? access.topic(topic);
+}
+
+/** Appends a message unless its partition remembers the id, and resolves when that is durable. */
+export async function appendUnique(
+  access: JobIdAccess,
+  topic: string,
+  message: EncodedMessage,
+  { id, uniqueForMs, dueAtMs, identity, deadlineMs, ...options }: UniqueOptions,
+): Promise<UniqueDelivery> {
+  const batch = singleMessageBatch(message, message.timestampMs ?? access.clock.wallMs(), identity);
+  const request = { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
+  const partitioningKey = message.key?.slice() ?? utf8(id);
+  return await withCurrentTopic(access, topic, async ({ partitions }) => {
+    const partition = options.partition ?? partitionOfKey(partitioningKey, partitions.length);
+    if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
+    const pin = { raftGroupId: partitions[partition].raftGroupId };
+    const bounds = { deadlineMs, pin };
+    return {
+      partition,
+      ...await access.partitionRequest(topic, partition, appendUniqueMethod, request, bounds),
+    };
+  });
+}
+
+/**
+ * Returns the address of the job that has an id, or null if the topic does not remember the id. If
+ * several partitions remember it, the job whose id expires last is returned.
+ */
+export async function findJobId(
+  access: JobIdAccess,
+  topic: string,
+  id: string,
+): Promise<string | null> {
+  const found = await findInAllPartitions(access, topic, id);
+  const [last] = found.sort((left, right) => right.expiresAtMs - left.expiresAtMs);
+  return last === undefined ? null : formatJobAddress({ topic, ...last });
+}
+
+/**
+ * Forgets an id, so that a new job can use it. If `address` is given, the id is forgotten only if
+ * it still belongs to that job.
+ */
+export async function forgetJobId(
+  access: JobIdAccess,
+  topic: string,
+  id: string,
+  address?: string,
+): Promise<void> {
+  const only = address === undefined ? null : formatJobAddress(parseJobAddress(address));
+  for (const { partition, offset, raftGroupId } of await findInAllPartitions(access, topic, id)) {
+    if (only !== null && only !== formatJobAddress({ topic, partition, offset })) continue;
+    const request = { idHash: idHashOf(id), beforeOffset: offset + 1 };
+    const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+    await access.partitionRequest(topic, partition, forgetIdsMethod, request, bounds);
+  }
+}
+
+/** Forgets the ids of all messages before an offset, as a purge of the partition must. */
+export async function forgetJobIdsBefore(
+  access: Pick<JobIdAccess, "partitionRequest">,
+  { topic, partition, raftGroupId }: { topic: string; partition: number; raftGroupId: string },
+  beforeOffset: number,
+): Promise<void> {
+  const request = { idHash: null, beforeOffset };
+  const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+  await access.partitionRequest(topic, partition, forgetIdsMethod, request, bounds);
+}
+
+/** Asks every partition, because the job's key may have selected any of them. */
+function findInAllPartitions(access: JobIdAccess, topic: string, id: string) {
+  const request = { idHash: idHashOf(validJobId(id)) };
+  const findIn = async ({ partition, raftGroupId }: TopicMetadata["partitions"][number]) => {
+    const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+    const { found } = await access.partitionRequest(
+      topic,
+      partition,
+      findIdMethod,
+      request,
+      bounds,
+    );
+    return found === null ? [] : [{ ...found, partition, raftGroupId }];
+  };
+  return withCurrentTopic(access, topic, async ({ partitions }) => {
+    const found = [];
+    for (let at = 0; at < partitions.length; at += CONCURRENT_LOOKUPS) {
+      found.push(...await Promise.all(partitions.slice(at, at + CONCURRENT_LOOKUPS).map(findIn)));
+    }
+    return found.flat();
+  });
+}
+
+/**
+ * Runs `request` with a topic's metadata. If the topic was deleted and created again meanwhile, it
+ * runs once more, because the new topic may have another number of partitions.
+ */
+async function withCurrentTopic<T>(
+  access: JobIdAccess,
+  topic: string,
+  request: (metadata: TopicMetadata) => Promise<T>,
+): Promise<T> {
+  const metadata = await recentTopicOf(access, topic);
+  try {
+    return await request(metadata);
+  } catch (thrown) {
+    const { code } = toTrilogError(thrown);
+    if (code !== "topic_replaced" && code !== "no_such_partition") throw thrown;
+    return await request(await access.topic(topic));
+  }
+}

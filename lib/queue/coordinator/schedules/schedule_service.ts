@@ -1,0 +1,154 @@
+/** This module serves the requests that set, list and delete the schedules of a topic. */
+
+import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { Access } from "../../access/access.ts";
+import { partitionOfKey } from "../../batch/murmur2.ts";
+import type { PartitionRequest } from "../../client/access.ts";
+import type { Client } from "../../client/client.ts";
+import { coordinatorPartitionOf } from "../../client/coordinators.ts";
+import {
+  COORDINATOR_TOPIC,
+  deleteScheduleMethod,
+  listSchedulesMethod,
+  type Method,
+  type RequestOf,
+  type ResponseOf,
+  type ScheduleStatus,
+  setScheduleMethod,
+  type TopicMetadata,
+  whyScheduleIsTooLarge,
+} from "../../protocol/mod.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import { CronTicks } from "./cron.ts";
+import { areSameDefinitions, type ScheduleTable, type StoredSchedule } from "./schedule_table.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** The maximum number of schedules in a response. That many of the largest fit in one frame. */
+const MAX_PAGE_SCHEDULES = 100;
+
+export interface ScheduleServiceOptions {
+  readonly access: Access;
+  readonly queue: Pick<Client, "topic" | "latestMetadata">;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+  readonly handle: <Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (partition: CoordinatorPartition, request: Request, call: Call) => Promise<Reply>,
+  ) => void;
+  readonly schedulerOf: (partition: CoordinatorPartition) => Promise<Scheduler>;
+}
+
+/** What a request works with. The table includes every write acknowledged before the request. */
+interface TopicContext {
+  readonly scheduler: Scheduler;
+  readonly table: () => ScheduleTable;
+  readonly topic: TopicMetadata;
+}
+
+export function serveSchedules(options: ScheduleServiceOptions): void {
+  const handle = <Request extends PartitionRequest & { readonly topic: string }, Reply>(
+    method: Method<Request, Reply>,
+    run: (context: TopicContext, request: Request) => Reply | Promise<Reply>,
+  ) =>
+    options.handle(method, async (partition, request, call) => {
+      options.access.authorize(call.principal, "produce", request.topic);
+      return await run(await contextOf(options, partition, request.topic), request);
+    });
+  handle(setScheduleMethod, setSchedule);
+  handle(listSchedulesMethod, listSchedules);
+  handle(deleteScheduleMethod, deleteSchedule);
+}
+
+async function contextOf(
+  { queue, clusterLevel, schedulerOf }: ScheduleServiceOptions,
+  partition: CoordinatorPartition,
+  topic: string,
+): Promise<TopicContext> {
+  requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, "use schedules");
+  if (topic === COORDINATOR_TOPIC || coordinatorPartitionOf(topic) !== partition.partition) {
+    const reason = "this coordinator partition does not store them";
+    throw new TrilogError("invalid_argument", `Cannot use the schedules of ${topic}: ${reason}`);
+  }
+  const scheduler = await schedulerOf(partition);
+  // The cached topic may have been deleted, or deleted and created again.
+  await queue.topic(topic);
+  await queue.latestMetadata();
+  const metadata = await queue.topic(topic);
+  await partition.replica.readBarrier();
+  return { scheduler, table: () => partition.machine.schedules, topic: metadata };
+}
+
+async function setSchedule(
+  context: TopicContext,
+  { name, definition }: RequestOf<typeof setScheduleMethod>,
+): Promise<ScheduleStatus> {
+  const { scheduler, topic: { name: topic, partitions } } = context;
+  const refusal = (reason: string) =>
+    new TrilogError("invalid_argument", `Cannot set schedule ${name}: ${reason}`);
+  const tooLarge = whyScheduleIsTooLarge(definition);
+  if (tooLarge !== null) throw refusal(tooLarge);
+  const existing = find(context, name);
+  if (existing !== null && areSameDefinitions(existing.definition, definition)) {
+    return statusOf(context, existing);
+  }
+  const plannedAtMs = Math.max(scheduler.nowMs(), existing?.lastAtMs ?? 0);
+  const nextAtMs = new CronTicks(definition).after(plannedAtMs);
+  if (nextAtMs === null) throw refusal("its cron expression matches no time in the future");
+  // Only the partition that has received a tick can recognise it, so the partition changes only if
+  // a new key requires it.
+  const { key } = definition;
+  const formerKey = existing?.definition.key ?? null;
+  const keepsPartition = existing !== null &&
+    (key === null || (formerKey !== null && equalBytes(key, formerKey)));
+  const partition = keepsPartition
+    ? existing.target.partition
+    : partitionOfKey(key ?? utf8(name), partitions.length);
+  const target = { topic, partition, raftGroupId: partitions[partition].raftGroupId };
+  const fields = { name, target, definition, plannedAtMs, nextAtMs };
+  await scheduler.replicate({ kind: "set_schedule", ...fields, isSameTopic: existing !== null });
+  // Another request may have deleted the schedule in the same round of replication.
+  return statusOf(context, find(context, name) ?? { ...fields, version: 0, lastAtMs: null });
+}
+
+function listSchedules(
+  context: TopicContext,
+  { from, limit }: RequestOf<typeof listSchedulesMethod>,
+): ResponseOf<typeof listSchedulesMethod> {
+  const schedules = context.table().list()
+    .filter((schedule) => belongsTo(context.topic, schedule) && schedule.name >= from);
+  const count = Math.min(limit, MAX_PAGE_SCHEDULES);
+  return {
+    schedules: schedules.slice(0, count).map((schedule) => statusOf(context, schedule)),
+    next: schedules[count]?.name ?? null,
+  };
+}
+
+async function deleteSchedule(
+  context: TopicContext,
+  { topic, name, requestId }: RequestOf<typeof deleteScheduleMethod>,
+): Promise<ResponseOf<typeof deleteScheduleMethod>> {
+  const stored = context.table().get(topic, name);
+  if (stored !== undefined && !belongsTo(context.topic, stored)) return { existed: false };
+  const command = { kind: "delete_schedule", topic, name, requestId } as const;
+  return { existed: await context.scheduler.replicate(command) };
+}
+
+function find({ table, topic }: TopicContext, name: string): StoredSchedule | null {
+  const schedule = table().get(topic.name, name);
+  return schedule !== undefined && belongsTo(topic, schedule) ? schedule : null;
+}
+
+/** The schedules of a deleted topic stay in the table for a few seconds, but do not count. */
+function belongsTo({ partitions }: TopicMetadata, { target }: StoredSchedule): boolean {
+  return partitions[target.partition]?.raftGroupId === target.raftGroupId;
+}
+
+function statusOf({ scheduler }: TopicContext, schedule: StoredSchedule): ScheduleStatus {
+  const { name, definition, target: { partition }, nextAtMs, lastAtMs } = schedule;
+  const problem = scheduler.problemOf(schedule);
+  return { name, definition, partition, nextAtMs, lastAtMs, problem };
+}

@@ -1,0 +1,232 @@
+/**
+ * MACHINE. This module holds the job ids that a partition remembers, and the last tick that each
+ * schedule has sent to it. Ids and schedules are identified by 128-bit hashes.
+ *
+ * An id counts only until its expiry time, whether or not it has been removed from the table yet.
+ * Expiry is therefore exact, even in a partition that receives no other entries.
+ */
+
+import { BinaryHeap } from "@std/data-structures/binary-heap";
+import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { mixOf } from "../../base/mix.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import { groupedNumber } from "../../base/units.ts";
+import { VarintReader, writeVarlong } from "../batch/varint.ts";
+
+export const ID_HASH_BYTES = 16;
+/** The maximum stored size of one id, which consists of its hash and two varlongs. */
+const STORED_ID_BYTES = ID_HASH_BYTES + 20;
+
+export interface IdLimits {
+  /** The maximum number of ids that have not expired. */
+  readonly ids: number;
+  /** The maximum number of schedules whose last tick is remembered individually. */
+  readonly schedules: number;
+}
+
+const ID_LIMITS: IdLimits = { ids: 500_000, schedules: 10_000 };
+
+export interface RememberedId {
+  /** The hash, with one character per byte. */
+  readonly key: string;
+  readonly offset: number;
+  /** The first log append time at which the id no longer counts. */
+  readonly expiresAtMs: number;
+}
+
+const storedTable = t.record({
+  ids: t.binary,
+  ticks: t.list(t.record({ idHash: t.binary, tickMs: t.whole })),
+  evictedTickMs: t.whole,
+});
+
+export class IdTable {
+  /** The ids in the order of their offsets. */
+  private readonly ids = new Map<string, RememberedId>();
+  /** The ids by expiry time. It may also contain ids that were forgotten or replaced. */
+  private expiries = newExpiryHeap();
+  /** The last tick of each schedule. The schedule that has been idle for longest comes first. */
+  private readonly ticks = new Map<string, number>();
+  /**
+   * The latest tick of any schedule that was evicted from `ticks`. Earlier ticks of unknown
+   * schedules count as duplicates, so that an eviction never admits one.
+   */
+  private evictedTickMs = 0;
+  /** The sum of the checksums of all ids and ticks. */
+  private sum = 0;
+
+  constructor(private readonly limits: IdLimits = ID_LIMITS) {}
+
+  /** The number of ids, including expired ones that have not been removed yet. */
+  get size(): number {
+    return this.ids.size;
+  }
+
+  get scheduleCount(): number {
+    return this.ticks.size;
+  }
+
+  get isEmpty(): boolean {
+    return this.ids.size === 0 && this.ticks.size === 0;
+  }
+
+  /** Returns the message that has an id at the log append time `timeMs`, or null. */
+  find(idHash: Uint8Array, timeMs: number): RememberedId | null {
+    const id = this.ids.get(keyOf(idHash));
+    return id !== undefined && timeMs < id.expiresAtMs ? id : null;
+  }
+
+  hasExpired(timeMs: number): boolean {
+    return (this.firstToExpire()?.expiresAtMs ?? Infinity) <= timeMs;
+  }
+
+  /** Throws `storage_full` if the id is new and the table has no room for it. */
+  requireCapacity(idHash: Uint8Array, timeMs: number): void {
+    if (this.ids.size < this.limits.ids || this.hasExpired(timeMs)) return;
+    if (this.ids.has(keyOf(idHash))) return;
+    const reason = `its partition remembers ${groupedNumber(this.limits.ids)} job ids, which is ` +
+      "the limit. Wait until ids expire, keep ids for a shorter time, or use more partitions";
+    throw new TrilogError("storage_full", `Cannot enqueue job: ${reason}`);
+  }
+
+  /** Remembers the id of the partition's newest message. {@link requireCapacity} must allow it. */
+  remember(idHash: Uint8Array, offset: number, expiresAtMs: number, timeMs: number): void {
+    // Removing more ids than are added lets the table shrink after a burst.
+    this.removeExpired(timeMs, 4);
+    const key = keyOf(idHash);
+    const expired = this.ids.get(key);
+    if (expired !== undefined) this.remove(expired);
+    this.add({ key, offset, expiresAtMs });
+  }
+
+  /** Removes up to `limit` expired ids, so that a burst of expiries cannot stall the broker. */
+  removeExpired(timeMs: number, limit: number): void {
+    for (let count = 0; count < limit && this.hasExpired(timeMs); count += 1) {
+      this.remove(this.expiries.pop()!);
+    }
+  }
+
+  /** Forgets one id, or all ids if `idHash` is null, but none from `beforeOffset` on. */
+  forget(idHash: Uint8Array | null, beforeOffset: number): void {
+    const candidates = idHash === null ? this.ids.values() : [this.ids.get(keyOf(idHash))];
+    for (const id of candidates) {
+      if (id === undefined || id.offset >= beforeOffset) break;
+      this.remove(id);
+    }
+    // Forgotten ids that expire in the far future would otherwise accumulate in the heap.
+    if (this.expiries.length <= 2 * this.ids.size) return;
+    this.expiries = newExpiryHeap();
+    for (const id of this.ids.values()) this.expiries.push(id);
+  }
+
+  /** Returns whether a schedule has already sent this tick or a later one. */
+  hasTick(idHash: Uint8Array, tickMs: number): boolean {
+    return tickMs <= (this.ticks.get(keyOf(idHash)) ?? this.evictedTickMs);
+  }
+
+  rememberTick(idHash: Uint8Array, tickMs: number): void {
+    const key = keyOf(idHash);
+    this.removeTick(key);
+    this.ticks.set(key, tickMs);
+    this.addToSum(key, 1, tickMs);
+    if (this.ticks.size <= this.limits.schedules) return;
+    const [[idleKey, idleTickMs]] = this.ticks;
+    this.evictedTickMs = Math.max(this.evictedTickMs, idleTickMs);
+    this.removeTick(idleKey);
+  }
+
+  checksum(): number {
+    return mixOf(this.sum, this.evictedTickMs);
+  }
+
+  /** Encodes the ids as one byte array, because there may be hundreds of thousands. */
+  store(): Packable {
+    const bytes = new Uint8Array(this.ids.size * STORED_ID_BYTES);
+    let at = 0;
+    let previous = { offset: 0, expiresAtMs: 0 };
+    for (const id of this.ids.values()) {
+      writeKey(bytes, at, id.key);
+      at = writeVarlong(bytes, at + ID_HASH_BYTES, id.offset - previous.offset);
+      at = writeVarlong(bytes, at, id.expiresAtMs - previous.expiresAtMs);
+      previous = id;
+    }
+    const ticks = [...this.ticks].map(([key, tickMs]) => {
+      const idHash = new Uint8Array(ID_HASH_BYTES);
+      writeKey(idHash, 0, key);
+      return { idHash, tickMs };
+    });
+    const { evictedTickMs } = this;
+    return storedTable.encode({ ids: bytes.subarray(0, at), ticks, evictedTickMs });
+  }
+
+  /** Decodes the result of `store`. Throws `malformed`. */
+  static restore(packed: Packable, limits: IdLimits = ID_LIMITS): IdTable {
+    const { ids: bytes, ticks, evictedTickMs } = storedTable.decode(packed, "job ids");
+    const table = new IdTable(limits);
+    const reader = new VarintReader(bytes, 0, bytes.length);
+    let [offset, expiresAtMs] = [0, 0];
+    while (reader.at < bytes.length) {
+      const key = keyOf(bytes.subarray(reader.at, reader.at += ID_HASH_BYTES));
+      offset += reader.varlong();
+      expiresAtMs += reader.varlong();
+      table.add({ key, offset, expiresAtMs });
+    }
+    for (const { idHash, tickMs } of ticks) table.rememberTick(idHash, tickMs);
+    table.evictedTickMs = evictedTickMs;
+    return table;
+  }
+
+  private firstToExpire(): RememberedId | undefined {
+    for (;;) {
+      const first = this.expiries.peek();
+      if (first === undefined || this.ids.get(first.key) === first) return first;
+      this.expiries.pop();
+    }
+  }
+
+  private add(id: RememberedId): void {
+    this.ids.set(id.key, id);
+    this.expiries.push(id);
+    this.addToSum(id.key, 1, mixOf(id.offset, id.expiresAtMs));
+  }
+
+  private remove(id: RememberedId): void {
+    this.ids.delete(id.key);
+    this.addToSum(id.key, -1, mixOf(id.offset, id.expiresAtMs));
+  }
+
+  private removeTick(key: string): void {
+    const tickMs = this.ticks.get(key);
+    if (tickMs === undefined) return;
+    this.ticks.delete(key);
+    this.addToSum(key, -1, tickMs);
+  }
+
+  private addToSum(key: string, sign: 1 | -1, value: number): void {
+    this.sum = (this.sum + sign * mixOf(key.charCodeAt(0), key.charCodeAt(1), value)) >>> 0;
+  }
+}
+
+/** The offset breaks ties, so that every replica removes expired ids in the same order. */
+function newExpiryHeap(): BinaryHeap<RememberedId> {
+  return new BinaryHeap<RememberedId>((left, right) =>
+    left.expiresAtMs - right.expiresAtMs || left.offset - right.offset
+  );
+}
+
+/** Throws `malformed` unless a value has the length of a hash. */
+export function requireIdHash({ length }: Uint8Array): void {
+  if (length === ID_HASH_BYTES) return;
+  const reason = `its hash has ${length} bytes instead of ${ID_HASH_BYTES}`;
+  throw new TrilogError("malformed", `Cannot decode job id: ${reason}`);
+}
+
+function keyOf(idHash: Uint8Array): string {
+  requireIdHash(idHash);
+  return Reflect.apply(String.fromCharCode, null, idHash);
+}
+
+function writeKey(bytes: Uint8Array, at: number, key: string): void {
+  for (let index = 0; index < ID_HASH_BYTES; index += 1) bytes[at + index] = key.charCodeAt(index);
+}

@@ -1,0 +1,38 @@
+/**
+ * PURE. This module validates the delays of jobs. The library, the commands and the HTTP API all
+ * use it, so that each of them honours and refuses the same values.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { formatDuration } from "../../base/units.ts";
+
+/** The longest delay, pause, time to live or lifetime of an id, which is 100 years. */
+export const MAX_DELAY_MS = 36_525 * 86_400_000;
+
+/**
+ * Returns a delay in whole milliseconds. A fraction is rounded up, so that a job never runs early.
+ * Throws `invalid_argument` unless the delay is a number from 0 to {@link MAX_DELAY_MS}. `name` is
+ * the option, flag or parameter as the user wrote it.
+ */
+export function validDelayMs(name: string, delayMs: unknown): number {
+  const isNumber = typeof delayMs === "number" && !Number.isNaN(delayMs);
+  if (isNumber && delayMs >= 0 && delayMs <= MAX_DELAY_MS) return Math.abs(Math.ceil(delayMs));
+  const fault = !isNumber ? "not a number" : delayMs < 0 ? "negative" : "too long";
+  const reason = `it is ${fault}. Use a duration from 0 to 100 years`;
+  throw new TrilogError("invalid_argument", `Cannot use ${name}: ${reason}`);
+}
+
+/**
+ * Explains that a topic's retention may delete a job before it is due, or returns null if the job
+ * will be due first.
+ */
+export function retentionConflict(
+  topic: { readonly name: string; readonly settings: { readonly retentionMs: number } },
+  delayMs: number,
+): string | null {
+  const { name, settings: { retentionMs } } = topic;
+  if (retentionMs === 0 || delayMs < retentionMs) return null;
+  return `the retention time of topic ${name} is ${formatDuration(retentionMs)}, so a job that ` +
+    `is delayed by ${formatDuration(delayMs)} may be deleted before it is due. Use a shorter ` +
+    `delay, or run trilog topic alter ${name} --retention-time 0`;
+}

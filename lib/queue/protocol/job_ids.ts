@@ -1,0 +1,89 @@
+/**
+ * PURE. This module declares the broker methods for job ids. A partition remembers the id of a
+ * message for a while, and does not append another message with the same id during that time.
+ */
+
+import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { method, partitionFields, readMethod } from "./method.ts";
+
+/**
+ * The header that shows a job's id to workers. It is only a label: a message that is produced in
+ * the ordinary way is not deduplicated, even if it has this header.
+ */
+export const ID_HEADER = "trilog-id";
+
+const JOB_IDS = { since: THIRD_LEVEL, act: "use job ids" } as const;
+
+const appended = t.record({
+  /** The offset of the new message or, for a duplicate, of the original one. */
+  offset: t.whole,
+  /** Whether another request had already used the id, so that nothing was appended. */
+  duplicate: t.flag,
+});
+
+/**
+ * Appends one message unless the partition remembers its id. If the batch has the producer id of a
+ * single-batch request, a retry gets the original response instead of being reported as a
+ * duplicate.
+ */
+export const appendUniqueMethod = method(
+  "broker.append_unique",
+  {
+    ...partitionFields,
+    /** A record batch with exactly one message. */
+    batch: t.binary,
+    /** The 128-bit hash of the id. */
+    idHash: t.binary,
+    /**
+     * The id is remembered for `uniqueForMs`, counted from `dueAtMs` or from the log append time,
+     * whichever is later.
+     */
+    dueAtMs: t.whole,
+    uniqueForMs: t.whole,
+  },
+  appended,
+  JOB_IDS,
+);
+
+/**
+ * Appends one tick of a schedule, unless the partition has already seen that tick or a later one.
+ * Only servers may call it.
+ */
+export const appendTickMethod = method(
+  "broker.append_tick",
+  {
+    ...partitionFields,
+    batch: t.binary,
+    /** The 128-bit hash of the schedule's name. */
+    idHash: t.binary,
+    tickMs: t.whole,
+  },
+  { duplicate: t.flag },
+  JOB_IDS,
+);
+
+/** Looks up the message that has an id. The read is linearizable. */
+export const findIdMethod = readMethod("broker.find_id", {
+  ...partitionFields,
+  idHash: t.binary,
+}, {
+  /** The message, or null if the partition does not remember the id. */
+  found: t.nullable(t.record({ offset: t.whole, expiresAtMs: t.whole })),
+}, JOB_IDS);
+
+/**
+ * Forgets ids, so that they can be used again. Only the ids of messages before `beforeOffset` are
+ * forgotten, so a delayed or retried request does not affect a message that has reused an id.
+ */
+export const forgetIdsMethod = method(
+  "broker.forget_ids",
+  {
+    ...partitionFields,
+    /** The hash of the id to forget, or null for all ids. */
+    idHash: t.nullable(t.binary),
+    beforeOffset: t.whole,
+  },
+  {},
+  JOB_IDS,
+);
