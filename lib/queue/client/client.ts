@@ -25,6 +25,8 @@ import type { ConsumerOptions } from "./consumer_options.ts";
 import { enqueueJob } from "./enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { GroupRequests } from "./group_requests.ts";
+import { JobGroup, listJobGroups } from "./job_group.ts";
+import type { JobGroupSummary } from "./job_types.ts";
 import { OffsetRequests } from "./offset_requests.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { Managers, retryableIfWrongCluster } from "./managers.ts";
@@ -261,6 +263,16 @@ export class Client {
     options: TransactionOptions = {},
   ): Promise<T> {
     return this.transactions.run(work, options);
+  }
+
+  /** Returns the object that lists, retries and cancels a work group's jobs, and configures it. */
+  jobs(group: string): JobGroup {
+    return new JobGroup(this, group);
+  }
+
+  /** Returns the work groups whose topics the caller may consume, with their counts of jobs. */
+  jobGroups(): Promise<JobGroupSummary[]> {
+    return listJobGroups(this);
   }
 
   /** Creates a reader for one partition, starting at a given offset. */

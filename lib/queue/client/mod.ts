@@ -145,6 +145,23 @@ export type {
 } from "./consumer_options.ts";
 export type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 export { formatJobAddress, type JobAddress, parseJobAddress } from "./job_address.ts";
+export { JobGroup } from "./job_group.ts";
+export type {
+  JobAttempt,
+  JobCounts,
+  JobDetails,
+  JobFilter,
+  JobGroupDescription,
+  JobGroupOptions,
+  JobGroupSettings,
+  JobGroupSummary,
+  JobListOptions,
+  JobPage,
+  JobRate,
+  JobReference,
+  JobState,
+  JobWorker,
+} from "./job_types.ts";
 export type { Message, MessageBatch } from "./message.ts";
 export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts";
 export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_reader.ts";

@@ -16,6 +16,7 @@ export * from "./history.ts";
 export * from "./coordinators.ts";
 export * from "./delays.ts";
 export * from "./job_ids.ts";
+export * from "./jobs.ts";
 export * from "./kafka_groups.ts";
 export * from "./membership.ts";
 export * from "./metadata.ts";

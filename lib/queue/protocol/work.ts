@@ -55,6 +55,9 @@ export const createCoordinatorTopicMethod = method(
   WORK,
 );
 
+/** Stored settings omit this default, so it must never change. */
+export const DEFAULT_KEEP_DEAD_MS = 7 * 24 * 3_600_000;
+
 /** The configurable settings of a work group. */
 export const workSettings = t.record({
   /**
@@ -74,10 +77,21 @@ export const workSettings = t.record({
   ordered: t.flag,
   /** Where the group starts in a new topic. If it is null, the first worker's request decides. */
   begins: t.nullable(t.word("earliest", "latest")),
+  /** The time after which a running attempt fails, or 0 if there is no limit. */
+  timeoutMs: t.since(THIRD_LEVEL, t.whole, 0),
+  /** The number of jobs that may start within `ratePeriodMs`, or 0 if there is no limit. */
+  rateLimit: t.since(THIRD_LEVEL, t.whole, 0),
+  ratePeriodMs: t.since(THIRD_LEVEL, t.whole, 0),
+  /** The maximum number of running jobs, or null if there is no limit. 0 pauses the group. */
+  concurrency: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  /** The `concurrency` that a paused group gets back when it is resumed. */
+  concurrencyBeforePause: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  /** How long a job stays listed after it died and was copied to the dead-letter topic. */
+  keepDeadMs: t.since(THIRD_LEVEL, t.whole, DEFAULT_KEEP_DEAD_MS),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
 
-const settingsUpdate = t.record({
+export const settingsUpdate = t.record({
   retries: t.nullable(t.whole),
   backoffMs: t.nullable(t.whole),
   longestBackoffMs: t.nullable(t.whole),

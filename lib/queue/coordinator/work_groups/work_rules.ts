@@ -5,7 +5,13 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import type { Outcome, SettingsUpdate, WorkRequest, WorkSettings } from "../../protocol/work.ts";
+import {
+  DEFAULT_KEEP_DEAD_MS,
+  type Outcome,
+  type SettingsUpdate,
+  type WorkRequest,
+  type WorkSettings,
+} from "../../protocol/work.ts";
 import type { Change } from "./changes.ts";
 import type { JobRange } from "./work_table.ts";
 
@@ -18,12 +24,19 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   deadLetters: null,
   ordered: false,
   begins: null,
+  timeoutMs: 0,
+  rateLimit: 0,
+  ratePeriodMs: 0,
+  concurrency: null,
+  concurrencyBeforePause: null,
+  keepDeadMs: DEFAULT_KEEP_DEAD_MS,
 };
 
 /** Returns the current settings, overridden by those that a worker has specified. */
 export function mergeSettings(current: WorkSettings, requested: SettingsUpdate): WorkSettings {
   const { deadLetters } = requested;
   return {
+    ...current,
     retries: requested.retries ?? current.retries,
     backoffMs: requested.backoffMs ?? current.backoffMs,
     longestBackoffMs: requested.longestBackoffMs ?? current.longestBackoffMs,

@@ -1,0 +1,116 @@
+/**
+ * This module completes listed jobs with their messages. A coordinator stores only the state of a
+ * job, so the message is read from its partition.
+ */
+
+import { displayText } from "../../base/bytes.ts";
+import { toTrilogError } from "../../base/errors.ts";
+import { type BatchRecord, endOffsetOf, recordsOf } from "../batch/batch_reader.ts";
+import type { ListedJob } from "../protocol/jobs.ts";
+import type { PartitionRequests } from "./access.ts";
+import { formatJobAddress } from "./job_address.ts";
+import type { JobDetails } from "./job_types.ts";
+import { PartitionReads } from "./partition_reads.ts";
+
+type PartitionClient = Pick<PartitionRequests, "partitionRequest">;
+
+const REQUEST_TIMEOUT_MS = 5_000;
+const CONCURRENT_READS = 16;
+/** Jobs whose offsets are at most this far apart are read together. */
+const NEARBY_OFFSETS = 64;
+const READ_BYTES = 256 * 1024;
+/** A page ends early once its messages have this size, so that its memory is bounded. */
+const PAGE_BYTES = 8 * 1024 * 1024;
+/** The errors which mean that a message no longer exists. */
+const DELETED = ["offset_out_of_range", "no_such_topic", "no_such_partition", "topic_replaced"];
+
+/**
+ * Returns the details of the first jobs, which must be ordered by address. It returns all of them
+ * unless their messages exceed the size of a page, and always at least one.
+ */
+export async function readDetails(
+  client: PartitionClient,
+  jobs: readonly ListedJob[],
+): Promise<JobDetails[]> {
+  const details = new Map<ListedJob, JobDetails>();
+  const runs = nearbyRuns(jobs).values();
+  let bytes = 0;
+  const readRuns = async () => {
+    for (const run of runs) {
+      for (let at = 0; at < run.length;) {
+        if (bytes >= PAGE_BYTES && run[at] !== jobs[0]) return;
+        for (const record of await readMessages(client, run.slice(at))) {
+          bytes += record === null ? 0 : sizeOf(record);
+          details.set(run[at], detailsOf(run[at], record));
+          at += 1;
+        }
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, readRuns));
+  const firstUnread = jobs.findIndex((job) => !details.has(job));
+  return jobs.slice(0, firstUnread < 0 ? jobs.length : firstUnread).map((job) => details.get(job)!);
+}
+
+function nearbyRuns(jobs: readonly ListedJob[]): ListedJob[][] {
+  const runs: ListedJob[][] = [];
+  for (const job of jobs) {
+    const last = runs.at(-1)?.at(-1);
+    const isNearby = last?.raftGroupId === job.raftGroupId &&
+      job.offset - last.offset <= NEARBY_OFFSETS;
+    if (isNearby) runs.at(-1)!.push(job);
+    else runs.push([job]);
+  }
+  return runs;
+}
+
+/** Returns the messages of the first jobs that one read covers, with null for deleted messages. */
+async function readMessages(
+  client: PartitionClient,
+  jobs: readonly ListedJob[],
+): Promise<(BatchRecord | null)[]> {
+  const [{ offset, raftGroupId }] = jobs;
+  const options = () => ({ deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } });
+  try {
+    const reads = new PartitionReads(client, jobs[0], options);
+    const { batches } = await reads.fetch(offset, jobs.length > 1 ? READ_BYTES : 1);
+    const end = batches.length === 0 ? 0 : endOffsetOf(batches.at(-1)!);
+    const offsets = jobs.map((job) => job.offset).filter((at) => at === offset || at < end);
+    const records = new Map<number, BatchRecord | null>(offsets.map((at) => [at, null]));
+    for (const record of batches.values().flatMap((batch) => recordsOf(batch))) {
+      if (record.offset > offsets.at(-1)!) break;
+      if (records.has(record.offset)) records.set(record.offset, record);
+    }
+    return [...records.values()];
+  } catch (thrown) {
+    if (DELETED.includes(toTrilogError(thrown).code)) return [null];
+    throw thrown;
+  }
+}
+
+function sizeOf({ key, value, headers }: BatchRecord): number {
+  const headerBytes = headers.reduce((sum, header) => sum + (header.value?.length ?? 0), 0);
+  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes;
+}
+
+function detailsOf(job: ListedJob, record: BatchRecord | null): JobDetails {
+  const { state, priority, attempts, readyAtMs, diedAtMs, isDeadLettered, errors } = job;
+  const headers = record?.headers ?? [];
+  const id = headers.find(({ key }) => key === "trilog-id")?.value ?? null;
+  return {
+    address: formatJobAddress(job),
+    id: id === null ? null : displayText(id),
+    state,
+    priority,
+    attempts,
+    readyAtMs,
+    diedAtMs,
+    isDeadLettered,
+    timestampMs: record?.timestampMs ?? null,
+    // The bytes are copied, because a view would keep the whole batch in memory.
+    key: record?.key?.slice() ?? null,
+    value: record?.value?.slice() ?? null,
+    headers: headers.map(({ key, value }) => ({ key, value: value?.slice() ?? null })),
+    errors,
+  };
+}

@@ -1,0 +1,281 @@
+/** This module lets applications inspect, retry and cancel the jobs of a group, and configure it. */
+
+import { TrilogError } from "../../base/errors.ts";
+import {
+  changeJobsMethod,
+  configureWorkMethod,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  describeWorkMethod,
+  getJobMethod,
+  jobCountsMethod,
+  type JobPosition,
+  type JobQuery,
+  type ListedJob,
+  listJobCountsMethod,
+  listJobsMethod,
+  MAX_LISTED_JOBS,
+  type Method,
+  noSuchWorkGroup,
+  pauseWorkMethod,
+  selectJobsMethod,
+} from "../protocol/mod.ts";
+import type { PartitionRequest } from "./access.ts";
+import type { Client } from "./client.ts";
+import {
+  callCoordinatorOf,
+  callCoordinatorPartition,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "./coordinators.ts";
+import { formatJobAddress, parseJobAddress } from "./job_address.ts";
+import { readDetails } from "./job_details.ts";
+import { publicSettingsOf, queryOf, settingsRequestOf } from "./job_group_options.ts";
+import { findJobId, forgetJobId } from "./job_ids.ts";
+import type {
+  JobCounts,
+  JobDetails,
+  JobFilter,
+  JobGroupDescription,
+  JobGroupOptions,
+  JobGroupSummary,
+  JobListOptions,
+  JobPage,
+  JobReference,
+} from "./job_types.ts";
+import { integerOption, nameOption } from "./options.ts";
+import { deleteWork } from "./work_groups.ts";
+
+type Action = "retry" | "cancel";
+
+const REQUEST_TIMEOUT_MS = 5_000;
+const DEFAULT_PAGE_JOBS = 100;
+
+/**
+ * The jobs and settings of one work group. Except for `configure` and `delete`, its methods reject
+ * with `no_such_group` if the group does not exist. They need feature level 3, and the permission
+ * to consume all topics of the group.
+ */
+export class JobGroup {
+  /** @internal */
+  constructor(private readonly client: Client, readonly group: string) {
+    nameOption("group", group);
+  }
+
+  /** Returns the group's topics, settings, counts and workers. */
+  async describe(): Promise<JobGroupDescription> {
+    const [counts, { settings, lanes, workers }] = await Promise.all([
+      this.counts(),
+      this.call(describeWorkMethod, {}),
+    ]);
+    return {
+      group: this.group,
+      topics: topicsOf(lanes),
+      settings: publicSettingsOf(settings),
+      isPaused: settings.concurrency === 0,
+      counts,
+      workers,
+    };
+  }
+
+  /** Returns the number of jobs in each state, and the group's totals. */
+  async counts(): Promise<JobCounts> {
+    return (await this.call(jobCountsMethod, {})).counts;
+  }
+
+  /**
+   * Returns a page of unfinished jobs, ordered by address. A page of large jobs may be shorter than
+   * `limit`, so only `next` shows whether there are more.
+   */
+  async list(options: JobListOptions = {}): Promise<JobPage> {
+    const { after, limit = DEFAULT_PAGE_JOBS, ...filter } = options;
+    if (integerOption("limit", limit, 1) > MAX_LISTED_JOBS) {
+      throw invalid("list jobs", `a page holds at most ${MAX_LISTED_JOBS} jobs, not ${limit}`);
+    }
+    const position = after === undefined ? null : parseJobAddress(after);
+    const page = await this.call(listJobsMethod, { ...queryOf(filter), after: position, limit });
+    const jobs = await readDetails(this.client, page.jobs);
+    const hasMore = page.hasMore || jobs.length < page.jobs.length;
+    return { jobs, next: hasMore ? jobs.at(-1)!.address : null };
+  }
+
+  /** Returns a job, or null if it is finished or does not exist. */
+  async get(job: JobReference): Promise<JobDetails | null> {
+    for (const position of await this.positionsOf(job)) {
+      const found = await this.find(position);
+      if (found !== null) return (await readDetails(this.client, [found]))[0];
+    }
+    return null;
+  }
+
+  /**
+   * Makes dead or delayed jobs ready now, and returns their number. A dead job gets all its retries
+   * again. A filter without a state selects only dead jobs.
+   */
+  retry(jobs: JobReference | JobFilter): Promise<number> {
+    return isReference(jobs) ? this.changeOne("retry", jobs) : this.changeAll("retry", jobs);
+  }
+
+  /**
+   * Finishes jobs without running them, and returns their number. The signal of a running job is
+   * aborted when its worker next renews the lease. An ordered group does not cancel running jobs.
+   * Cancelling by id also frees the id, so that it can be enqueued again.
+   */
+  cancel(jobs: JobReference | JobFilter): Promise<number> {
+    return isReference(jobs) ? this.changeOne("cancel", jobs) : this.changeAll("cancel", jobs);
+  }
+
+  /** Changes settings and adds topics. It creates the group if it does not exist. */
+  async configure(options: JobGroupOptions): Promise<void> {
+    const { client, group } = this;
+    const request = { group, ...settingsRequestOf(options) };
+    await callCoordinatorPartition(
+      client,
+      coordinatorPartitionOf(group),
+      configureWorkMethod,
+      request,
+      { deadlineMs: REQUEST_TIMEOUT_MS },
+      request.topics,
+    );
+  }
+
+  /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be enqueued. */
+  async pause(): Promise<void> {
+    await this.call(pauseWorkMethod, { isPaused: true });
+  }
+
+  /** Ends a pause, and restores the concurrency limit that the group had before it. */
+  async resume(): Promise<void> {
+    await this.call(pauseWorkMethod, { isPaused: false });
+  }
+
+  /**
+   * Deletes the group with its progress, and returns whether it existed. Rejects with
+   * `group_not_empty` while it has workers.
+   */
+  delete(): Promise<boolean> {
+    return deleteWork(this.client, this.group);
+  }
+
+  private async changeOne(action: Action, reference: JobReference): Promise<number> {
+    let count = 0;
+    for (const position of await this.positionsOf(reference)) {
+      const job = await this.find(position);
+      if (job !== null) {
+        const { sharePartition, offset, stamp } = job;
+        // A job that starts or fails in the meantime must still be cancelled.
+        const state = action === "cancel" ? null : job.state;
+        const jobs = [{ sharePartition, from: offset, to: offset + 1, state, stamp }];
+        const { changed, refused } = await this.call(changeJobsMethod, { action, jobs });
+        if (refused > 0) throw runningInOrder(`cancel job ${formatJobAddress(position)}`);
+        count += changed;
+      }
+      // The id is freed even if the job is finished, so that an interrupted call can be repeated.
+      if (action === "cancel" && typeof reference !== "string") {
+        await forgetJobId(this.client, position.topic, reference.id, formatJobAddress(position));
+      }
+    }
+    return count;
+  }
+
+  private async changeAll(action: Action, filter: JobFilter): Promise<number> {
+    const query = queryOf(filter);
+    if (Object.values(query).every((condition) => condition === null)) {
+      throw invalid(`${action} jobs`, "give an address, an id, a state, a topic or an error");
+    }
+    const state = query.state ?? (action === "retry" ? "dead" : null);
+    if (action === "retry" && state !== "dead" && state !== "delayed") {
+      throw invalid(`retry ${state} jobs`, "only dead and delayed jobs can be retried");
+    }
+    let count = 0;
+    let after: JobPosition | null = null;
+    do {
+      const request: JobQuery = { ...query, state, after };
+      const { jobs, next } = await this.call(selectJobsMethod, request);
+      if (jobs.length === 0) break;
+      const { changed, refused } = await this.call(changeJobsMethod, { action, jobs });
+      if (refused > 0 && state === "running") throw runningInOrder("cancel running jobs");
+      count += changed;
+      after = next;
+    } while (after !== null);
+    return count;
+  }
+
+  /** Returns the positions of a job. An id is unique only within a topic, so it may have several. */
+  private async positionsOf(job: JobReference): Promise<JobPosition[]> {
+    if (typeof job === "string") return [parseJobAddress(job)];
+    const { id, ...others } = job;
+    if (typeof id !== "string" || Object.values(others).some((value) => value !== undefined)) {
+      throw invalid("find job", "give an address or an id, without other conditions");
+    }
+    const topics = topicsOf((await this.call(describeWorkMethod, {})).lanes);
+    const addresses = await Promise.all(
+      topics.map((topic) =>
+        findJobId(this.client, topic, id).catch((thrown) => {
+          // A group keeps its state in a deleted topic for a while.
+          if (thrown instanceof TrilogError && thrown.code === "no_such_topic") return null;
+          throw thrown;
+        })
+      ),
+    );
+    return addresses.filter((address) => address !== null).map((address) =>
+      parseJobAddress(address)
+    );
+  }
+
+  private async find(position: JobPosition): Promise<ListedJob | null> {
+    return (await this.call(getJobMethod, position)).job;
+  }
+
+  private async call<Request extends PartitionRequest & { readonly group: string }, Result>(
+    method: Method<Request, Result>,
+    fields: Omit<Request, keyof PartitionRequest | "group">,
+  ): Promise<Result> {
+    const { client, group } = this;
+    const request = { ...fields, group } as unknown as Omit<Request, keyof PartitionRequest>;
+    try {
+      return await callCoordinatorOf(client, group, method, request, REQUEST_TIMEOUT_MS);
+    } catch (thrown) {
+      throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
+    }
+  }
+}
+
+/** Returns the work groups that the caller may see, with their counts, sorted by name. */
+export async function listJobGroups(
+  client: Pick<Client, "partitionRequest">,
+): Promise<JobGroupSummary[]> {
+  const options = { deadlineMs: REQUEST_TIMEOUT_MS };
+  const lists = await Promise.all(
+    Array.from(
+      { length: COORDINATOR_PARTITIONS },
+      (_, partition) =>
+        client.partitionRequest(COORDINATOR_TOPIC, partition, listJobCountsMethod, {}, options)
+          .then(({ groups }) => groups, (thrown) => {
+            if (isCoordinatorTopicMissing(thrown)) return [];
+            throw thrown;
+          }),
+    ),
+  );
+  return lists.flat().map(({ group, topics, settings, workers, counts }) => {
+    return { group, topics, isPaused: settings.concurrency === 0, workers, counts };
+  }).sort((left, right) => left.group < right.group ? -1 : 1);
+}
+
+function isReference(jobs: JobReference | JobFilter): jobs is JobReference {
+  return typeof jobs === "string" || (jobs as { id?: unknown }).id !== undefined;
+}
+
+function topicsOf(partitions: readonly { readonly topic: string }[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))].sort();
+}
+
+function runningInOrder(action: string): TrilogError {
+  const reason = "the group is ordered, so the next job with the same key would start while " +
+    "a cancelled one still runs. Wait until the attempt has ended";
+  return invalid(action, reason);
+}
+
+function invalid(action: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+}

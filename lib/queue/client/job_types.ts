@@ -1,0 +1,150 @@
+/** This module declares the types with which applications inspect and manage jobs. */
+
+import type { RecordHeader } from "../batch/batch_writer.ts";
+
+/**
+ * The state of a job that is not finished. A `delayed` job is scheduled for later or waits for a
+ * retry, a `blocked` job waits for an earlier job with its key, and a `dead` job is not retried.
+ */
+export type JobState = "ready" | "delayed" | "blocked" | "running" | "dead";
+
+/** The number of a group's jobs in each state, and the totals since the group was created. */
+export interface JobCounts {
+  readonly ready: number;
+  readonly delayed: number;
+  readonly blocked: number;
+  readonly running: number;
+  readonly dead: number;
+  /** The number of messages that the group has not read yet, so that their state is unknown. */
+  readonly unscanned: number;
+  /** How long the oldest ready job has been ready, or null if no job is ready. */
+  readonly oldestReadyAgeMs: number | null;
+  readonly completed: number;
+  readonly failedAttempts: number;
+  readonly cancelled: number;
+  readonly expired: number;
+  /** The number of jobs whose messages retention deleted before they were finished. */
+  readonly lost: number;
+}
+
+/** A failed attempt of a job. */
+export interface JobAttempt {
+  /** The number of the attempt. It starts at 1 again when a dead job is retried. */
+  readonly attempt: number;
+  /** The time of the failure, in milliseconds since the Unix epoch. */
+  readonly atMs: number;
+  /** The name and host of the worker, or an empty string if they are unknown. */
+  readonly worker: string;
+  readonly message: string;
+  readonly stack: string | null;
+}
+
+/** A job with its message and its failed attempts. */
+export interface JobDetails {
+  /** The address of the job, as `topic/partition/offset`. */
+  readonly address: string;
+  /** The id with which the job was enqueued, if it has one. */
+  readonly id: string | null;
+  readonly state: JobState;
+  readonly priority: "high" | "normal" | "low";
+  /** The number of attempts so far, including a running one. */
+  readonly attempts: number;
+  /** The time at which a delayed job becomes ready, or since which a job has been ready. */
+  readonly readyAtMs: number | null;
+  readonly diedAtMs: number | null;
+  /** Whether the job is dead and has been copied to the dead-letter topic. */
+  readonly isDeadLettered: boolean;
+  /** The timestamp of the message, or null if retention or compaction has deleted the message. */
+  readonly timestampMs: number | null;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly RecordHeader[];
+  /** The first failed attempt and the last nine, oldest first. */
+  readonly errors: readonly JobAttempt[];
+}
+
+/** The conditions that a job must meet. */
+export interface JobFilter {
+  readonly state?: JobState | undefined;
+  readonly topic?: string | undefined;
+  /** A text that the message or the stack of one of the job's errors contains, in any case. */
+  readonly error?: string | undefined;
+}
+
+/** The options for listing jobs. */
+export interface JobListOptions extends JobFilter {
+  /** The address after which the page starts, usually the `next` of the previous page. */
+  readonly after?: string | undefined;
+  /** The maximum number of jobs, from 1 to 1,000. Defaults to 100. */
+  readonly limit?: number | undefined;
+}
+
+/** A page of jobs, ordered by address. */
+export interface JobPage {
+  readonly jobs: JobDetails[];
+  /** The value of `after` for the next page, or null if this is the last page. */
+  readonly next: string | null;
+}
+
+/** One job, named by its address or by its id. */
+export type JobReference = string | { readonly id: string };
+
+/** A limit on how many jobs of a group start within a period. */
+export interface JobRate {
+  readonly limit: number;
+  readonly periodMs: number;
+}
+
+/** The settings of a work group. {@link WorkOptions} describes those that workers can set too. */
+export interface JobGroupSettings {
+  readonly retries: number;
+  readonly backoffMs: number;
+  readonly longestBackoffMs: number;
+  readonly leaseMs: number;
+  readonly deadLetters: string | null;
+  readonly ordered: boolean;
+  /** The time after which a running attempt fails, or 0 if there is no limit. */
+  readonly timeoutMs: number;
+  /** The rate limit of all workers together, or null if there is none. */
+  readonly rate: JobRate | null;
+  /** The maximum number of running jobs. It is null without a limit, and 0 while paused. */
+  readonly concurrency: number | null;
+  /** How long a job stays listed after it died and was dead-lettered. Defaults to seven days. */
+  readonly keepDeadMs: number;
+}
+
+/** The settings to change, and the topics to add. Omitted settings keep their values. */
+export type JobGroupOptions =
+  & { readonly [Name in keyof JobGroupSettings]?: JobGroupSettings[Name] | undefined }
+  & { readonly topics?: readonly string[] | undefined };
+
+/** A worker that is connected to a group. */
+export interface JobWorker {
+  /** The worker's random id. */
+  readonly worker: string;
+  /** The name of the application. */
+  readonly client: string;
+  readonly host: string;
+  /** The number of jobs that the worker holds. */
+  readonly jobs: number;
+  /** How long the worker has held its oldest job. */
+  readonly oldestMs: number;
+  /** The time since the worker's last request. */
+  readonly lastHeardMs: number;
+}
+
+/** A work group in a list. */
+export interface JobGroupSummary {
+  readonly group: string;
+  readonly topics: readonly string[];
+  readonly isPaused: boolean;
+  /** The number of workers. */
+  readonly workers: number;
+  readonly counts: JobCounts;
+}
+
+/** A work group with its settings and workers. */
+export interface JobGroupDescription extends Omit<JobGroupSummary, "workers"> {
+  readonly settings: JobGroupSettings;
+  readonly workers: readonly JobWorker[];
+}

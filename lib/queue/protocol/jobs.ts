@@ -1,0 +1,162 @@
+/**
+ * PURE. This module declares the methods that manage a work group and its jobs. They list, retry
+ * and cancel jobs, and change the group's settings.
+ */
+
+import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
+import { PRIORITIES, settingsUpdate } from "./work.ts";
+
+const MANAGE = { since: THIRD_LEVEL, act: "manage jobs" } as const;
+
+/** The states in which users see a job that is not finished. */
+export const JOB_STATES = ["ready", "delayed", "blocked", "running", "dead"] as const;
+const jobState = t.word(...JOB_STATES);
+
+/** The maximum number of jobs in one page of a list. */
+export const MAX_LISTED_JOBS = 1_000;
+/** The maximum number of jobs that one request retries or cancels. */
+export const MAX_CHANGED_JOBS = 5_000;
+
+/** The header of a dead letter that holds the errors of the job's attempts, as a JSON array. */
+export const DEAD_ERRORS_HEADER = "trilog-dead-errors";
+
+const positionFields = { topic: t.name, partition: t.whole, offset: t.whole } as const;
+const jobPosition = t.record(positionFields);
+export type JobPosition = t.Decoded<typeof jobPosition>;
+
+/** The record of one failed attempt. */
+export const failedAttempt = t.record({
+  attempt: t.whole,
+  atMs: t.whole,
+  worker: t.text,
+  message: t.text,
+  stack: t.nullable(t.text),
+});
+export type FailedAttempt = t.Decoded<typeof failedAttempt>;
+
+/** A job without its message, which clients read from the partition. */
+const listedJob = t.record({
+  ...positionFields,
+  raftGroupId: t.token,
+  sharePartition: t.whole,
+  state: jobState,
+  /** A number that differs each time that the job enters this state. */
+  stamp: t.whole,
+  priority: t.word(...PRIORITIES),
+  attempts: t.whole,
+  readyAtMs: t.nullable(t.whole),
+  diedAtMs: t.nullable(t.whole),
+  isDeadLettered: t.flag,
+  errors: t.list(failedAttempt),
+});
+export type ListedJob = t.Decoded<typeof listedJob>;
+
+/** The fields that select jobs. A null field selects all. Jobs are ordered by address. */
+const queryFields = {
+  state: t.nullable(jobState),
+  topic: t.nullable(t.name),
+  /** A text that the message or the stack of one of the job's errors contains. */
+  error: t.nullable(t.text),
+  after: t.nullable(jobPosition),
+} as const;
+export type JobQuery = {
+  readonly [F in keyof typeof queryFields]: t.Decoded<typeof queryFields[F]>;
+};
+
+/** Returns a page of jobs. A page with long errors may be shorter than `limit`. */
+export const listJobsMethod = readMethod(
+  "groups.list_jobs",
+  { ...partitionFields, group: t.name, ...queryFields, limit: t.whole },
+  { jobs: t.list(listedJob), hasMore: t.flag },
+  MANAGE,
+);
+
+/** Returns one job, or null if it is finished or does not exist. */
+export const getJobMethod = readMethod(
+  "groups.get_job",
+  { ...partitionFields, group: t.name, ...positionFields },
+  { job: t.nullable(listedJob) },
+  MANAGE,
+);
+
+/** The jobs at the offsets [from, to), and the state in which the caller has seen them. */
+const expectedJobs = t.record({
+  sharePartition: t.whole,
+  from: t.whole,
+  to: t.whole,
+  /** The expected state, or null to change the jobs whatever their state and stamp are. */
+  state: t.nullable(jobState),
+  stamp: t.whole,
+});
+export type ExpectedJobs = t.Decoded<typeof expectedJobs>;
+
+/** Returns the next jobs for a bulk action. `next` is null on the last page. */
+export const selectJobsMethod = readMethod(
+  "groups.select_jobs",
+  { ...partitionFields, group: t.name, ...queryFields },
+  { jobs: t.list(expectedJobs), next: t.nullable(jobPosition) },
+  MANAGE,
+);
+
+/**
+ * Retries or cancels the jobs that still have the expected state and stamp, so a repeated request
+ * changes nothing.
+ */
+export const changeJobsMethod = method(
+  "groups.change_jobs",
+  {
+    ...partitionFields,
+    group: t.name,
+    action: t.word("retry", "cancel"),
+    jobs: t.list(expectedJobs),
+  },
+  {
+    changed: t.whole,
+    /** The number of jobs that were not cancelled because they are running in an ordered group. */
+    refused: t.whole,
+  },
+  MANAGE,
+);
+
+/** The limits to change. A null field leaves its limit unchanged. */
+const limitsUpdate = t.record({
+  timeoutMs: t.nullable(t.whole),
+  /** A `limit` of 0 removes the rate limit. */
+  rate: t.nullable(t.record({ limit: t.whole, periodMs: t.whole })),
+  /** A `limit` of null removes the concurrency limit, and 0 pauses the group. */
+  concurrency: t.nullable(t.record({ limit: t.nullable(t.whole) })),
+  keepDeadMs: t.nullable(t.whole),
+});
+export type LimitsUpdate = t.Decoded<typeof limitsUpdate>;
+
+export const UNCHANGED_LIMITS: LimitsUpdate = {
+  timeoutMs: null,
+  rate: null,
+  concurrency: null,
+  keepDeadMs: null,
+};
+
+/** Changes the settings of a group and adds topics to it. It creates the group if necessary. */
+export const configureWorkMethod = method(
+  "groups.configure_work",
+  {
+    ...partitionFields,
+    group: t.name,
+    topics: t.list(t.name),
+    settings: settingsUpdate,
+    limits: limitsUpdate,
+  },
+  {},
+  MANAGE,
+);
+export type ConfigureRequest = RequestOf<typeof configureWorkMethod>;
+
+/** Pauses or resumes an existing group. */
+export const pauseWorkMethod = method(
+  "groups.pause_work",
+  { ...partitionFields, group: t.name, isPaused: t.flag },
+  {},
+  MANAGE,
+);
