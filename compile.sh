@@ -87,7 +87,7 @@ compile_with_base() {
   fi
   eval "set -- $options"
   if with_timeout "$deno" compile --quiet --no-check --no-prompt --target "$target" --allow-run \
-    "$@" --output "$work/trilog$suffix" "$program/main.js" 2>"$work/log"; then
+    --allow-ffi "$@" --output "$work/trilog$suffix" "$program/main.js" 2>"$work/log"; then
     rm -f "$failure_cache"
     return 0
   fi
@@ -141,7 +141,8 @@ build_self_extracting() {
   sed -e "s|@PROGRAM_HASH@|$(hash_of "$work/sums")|" -e "s|@PROGRAM_SUM@|$(sum_of "$work/sums")|" \
     -e "s|@ARCHIVE_SIZE@|$(size_of "$work/archive")|" -e "s|@DENO_HASH@|$(hash_of "$runtime")|" \
     -e "s|@DENO_SIZE@|$(size_of "$runtime")|" -e "s|@DENO_SUM@|$(sum_of "$runtime")|" \
-    -e "s|@OPTIONS@|$options|" lib/terminal/self_extracting.sh lib/terminal/start_deno.sh >"$stub.sized"
+    -e "s|@OPTIONS@|$options|" lib/terminal/save_environment.sh \
+    lib/terminal/self_extracting.sh lib/terminal/start_deno.sh >"$stub.sized"
   # The stub contains its own size, padded to ten digits so that the value does not affect the size.
   size=$(($(size_of "$stub.sized") - ${#mark} + 10))
   sed -e "s|$mark|$(printf '%010d' "$size")|" "$stub.sized" >"$stub"

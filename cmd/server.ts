@@ -12,9 +12,13 @@ export const command = defineCommand({
   details: "One address serves trilog clients, Kafka clients, HTTP clients and the web\n" +
     "dashboard. A single server stores one replica of all data. A second server that\n" +
     "joins it stores a second replica. With three servers, the cluster survives the\n" +
-    "failure of any one of them.",
+    "failure of any one of them.\n" +
+    "\n" +
+    'With --json, the server prints {"address":"HOST:PORT"} on standard output. With\n' +
+    "port 0, that line tells a test which port the system has chosen.",
   examples: [
     "trilog server",
+    "trilog server --json --listen 127.0.0.1:0 --data /tmp/test-queue",
     "trilog server --listen 10.0.0.1:9001 --token-file T",
     "trilog server --listen 10.0.0.2:9001 --token-file T --join 10.0.0.1:9001",
     "trilog server --listen 0.0.0.0:9001 --token-file T --public localhost:19001",

@@ -11,18 +11,21 @@ export const command = defineCommand({
   summary: "run a command for each message of a topic, as one of a group of workers",
   details: "Each message is a separate job. Any number of workers can share the jobs of a\n" +
     "group, regardless of the number of partitions. The command receives the message\n" +
-    "on standard input, and TRILOG_KEY, TRILOG_OFFSET, TRILOG_ATTEMPT and\n" +
-    "TRILOG_HEADER_... in its environment.\n" +
+    "on standard input, and TRILOG_JOB, TRILOG_JOB_ID, TRILOG_KEY, TRILOG_OFFSET,\n" +
+    "TRILOG_ATTEMPT and TRILOG_HEADER_... in its environment.\n" +
     "\n" +
     "The command's exit status decides what happens to the job:\n" +
     "  0      the job is done\n" +
     "  75     the job is retried, and this attempt does not count towards --retries\n" +
     "  other  the job is retried after a delay, and becomes a dead job after the last retry\n" +
     "\n" +
+    "The end of standard error is stored with a failed attempt (trilog job show). A\n" +
+    "command is killed when its job times out, is cancelled or loses its lease.\n" +
+    "\n" +
     "If a worker is killed, its jobs go to other workers when their leases expire.\n" +
     "--retries, --backoff, --dead-letters, --ordered and --lease are settings of the\n" +
     "group, so they apply to all of its workers. On Ctrl-C, running commands finish\n" +
-    "and all other jobs are released.",
+    "and all other jobs are released. A second Ctrl-C kills the commands.",
   examples: [
     "trilog work jobs --group mail --parallel 4 -- ./send.sh",
     "trilog work jobs --group mail --retries 5 --backoff 1s..10m --dead-letters dead -- ./send.sh",

@@ -171,7 +171,7 @@ async function makeCommand(built: string): Promise<void> {
   await run(ROOT, "sh", "compile.sh", "--modules", `${built}/program`);
   const scripts = `${ROOT}/lib/terminal`;
   const options = Deno.readTextFileSync(`${scripts}/deno_options.txt`).trim().split("\n");
-  const text = ["npm_command.sh", "start_deno.sh"]
+  const text = ["save_environment.sh", "npm_command.sh", "start_deno.sh"]
     .map((name) => Deno.readTextFileSync(`${scripts}/${name}`)).join("")
     .replace("@OPTIONS@", options.map((option) => `'${option}'`).join(" "));
   Deno.writeTextFileSync(`${built}/trilog`, text, { mode: 0o755 });

@@ -43,6 +43,21 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
+/** The system's timers end after about 24 days at the latest, so longer delays take steps. */
+const TIMER_STEP_MS = 2 ** 30;
+
+/** Like {@link Clock.after}, but for a delay of any length, including `Infinity`. */
+export function afterLongDelay(clock: Clock, delayMs: number, run: () => void): Timer {
+  let timer: Timer;
+  const wait = (remainingMs: number) => {
+    timer = remainingMs <= TIMER_STEP_MS
+      ? clock.after(remainingMs, run)
+      : clock.after(TIMER_STEP_MS, () => wait(remainingMs - TIMER_STEP_MS));
+  };
+  wait(delayMs);
+  return { cancel: () => timer.cancel() };
+}
+
 /**
  * The longest time for which one task may block the process from reading, sending and running
  * timers.

@@ -185,7 +185,8 @@ export class ClientClosedError extends TrilogError {
   }
 }
 
-function isCausedByClosedClient(thrown: unknown): boolean {
+/** Whether a call failed because its client was closed. */
+export function isCausedByClosedClient(thrown: unknown): boolean {
   return thrown instanceof ClientClosedError ||
     (thrown instanceof TrilogError && isCausedByClosedClient(thrown.cause));
 }

@@ -29,5 +29,11 @@ esac
 case " $* " in
   " work "* | " grade "* | " chaos"*" --app"*) run=--allow-run ;;
 esac
+if [ "${1:-}" = work ]; then
+  # `work` also restores the user's environment, and calls the C library to reap orphans.
+  set -- "--allow-env=$TRILOG_LAUNCHER_VARIABLES" --allow-ffi "$program/main.js" "$@"
+else
+  set -- "$program/main.js" "$@"
+fi
 exec "$deno" run --quiet --no-prompt --no-config --no-lock --no-remote --no-npm --no-check \
-  @OPTIONS@ "$run" "$program/main.js" "$@"
+  @OPTIONS@ "$run" "$@"

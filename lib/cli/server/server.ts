@@ -5,6 +5,8 @@
 
 import { join as joinPath } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
+import { resolvesWithin } from "../../base/retry.ts";
+import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard } from "../../consensus/net/address.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
@@ -16,7 +18,7 @@ import { nameOfAddress, startServer } from "../../server/server.ts";
 import type { Context } from "../../terminal/command.ts";
 import { nodeFlags } from "../../terminal/common_flags.ts";
 import { forwardedFlags } from "../../terminal/flags.ts";
-import { printError } from "../../terminal/terminal.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { descriptorBudget, processOptions, serverDisk } from "./deno_server_setup.ts";
 import {
@@ -34,6 +36,7 @@ import { serve } from "./serving.ts";
 
 /** The maximum number of open files for the manager. The broker gets the rest. */
 const MANAGER_FILES = 64;
+const REGISTRATION_WAIT_MS = 5_000;
 
 const { advertise: _, ...sharedFlags } = nodeFlags;
 /** The flags that are forwarded to the additional broker processes. */
@@ -73,7 +76,7 @@ export const serverCommandFlags = {
 } as const;
 
 export function runServer(
-  { flags, rawFlags, terminal, signal }: Context<typeof serverCommandFlags>,
+  { flags, rawFlags, json, terminal, signal }: Context<typeof serverCommandFlags>,
 ): Promise<number> {
   const { listen, advertise, join = [], rack = "", cores: count } = flags;
   const { publicAddress, publicListen } = publicSettings("trilog server", flags);
@@ -133,14 +136,29 @@ export function runServer(
     });
     cores.start();
     options.tls?.onRenewal(() => cores.reload());
-    return {
-      address,
-      async stop() {
-        await cores.stop();
-        await stop();
-      },
-    };
+    if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
+    return { address, stop: () => cores.stop().then(stop) };
   });
+}
+
+/**
+ * Prints the address for the program that started this server, after the broker has registered. The
+ * wait is limited, because a server of a cluster may need others that the program starts only later.
+ */
+async function printAddress(
+  terminal: Terminal,
+  address: string,
+  registering: Promise<void> | null,
+): Promise<void> {
+  try {
+    if (registering !== null) {
+      await resolvesWithin(systemClock, REGISTRATION_WAIT_MS, registering.catch(() => {}));
+    }
+    await terminal.print(JSON.stringify({ address }));
+    await terminal.flush();
+  } catch {
+    // A server keeps running when nobody reads its output.
+  }
 }
 
 /**

@@ -17,6 +17,7 @@ import {
   type TopicSettings,
   UNTIL_DONE,
 } from "../../queue/protocol/mod.ts";
+import { optionsOfNewTopic } from "../../queue/client/topic_admin.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -86,13 +87,9 @@ export async function createTopic(
 ): Promise<void> {
   const { partitions } = flags;
   const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
-  const isLimited = settings.retentionBytes + settings.retentionMs > 0;
-  const policy = { name: "cleanup.policy", value: isLimited ? "compact,delete" : "compact" };
-  const options = [
-    ...(flags.compact ? [policy] : []),
-    ...(flags.autoCreate === "on" ? [] : [{ name: AUTO_CREATE, value: "false" }]),
-    ...(flags.untilDone ? [{ name: UNTIL_DONE, value: "true" }] : []),
-  ];
+  const { compact, untilDone } = flags;
+  const autoCreate = flags.autoCreate === "on";
+  const options = optionsOfNewTopic({ ...settings, compact, untilDone, autoCreate });
   await requestTopicCreation(
     callManager,
     name,

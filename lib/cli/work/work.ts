@@ -5,8 +5,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
 import { RunningTime } from "../../base/running_time.ts";
+import type { Client } from "../../queue/client/client.ts";
 import type { WorkOptions } from "../../queue/client/work_options.ts";
 import type { Worker } from "../../queue/client/worker.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
@@ -15,7 +15,9 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { counted, parseDuration } from "../../base/units.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
-import { type JobHandlerOptions, type JobOutcome, runJobs } from "./deno_job_handling.ts";
+import { DenoLauncher } from "./deno_launcher.ts";
+import { type JobHandlerOptions, type JobOutcome, runJobs } from "./job_command.ts";
+import type { CommandLauncher } from "./launcher.ts";
 
 const IDLE_CHECK_INTERVAL_MS = 100;
 
@@ -68,34 +70,56 @@ export const workFlags = {
   ...queueFlags,
 } as const;
 
-type WorkFlags = FlagValues<typeof workFlags>;
+export type WorkFlags = FlagValues<typeof workFlags>;
+type WorkInvocation = Omit<Invocation<WorkFlags, RequiredArgs<"topic">>, "rawFlags" | "commands">;
 
-export function workOnTopic(
-  { flags, args: { topic }, words, json, terminal, signal }: Invocation<
-    WorkFlags,
-    RequiredArgs<"topic">
-  >,
-): Promise<number> {
+/** The surroundings of a worker, which tests replace. All its timers use the client's clock. */
+export interface WorkEnvironment {
+  readonly client: Client;
+  readonly launcher: CommandLauncher;
+}
+
+/** Runs `trilog work` with a real connection and real processes. */
+export function workOnTopic(invocation: WorkInvocation): Promise<number> {
+  const { flags, words, terminal, signal } = invocation;
   if (words.length === 0) {
     throw new TrilogError("usage", "Cannot work: the command is missing; put it after --");
   }
-  const options = workOptions(flags);
+  // Invalid flags are reported without a connection.
+  workOptions(flags);
   return withClient(flags, async (client) => {
-    // Fail immediately if the topic does not exist or the client has no permission to use it.
-    await client.topic(topic);
-    const handlerOptions = {
-      command: words,
-      rejectStatus: flags.rejectStatus ?? null,
-      lines: flags.batch > 1,
-      reportFailure: (text: string) => printError(terminal, text),
-    };
-    const outageReportTimer = reportOutages(client, terminal);
-    const counts = await workAll(client.work(topic, options), flags, handlerOptions, signal)
-      .finally(() => outageReportTimer.cancel());
-    if (json) await terminal.print(JSON.stringify(counts));
-    else printError(terminal, summaryOf(counts));
-    return signal.aborted ? 130 : 0;
+    const warn = (text: string) => printError(terminal, `warning: ${text}`);
+    const launcher = new DenoLauncher(client.clock, warn);
+    try {
+      return await runWork(invocation, { client, launcher });
+    } finally {
+      await launcher.close();
+    }
   }, { signal });
+}
+
+/** Runs commands for jobs until the worker is stopped, and returns the exit status. */
+export async function runWork(
+  { flags, args: { topic }, words, json, terminal, signal }: WorkInvocation,
+  { client, launcher }: WorkEnvironment,
+): Promise<number> {
+  // Fail immediately if the topic does not exist or the client has no permission to use it.
+  await client.topic(topic);
+  const handlerOptions = {
+    launcher,
+    command: words,
+    rejectStatus: flags.rejectStatus ?? null,
+    lines: flags.batch > 1,
+    reportFailure: (text: string) => printError(terminal, text),
+  };
+  const worker = client.work(topic, workOptions(flags));
+  const outageReportTimer = reportOutages(client, terminal);
+  const counts = await workAll(client, worker, flags, handlerOptions, signal)
+    .finally(() => outageReportTimer.cancel());
+  await launcher.flush?.();
+  if (json) await terminal.print(JSON.stringify(counts));
+  else printError(terminal, summaryOf(counts));
+  return signal.aborted ? 130 : 0;
 }
 
 function workOptions(flags: WorkFlags): WorkOptions {
@@ -126,6 +150,7 @@ function backoffOf(text: string): [first: number, longest: number] {
 type Counts = Record<JobOutcome, number>;
 
 async function workAll(
+  client: Client,
   worker: Worker,
   { parallel, batch, max = Infinity, idle }: WorkFlags,
   handlerOptions: JobHandlerOptions,
@@ -133,18 +158,20 @@ async function workAll(
 ): Promise<Counts> {
   // "put back" counts released jobs, and "given up" counts rejected jobs.
   const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
+  if (signal.aborted) return counts;
   signal.addEventListener("abort", () => void worker.stop(), { once: true });
   let reservedJobCount = 0;
   let inFlight = 0;
   let failure: unknown = null;
-  // Time during which this process was paused does not count as idle, because jobs may have arrived
-  // in the meantime.
-  const runningTime = new RunningTime(systemClock);
+  // Time during which this process was paused or the coordinator was unavailable does not count as
+  // idle, because jobs may be waiting.
+  const runningTime = new RunningTime(client.clock);
   let lastActiveMs = runningTime.nowMs();
   const isIdle = () => {
     const nowMs = runningTime.nowMs();
-    if (!worker.isConnected || inFlight > 0) lastActiveMs = nowMs;
-    return nowMs - lastActiveMs >= (idle ?? Infinity);
+    const isActive = !worker.isConnected || inFlight > 0 || client.trouble !== null;
+    if (isActive) lastActiveMs = nowMs;
+    return !isActive && nowMs - lastActiveMs >= (idle ?? Infinity);
   };
   const work = async () => {
     while (reservedJobCount < max && failure === null) {
@@ -156,13 +183,16 @@ async function workAll(
       reservedJobCount -= batchSize - jobs.length;
       if (jobs.length === 0) return;
       inFlight += 1;
-      const outcome = await runJobs(jobs, handlerOptions).finally(() => inFlight -= 1);
+      const outcome = await runJobs(jobs, handlerOptions).finally(() => {
+        inFlight -= 1;
+        lastActiveMs = runningTime.nowMs();
+      });
       counts[outcome] += jobs.length;
     }
   };
   const idleTimer = idle === undefined
     ? null
-    : every(systemClock, IDLE_CHECK_INTERVAL_MS, () => isIdle() && void worker.stop());
+    : every(client.clock, IDLE_CHECK_INTERVAL_MS, () => isIdle() && void worker.stop());
   try {
     await Promise.all(Array.from({ length: parallel }, () =>
       work().catch((thrown) => {

@@ -35,7 +35,7 @@ import { addressesOption } from "./options.ts";
 import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
-import { callMethod, levelCheckFor } from "../protocol/calls.ts";
+import { callEncoded, callMethod } from "../protocol/calls.ts";
 import {
   type ClusterMetadata,
   COORDINATOR_LEVEL,
@@ -51,6 +51,13 @@ import { TopicSchedules } from "./schedules.ts";
 import type { Transaction } from "./transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions.ts";
 import { PartitionErrors } from "./partition_errors.ts";
+import { type JobHandler, JobProcessor, type ProcessOptions } from "./job_processor.ts";
+import {
+  type AlterTopicOptions,
+  type CreateTopicOptions,
+  TopicAdmin,
+  type TopicDetails,
+} from "./topic_admin.ts";
 import { Worker } from "./worker.ts";
 import type { WorkOptions } from "./work_options.ts";
 
@@ -185,7 +192,10 @@ export class Client {
    * answers within `deadlineMs`, `unauthorized` if the token is wrong, or `invalid_argument` for
    * invalid options.
    */
-  static async connect(options: ClientOptions, deadlineMs = REQUEST_TIMEOUT_MS): Promise<Client> {
+  static async connect(
+    options: ClientOptions,
+    deadlineMs: number = REQUEST_TIMEOUT_MS,
+  ): Promise<Client> {
     const client = new Client(options);
     try {
       await client.metadata.fetchBestAvailable(deadlineMs);
@@ -247,6 +257,42 @@ export class Client {
    */
   work(topics: string | readonly string[], options: WorkOptions): Worker {
     return new Worker(this, typeof topics === "string" ? [topics] : topics, options);
+  }
+
+  /**
+   * Starts a worker that calls `handler` for each job of the topics. The job is done when the
+   * handler returns. If it throws, the error is stored and the job is retried later. Stop the worker
+   * before you close the client.
+   */
+  process(
+    topics: string | readonly string[],
+    options: ProcessOptions,
+    handler: JobHandler,
+  ): JobProcessor {
+    return new JobProcessor(this, typeof topics === "string" ? [topics] : topics, options, handler);
+  }
+
+  /**
+   * Creates a topic and returns true. If it exists, this rejects with `topic_exists`, or returns
+   * false with `ifNotExists`.
+   */
+  createTopic(name: string, options: CreateTopicOptions = {}): Promise<boolean> {
+    return new TopicAdmin(this).create(name, options);
+  }
+
+  /** Changes the given settings of a topic and returns the result. Rejects with `no_such_topic`. */
+  alterTopic(name: string, options: AlterTopicOptions): Promise<TopicDetails> {
+    return new TopicAdmin(this).alter(name, options);
+  }
+
+  /** Deletes a topic with its messages. Returns false if it does not exist. */
+  deleteTopic(name: string): Promise<boolean> {
+    return new TopicAdmin(this).delete(name);
+  }
+
+  /** Returns the topics that this client may see, sorted by name. */
+  listTopics(): Promise<TopicDetails[]> {
+    return new TopicAdmin(this).list(null);
   }
 
   /**
@@ -333,7 +379,7 @@ export class Client {
     topic: string,
     partition: number,
     at: "earliest" | "latest" | "time",
-    timeMs = 0,
+    timeMs: number = 0,
   ): Promise<number> {
     const requestOptions = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
     return new PartitionReads(this, { topic, partition }, requestOptions).offset(at, timeMs);
@@ -444,11 +490,9 @@ export class Client {
   ): Promise<Result> {
     const { raftGroupId, epoch } = route;
     const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
-    const params = method.request.encode(fullRequest);
-    const checkLevel = levelCheckFor(method, fullRequest);
-    const options = { deadlineMs: Math.max(1, Math.ceil(deadlineMs)), checkLevel };
+    const timeoutMs = Math.max(1, Math.ceil(deadlineMs));
     try {
-      const call = this.rpc.call(route.address, method.name, params, options);
+      const call = callEncoded(this.rpc, route.address, method, fullRequest, timeoutMs);
       const response = await this.leaders.watch(route, longPollMs(request), call);
       this.routing.succeeded(route);
       this.partitionErrors.succeeded(raftGroupId);

@@ -1,7 +1,10 @@
 /** This module defines the job, which is a message that a work group has delivered to a worker. */
 
-import { textOf } from "../../base/bytes.ts";
+import { displayText, textOf } from "../../base/bytes.ts";
 import type { RecordHeader } from "../batch/batch_writer.ts";
+import { ID_HEADER } from "../protocol/job_ids.ts";
+import { formatJobAddress } from "./job_address.ts";
+import { PermanentError, type ReportedError, reportedErrorOf } from "./job_errors.ts";
 import type { Message } from "./message.ts";
 import { durationOption } from "./options.ts";
 
@@ -11,11 +14,30 @@ export interface PauseOptions {
   readonly in?: number;
 }
 
+/** Options that describe a failed attempt. */
+export interface FailureOptions {
+  /**
+   * The reason, such as an `Error` or a string. The first 2 KiB of its message and stack are stored
+   * with the attempt.
+   */
+  readonly error?: unknown;
+}
+
 /**
  * The outcome of a job. It is declared again here so that the package's type declarations do not
  * refer to the protocol.
  */
 type JobOutcome = "done" | "retry" | "release" | "reject";
+
+/** What a job reports to its group. */
+export interface JobReport {
+  readonly outcome: JobOutcome;
+  readonly delayMs: number | null;
+  readonly error: ReportedError | null;
+  readonly isAbandoned: boolean;
+}
+
+const ABANDONED_MESSAGE = "The worker left its loop without reporting an outcome for the job";
 
 /** A job in the form in which its group delivers it. */
 type DeliveredJob = Omit<Message, "compression"> & { readonly attempt: number };
@@ -41,12 +63,21 @@ export class Job {
   readonly headers: readonly RecordHeader[];
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
+  /**
+   * Called after the job has timed out.
+   *
+   * @internal
+   */
+  onTimeout: (() => void) | null = null;
   private reported: Promise<void> | null = null;
+  /** It is created on first use, because it costs more than the rest of a short job. */
+  private controller: AbortController | null = null;
+  private abortReason: Error | null = null;
 
   /** @internal */
   constructor(
     job: DeliveredJob,
-    private readonly report: (outcome: JobOutcome, delayMs: number | null) => Promise<void>,
+    private readonly report: (report: JobReport) => Promise<void>,
   ) {
     this.topic = job.topic;
     this.partition = job.partition;
@@ -56,6 +87,40 @@ export class Job {
     this.value = job.value;
     this.headers = job.headers;
     this.attempt = job.attempt;
+  }
+
+  /** The address of the job, `topic/partition/offset`, by which commands and calls name it. */
+  get address(): string {
+    return formatJobAddress(this);
+  }
+
+  /** The id with which the job was enqueued, or null if it has none. */
+  get id(): string | null {
+    const value = this.headers.findLast(({ key }) => key === ID_HEADER)?.value ?? null;
+    return value === null ? null : displayText(value);
+  }
+
+  /**
+   * Aborts when work on the job should stop. The reason is a `TrilogError` with the code
+   * `deadline_exceeded` after the group's timeout, `fenced` if the job was cancelled or its lease
+   * was lost, and `cancelled` if the worker has stopped.
+   */
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.abortReason !== null) this.controller.abort(this.abortReason);
+    return this.controller.signal;
+  }
+
+  /**
+   * Returns the value parsed as JSON, without checking it against `T`. Throws a `PermanentError` if
+   * it is not JSON, because no retry can change that.
+   */
+  json<T = unknown>(): T {
+    try {
+      return JSON.parse(this.text());
+    } catch (cause) {
+      throw new PermanentError("Cannot read the job: its value is not JSON", { cause });
+    }
   }
 
   /** Returns the value as text. Throws if it is not valid UTF-8. */
@@ -72,26 +137,70 @@ export class Job {
   }
 
   /** Marks this attempt as failed, so that the job is retried after a delay. */
-  retry(options: PauseOptions = {}): Promise<void> {
+  retry(options: PauseOptions & FailureOptions = {}): Promise<void> {
     return this.end("retry", options);
   }
 
   /** Returns the job to its group without counting this attempt. */
   release(options: PauseOptions = {}): Promise<void> {
-    return this.end("release", options);
+    return this.end("release", { ...options, error: undefined });
   }
 
   /**
    * Rejects the job permanently. It becomes a dead job and is sent to the group's dead-letter
    * topic.
    */
-  reject(): Promise<void> {
-    return this.end("reject", {});
+  reject({ error }: FailureOptions = {}): Promise<void> {
+    return this.end("reject", { error });
+  }
+
+  /**
+   * Reports that the application has moved on without an outcome, which normally means that the job
+   * is done. An application that uses the signal may instead have stopped because it was aborted.
+   *
+   * @internal
+   */
+  complete(): Promise<void> {
+    return this.controller?.signal.aborted ? this.release() : this.done();
+  }
+
+  /**
+   * Reports that the application has left its loop during this job.
+   *
+   * @internal
+   */
+  abandon(): Promise<void> {
+    const error = { message: ABANDONED_MESSAGE, stack: null };
+    return this.reported ??= this.report({
+      outcome: "release",
+      delayMs: null,
+      error,
+      isAbandoned: true,
+    });
+  }
+
+  /** @internal */
+  abort(reason: Error): void {
+    this.abortReason ??= reason;
+    this.controller?.abort(reason);
+  }
+
+  /**
+   * Aborts the job and fails its attempt. A listener of the signal may report a more detailed error
+   * first.
+   *
+   * @internal
+   */
+  timeOut(reason: Error): void {
+    this.abort(reason);
+    this.retry({ error: reason.message }).catch(() => {});
+    this.onTimeout?.();
   }
 
   /** Reports the outcome of the job, unless one was reported already. */
-  private end(outcome: JobOutcome, { in: delayMs }: PauseOptions): Promise<void> {
-    const validatedDelayMs = delayMs === undefined ? null : durationOption("in", delayMs, 0);
-    return this.reported ??= this.report(outcome, validatedDelayMs);
+  private end(outcome: JobOutcome, options: PauseOptions & FailureOptions): Promise<void> {
+    const delayMs = options.in === undefined ? null : durationOption("in", options.in, 0);
+    const error = options.error == null ? null : reportedErrorOf(options.error);
+    return this.reported ??= this.report({ outcome, delayMs, error, isAbandoned: false });
   }
 }

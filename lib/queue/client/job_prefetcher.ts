@@ -4,12 +4,11 @@
  */
 
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import {
   createCoordinatorTopicMethod,
   type Delivery,
-  type Outcome,
   type SettingsUpdate,
   type WorkJob,
   workMethod,
@@ -18,8 +17,9 @@ import {
   type WorkResult,
 } from "../protocol/mod.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "./coordinators.ts";
-import { Job } from "./job.ts";
+import { Job, type JobReport } from "./job.ts";
 import { integerOption, labelOption, nameOption } from "./options.ts";
+import { RunningJobs } from "./running_jobs.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 interface PendingOutcome extends WorkResult {
@@ -39,7 +39,7 @@ interface PrefetchedJob {
 }
 
 /** The fields of a request that fetches no jobs. */
-const NO_JOBS = { sequence: 0, maxJobs: 0, maxWaitMs: 0 };
+const NO_JOBS = { sequence: 0, maxJobs: 0, maxWaitMs: 0, immediate: null };
 /** The long-poll time of a request for jobs. */
 const LONG_WAIT_MS = 10_000;
 /**
@@ -47,12 +47,20 @@ const LONG_WAIT_MS = 10_000;
  * group exists.
  */
 const FIRST_WAIT_MS = 3_000;
+/**
+ * The long-poll time of a request that only prefetches. It is short because it cannot receive the
+ * jobs that must start at once, and the worker may be ready for those a moment later.
+ */
+const PREFETCH_WAIT_MS = 50;
 /** The timeout of a request in addition to its long-poll time. It allows for a leader change. */
 const REQUEST_TIMEOUT_MS = 15_000;
 /** The timeout of the request that a worker sends when it leaves. */
 const LEAVE_TIMEOUT_MS = 500;
 const MAX_FETCH_BYTES = 1024 * 1024;
 const MAX_RESULTS = 5_000;
+/** With errors of up to 2 KiB each, this many results fit into one frame. */
+const MAX_RESULTS_WITH_ERRORS = 250;
+const RELEASE: JobReport = { outcome: "release", delayMs: 0, error: null, isAbandoned: false };
 /**
  * If prefetched jobs have waited this long without being started, the prefetch window (the number
  * of jobs fetched at a time) is too large.
@@ -73,6 +81,7 @@ export class JobPrefetcher {
   private fetched: PrefetchedJob[] = [];
   /** All jobs that are leased to this worker, keyed by delivery. */
   private readonly leasedJobs = new Map<string, WorkJob>();
+  private readonly runningJobs: RunningJobs;
   private waiters: JobWaiter[] = [];
   private pendingOutcomes: PendingOutcome[] = [];
   private sequence = 0;
@@ -95,6 +104,8 @@ export class JobPrefetcher {
   /** The time at which the full list of leased jobs was last sent to the coordinator. */
   private lastRenewalMs = 0;
   private leaseMs = 30_000;
+  private timeoutMs = 0;
+  private mayPrefetch = true;
   /** Whether the coordinator has responded at least once. */
   isConnected = false;
 
@@ -106,6 +117,7 @@ export class JobPrefetcher {
     nameOption("group", options.group);
     for (const topic of topics) nameOption("topics", topic);
     this.clock = access.clock;
+    this.runningJobs = new RunningJobs(access.clock);
     this.id = access.newRequestId();
     this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 1);
     if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
@@ -128,9 +140,15 @@ export class JobPrefetcher {
   /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
   async next(maxJobs: number): Promise<Job[]> {
     const jobs = await this.take(maxJobs);
-    return jobs.map((job) =>
-      new Job(job, (outcome, delayMs) => this.reportOutcome(job, outcome, delayMs))
-    );
+    return jobs.map((delivered) => {
+      const key = keyOf(delivered);
+      const job = new Job(delivered, (report) => {
+        this.runningJobs.remove(key);
+        return this.reportOutcome(delivered, report);
+      });
+      this.runningJobs.add(key, job, this.timeoutMs);
+      return job;
+    });
   }
 
   /**
@@ -142,6 +160,8 @@ export class JobPrefetcher {
     for (const { job } of this.fetched.splice(0)) this.release(job);
     await this.flushOutcomes();
     await this.leave();
+    // A request that was waiting may have received jobs just before the worker left.
+    await this.flushOutcomes();
   }
 
   /**
@@ -199,12 +219,13 @@ export class JobPrefetcher {
   }
 
   private release(job: WorkJob): void {
-    this.reportOutcome(job, "release", 0).catch(() => {});
+    this.reportOutcome(job, RELEASE).catch(() => {});
   }
 
   private fetchMore(): void {
     if (this.isFetching || this.isStopped || this.failure !== null) return;
     // Prefetch when fewer than half a window of jobs remain.
+    if (!this.mayPrefetch) this.window = 1;
     const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
     if (this.waiters.length === 0 && !isLow) return;
     this.isFetching = true;
@@ -222,8 +243,10 @@ export class JobPrefetcher {
     const capacity = Math.min(this.prefetch, Math.max(this.window, requested));
     // Outcomes are sent in separate requests, because this one is a long poll and callers wait for
     // their outcomes to be confirmed.
-    const maxWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
-    const request = { sequence: this.sequence, maxJobs: capacity, maxWaitMs };
+    const longWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
+    const maxWaitMs = requested === 0 ? PREFETCH_WAIT_MS : longWaitMs;
+    const immediate = requested < capacity ? requested : null;
+    const request = { sequence: this.sequence, maxJobs: capacity, maxWaitMs, immediate };
     const response = await this.sendRequest(
       request,
       [],
@@ -234,6 +257,11 @@ export class JobPrefetcher {
     if (response === null) return;
     const sinceMs = this.fetchedMs = this.clock.monotonicMs();
     this.wasLastFetchFull = response.jobs.length >= capacity;
+    // If a suspect crashes this worker, jobs prefetched behind it would wait for their leases.
+    if (response.jobs.some(({ isSuspect }) => isSuspect)) {
+      this.window = 1;
+      this.wasLastFetchFull = false;
+    }
     const jobs = [...response.jobs];
     for (const job of jobs) this.leasedJobs.set(keyOf(job), job);
     while (jobs.length > 0 && this.waiters.length > 0) {
@@ -246,8 +274,9 @@ export class JobPrefetcher {
     }
   }
 
-  private reportOutcome(job: WorkJob, outcome: Outcome, delayMs: number | null): Promise<void> {
+  private reportOutcome(job: WorkJob, report: JobReport): Promise<void> {
     const { sharePartition, offset, delivery } = job;
+    const { outcome, delayMs, error, isAbandoned } = report;
     return new Promise((resolve, reject) => {
       this.pendingOutcomes.push({
         sharePartition,
@@ -255,7 +284,8 @@ export class JobPrefetcher {
         delivery,
         outcome,
         delayMs,
-        error: null,
+        error,
+        isAbandoned,
         resolve,
         reject,
       });
@@ -280,7 +310,11 @@ export class JobPrefetcher {
   }
 
   private async sendOutcomes(): Promise<void> {
-    const results = this.pendingOutcomes.splice(0, MAX_RESULTS);
+    let errorCount = 0;
+    const end = this.pendingOutcomes.findIndex(({ error }, at) =>
+      at === MAX_RESULTS || (error !== null && ++errorCount > MAX_RESULTS_WITH_ERRORS)
+    );
+    const results = this.pendingOutcomes.splice(0, end === -1 ? MAX_RESULTS : end);
     if (results.length > 0) await this.sendRequest(NO_JOBS, results);
   }
 
@@ -289,7 +323,7 @@ export class JobPrefetcher {
    * again.
    */
   private async sendRequest(
-    request: Pick<WorkRequest, "sequence" | "maxJobs" | "maxWaitMs">,
+    request: Pick<WorkRequest, "sequence" | "maxJobs" | "maxWaitMs" | "immediate">,
     results: readonly PendingOutcome[],
     leasedJobs: WorkRequest["held"] = null,
     timeoutMs: number = REQUEST_TIMEOUT_MS,
@@ -303,7 +337,6 @@ export class JobPrefetcher {
       fromEnd: false,
       settings,
       maxBytes: MAX_FETCH_BYTES,
-      immediate: null,
     };
     const fullRequest = {
       ...request,
@@ -318,8 +351,7 @@ export class JobPrefetcher {
     if (leasedJobs !== null) this.lastRenewalMs = this.clock.monotonicMs();
     try {
       const response = await callCoordinatorOf(access, group, workMethod, fullRequest, deadlineMs);
-      this.leaseMs = response.leaseMs;
-      this.isConnected = true;
+      this.applyResponse(response);
       for (const result of results) {
         this.leasedJobs.delete(keyOf(result));
         result.resolve();
@@ -333,10 +365,30 @@ export class JobPrefetcher {
     }
   }
 
+  /** Adopts the group's current limits, and gives up the jobs that this worker must not start. */
+  private applyResponse({ leaseMs, timeoutMs, mayPrefetch, lost }: WorkResponse): void {
+    this.isConnected = true;
+    this.leaseMs = leaseMs;
+    this.timeoutMs = timeoutMs;
+    this.mayPrefetch = mayPrefetch;
+    if (lost.length > 0) {
+      const lostKeys = new Set(lost.map(keyOf));
+      this.fetched = this.fetched.filter(({ job }) => !lostKeys.has(keyOf(job)));
+      for (const key of lostKeys) {
+        this.leasedJobs.delete(key);
+        this.runningJobs.abortLost(key);
+      }
+    }
+    // A group that has been paused or limited must not start the jobs that were fetched earlier.
+    if (!mayPrefetch) { for (const { job } of this.fetched.splice(0)) this.release(job); }
+  }
+
   private async handleFailure(thrown: unknown, results: readonly PendingOutcome[]): Promise<null> {
     const error = toTrilogError(thrown);
     const isCoordinatorMissing = isCoordinatorTopicMissing(error);
-    const isTransient = isCoordinatorMissing || error.retryable ||
+    const isClosed = isCausedByClosedClient(error);
+    if (isClosed) this.endWithClient();
+    const isTransient = isClosed || isCoordinatorMissing || error.retryable ||
       error.code === "outcome_unknown" ||
       error.code === "unavailable";
     if (isTransient && !this.isStopped) {
@@ -361,7 +413,8 @@ export class JobPrefetcher {
         REQUEST_TIMEOUT_MS,
       );
     } catch (thrown) {
-      if (!toTrilogError(thrown).retryable) this.fail(thrown);
+      if (isCausedByClosedClient(thrown)) this.endWithClient();
+      else if (!toTrilogError(thrown).retryable) this.fail(thrown);
     }
   }
 
@@ -370,6 +423,19 @@ export class JobPrefetcher {
     this.failure = reason;
     this.checkTimer?.cancel();
     for (const { reject } of this.waiters.splice(0)) reject(reason);
+    const cause = toTrilogError(reason);
+    const message = `Cannot finish the job: its worker has failed (${cause.message})`;
+    this.runningJobs.abortAll(new TrilogError("cancelled", message, { cause }));
+  }
+
+  /** Stops without further requests, which a closed client would refuse for ever. */
+  private endWithClient(): void {
+    this.isStopped = true;
+    this.checkTimer?.cancel();
+    this.fetched = [];
+    for (const { resolve } of this.waiters.splice(0)) resolve([]);
+    const message = "Cannot finish the job: its client was closed";
+    this.runningJobs.abortAll(new TrilogError("cancelled", message));
   }
 
   /**

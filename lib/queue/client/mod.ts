@@ -167,8 +167,16 @@ export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts
 export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 export { Producer } from "./producer.ts";
 export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
-export type { Job, PauseOptions } from "./job.ts";
 export type { Schedule, ScheduleOptions, Schedules } from "./schedule_options.ts";
+export type { FailureOptions, Job, PauseOptions } from "./job.ts";
+export { PermanentError } from "./job_errors.ts";
+export type {
+  JobHandler,
+  JobProcessor,
+  ProcessOptions,
+  StopProcessingOptions,
+} from "./job_processor.ts";
+export type { AlterTopicOptions, CreateTopicOptions, TopicDetails } from "./topic_admin.ts";
 export type { Transaction } from "./transaction.ts";
 export type { TransactionOptions } from "./transactions.ts";
 export { Worker } from "./worker.ts";

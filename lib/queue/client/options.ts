@@ -31,6 +31,12 @@ export function durationOption(name: string, value: number, min: number): number
   return Math.min(numberOption(name, value, min), MAX_TIMER_MS);
 }
 
+/** Returns `value` if it is a boolean, and throws `invalid_argument` otherwise. */
+export function flagOption(name: string, value: boolean): boolean {
+  if (typeof value === "boolean") return value;
+  throw invalidOption(name, value, "true or false");
+}
+
 /** Returns `value` if it is one of `choices`, and throws `invalid_argument` otherwise. */
 export function choiceOption<T extends string>(name: string, value: T, choices: readonly T[]): T {
   if (choices.includes(value)) return value;

@@ -48,7 +48,9 @@ export class Worker implements AsyncIterable<Job> {
 
   /**
    * Iterates over jobs. Each job is marked as done when you request the next one. Leaving the loop
-   * stops the worker.
+   * stops the worker, and returns the current job to its group without counting the attempt. From
+   * the second time on, that job first waits for the group's backoff. `client.process` also stores
+   * the error and limits the attempts.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     let last: Job | null = null;
@@ -56,12 +58,12 @@ export class Worker implements AsyncIterable<Job> {
       for (let job = await this.next(); job !== null; job = await this.next()) {
         last = job;
         yield job;
-        job.done().catch(() => {});
+        job.complete().catch(() => {});
         last = null;
       }
     } finally {
-      // Release the current job if the loop was left by `break` or an exception.
-      last?.release().catch(() => {});
+      // An iterator cannot tell `break` from an exception.
+      last?.abandon().catch(() => {});
       await this.stop();
     }
   }

@@ -1,9 +1,11 @@
 /** PURE. This module implements the client side and the server side of a typed RPC method. */
 
-import { TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
+  FIRST_LEVEL,
   type HasFeatureLevel,
   HIGHEST_LEVEL,
+  isUnsupportedVersion,
   levelOf,
   levelTooLowError,
 } from "../../base/levels.ts";
@@ -46,6 +48,30 @@ export function levelCheckFor<Request>(
   };
 }
 
+/**
+ * Calls a method once and returns the encoded response. If the server is too old for some fields
+ * that the method may omit, the request is sent without them.
+ */
+export function callEncoded<Request>(
+  caller: Calls,
+  address: string,
+  method: Method<Request, unknown>,
+  request: Request,
+  deadlineMs: number,
+): Promise<Packable> {
+  const { name, request: codec } = method;
+  const check = levelCheckFor(method, request);
+  let serverLevel = Infinity;
+  const checkLevel = (level: number) => check(serverLevel = level);
+  const call = caller.call(address, name, codec.encode(request), { deadlineMs, checkLevel });
+  if (!method.mayOmitLaterFields) return call;
+  return call.catch((thrown) => {
+    const isRefusedHere = isUnsupportedVersion(thrown) && !toTrilogError(thrown).answered;
+    if (!isRefusedHere || serverLevel < (method.later?.since ?? FIRST_LEVEL)) throw thrown;
+    return caller.call(address, name, codec.encode(request, serverLevel), { deadlineMs });
+  });
+}
+
 /** Calls a method once. Rejects after `deadlineMs`. */
 export async function callMethod<Request, Reply>(
   caller: Calls,
@@ -54,10 +80,8 @@ export async function callMethod<Request, Reply>(
   request: Request,
   deadlineMs: number,
 ): Promise<Reply> {
-  const { name } = method;
-  const options = { deadlineMs, checkLevel: levelCheckFor(method, request) };
-  const response = await caller.call(address, name, method.request.encode(request), options);
-  return method.answer.decode(response, name);
+  const response = await callEncoded(caller, address, method, request, deadlineMs);
+  return method.answer.decode(response, method.name);
 }
 
 /**

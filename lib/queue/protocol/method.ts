@@ -28,6 +28,11 @@ export interface Method<Request, Result> {
    * even though the change was made.
    */
   readonly changesUsers?: true;
+  /**
+   * Marks a method whose request is still valid without the fields of later feature levels. An
+   * older server gets the request without them, instead of none at all.
+   */
+  readonly mayOmitLaterFields?: true;
 }
 
 /** The feature level that introduced a method. Requests are not sent to servers below it. */
@@ -63,6 +68,13 @@ export function method<Request extends Schema, Result extends Schema>(
 
 /** Declares a method that changes nothing. */
 export const readMethod: typeof method = (...schema) => ({ ...method(...schema), isRead: true });
+
+/** Marks a method as {@link Method.mayOmitLaterFields}. */
+export function omittingLaterFields<Request, Result>(
+  declared: Method<Request, Result>,
+): Method<Request, Result> {
+  return { ...declared, mayOmitLaterFields: true };
+}
 
 /** A request with a random id of 1 to 249 characters, which the client generates. */
 export interface WithRequestId {

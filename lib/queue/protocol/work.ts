@@ -6,7 +6,14 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import {
+  method,
+  omittingLaterFields,
+  partitionFields,
+  readMethod,
+  type RequestOf,
+  type ResponseOf,
+} from "./method.ts";
 import { receiver } from "./partitions.ts";
 
 /**
@@ -131,14 +138,26 @@ export type Outcome = "done" | "retry" | "release" | "reject";
 export const jobError = t.record({ message: t.text, stack: t.nullable(t.text) });
 export type JobError = t.Decoded<typeof jobError>;
 
-const workResult = t.record({
+/** The outcome of one delivery, as its worker reports it. */
+export interface WorkResult extends Delivery {
+  readonly outcome: Outcome;
+  /** The delay before the next attempt, or null to use the group's settings. */
+  readonly delayMs: number | null;
+  readonly error: JobError | null;
+  /**
+   * Whether the application gave the job no outcome, because it left its loop, disconnected, or let
+   * a lock expire. The job may have caused that, so it becomes suspect.
+   */
+  readonly isAbandoned?: boolean;
+}
+
+const workResult = t.record<WorkResult>({
   ...deliveryFields,
   outcome: t.word("done", "retry", "release", "reject"),
-  /** The delay before the next attempt, or null to use the group's settings. */
   delayMs: t.nullable(t.whole),
   error: t.since(THIRD_LEVEL, t.nullable(jobError), null),
+  isAbandoned: t.since(THIRD_LEVEL, t.flag, false),
 });
-export type WorkResult = t.Decoded<typeof workResult>;
 
 const job = t.record({
   ...deliveryFields,
@@ -158,7 +177,7 @@ const job = t.record({
 });
 export type WorkJob = t.Decoded<typeof job>;
 
-export const workMethod = method("groups.work", {
+export const workMethod = omittingLaterFields(method("groups.work", {
   ...partitionFields,
   group: t.name,
   /** The worker's id, which is random and never reused. */
@@ -209,7 +228,7 @@ export const workMethod = method("groups.work", {
   timeoutMs: t.since(THIRD_LEVEL, t.whole, 0),
   /** Whether the worker may request jobs that it does not start at once. */
   mayPrefetch: t.since(THIRD_LEVEL, t.flag, true),
-}, WORK);
+}, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
 

@@ -1,0 +1,128 @@
+/**
+ * This module runs the commands of `trilog work` as child processes. Each command leads its own
+ * process group, so that Ctrl-C does not reach it and its descendants can be killed with it.
+ */
+
+import { concatBytes, displayText, EMPTY_BYTES } from "../../base/bytes.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { resolvesWithin } from "../../base/retry.ts";
+import { OrphanReaper } from "./deno_orphan_reaper.ts";
+import { restoreUserEnvironment } from "./deno_user_environment.ts";
+import { Watchdog } from "./deno_watchdog.ts";
+import type { CommandExit, CommandLauncher, LaunchedCommand, LaunchRequest } from "./launcher.ts";
+
+/** The minimum exit status of a command that was killed by a signal, as in shells. */
+const MIN_SIGNAL_STATUS = 128;
+/** How much of the end of a command's standard error is kept. */
+const ERROR_OUTPUT_BYTES = 4_096;
+/**
+ * How long a failed command's last output may take to arrive. The pipe does not close if the command
+ * has left a process in the background.
+ */
+const DRAIN_MS = 200;
+const FULL_PIPE_RETRY_MS = 5;
+
+export class DenoLauncher implements CommandLauncher {
+  /** The process ids of the running commands, which are also the ids of their groups. */
+  private readonly running = new Set<number>();
+  /** The copying of standard error, for each pipe that is still open. */
+  private readonly copies = new Set<Promise<void>>();
+  private readonly reaper: OrphanReaper | null;
+  private readonly watchdog: Watchdog | null;
+  private readonly killAll = () => this.running.forEach(killGroup);
+
+  /** `warn` reports a protection that is unavailable on this system. */
+  constructor(private readonly clock: Clock, warn: (text: string) => void) {
+    restoreUserEnvironment();
+    // When process 1 ends, the kernel kills all other processes, so it needs no watchdog.
+    const isFirstProcess = Deno.pid === 1;
+    this.reaper = isFirstProcess ? OrphanReaper.start(this.running, warn) : null;
+    this.watchdog = isFirstProcess ? null : Watchdog.start();
+    addEventListener("unload", this.killAll);
+  }
+
+  start({ command, variables, input }: LaunchRequest): LaunchedCommand {
+    const child = spawn(command, variables);
+    const { pid } = child;
+    this.running.add(pid);
+    this.watchdog?.add(pid);
+    // Nothing waits for the input, because a background process may hold the pipe without reading.
+    const writer = child.stdin.getWriter();
+    writer.write(input).then(() => writer.close()).catch(() => {});
+    let errorOutput = EMPTY_BYTES;
+    const copy = this.copyErrors(child.stderr, (chunk) => {
+      errorOutput = concatBytes([errorOutput, chunk]).slice(-ERROR_OUTPUT_BYTES);
+    }).catch(() => {}).finally(() => this.copies.delete(copy));
+    this.copies.add(copy);
+    const exited = child.status.then(async ({ code, signal }): Promise<CommandExit> => {
+      this.running.delete(pid);
+      this.watchdog?.remove(pid);
+      this.reaper?.reap();
+      if (code !== 0) await resolvesWithin(this.clock, DRAIN_MS, copy);
+      return { status: signal === null ? code : Math.max(code, MIN_SIGNAL_STATUS), signal };
+    });
+    return {
+      exited,
+      errorOutput: () => displayText(errorOutput),
+      kill: () => void (this.running.has(pid) && killGroup(pid)),
+    };
+  }
+
+  async flush(): Promise<void> {
+    await resolvesWithin(this.clock, DRAIN_MS, Promise.all(this.copies));
+  }
+
+  /** Kills the commands that still run, and releases all resources. */
+  async close(): Promise<void> {
+    this.killAll();
+    removeEventListener("unload", this.killAll);
+    this.reaper?.stop();
+    await this.watchdog?.stop();
+  }
+
+  /**
+   * Copies a command's standard error to that of this process. The writes are asynchronous, so that
+   * a slow reader delays the command but not the renewal of its lease.
+   */
+  private async copyErrors(
+    stream: ReadableStream<Uint8Array>,
+    onChunk: (chunk: Uint8Array) => void,
+  ): Promise<void> {
+    for await (const chunk of stream) {
+      onChunk(chunk);
+      for (let offset = 0; offset < chunk.length;) {
+        try {
+          offset += await Deno.stderr.write(chunk.subarray(offset));
+        } catch (thrown) {
+          // If standard error is closed or its disk is full, the output is lost but the job runs.
+          if (!(thrown instanceof Deno.errors.WouldBlock)) break;
+          await sleep(this.clock, FULL_PIPE_RETRY_MS);
+        }
+      }
+    }
+  }
+}
+
+function spawn(
+  [program, ...args]: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Deno.ChildProcess {
+  const streams = { stdin: "piped", stdout: "inherit", stderr: "piped" } as const;
+  try {
+    return new Deno.Command(program, { args, env, ...streams, detached: true }).spawn();
+  } catch (thrown) {
+    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const reason = thrown instanceof Deno.errors.NotFound ? "there is no such program" : message;
+    throw new TrilogError("invalid_argument", `Cannot start ${program}: ${reason}`);
+  }
+}
+
+function killGroup(leader: number): void {
+  try {
+    // Windows has no process groups.
+    Deno.kill(Deno.build.os === "windows" ? leader : -leader, "SIGKILL");
+  } catch {
+    // The group has just ended.
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * This module kills the commands of a worker that dies without a chance to do so itself, as with
+ * kill -9 or when memory runs out. Otherwise they would keep running beside the retries of their
+ * jobs. A small shell process reads the ids of the running process groups from a pipe, which closes
+ * however the worker ends.
+ */
+
+import { utf8 } from "../../base/bytes.ts";
+
+const SCRIPT = `trap '' HUP INT TERM
+groups=' '
+while read -r change group; do
+  case $change in
+    +) groups="$groups$group " ;;
+    -) groups="\${groups%% $group *} \${groups#* $group }" ;;
+  esac
+done
+for group in $groups; do kill -s KILL -- "-$group"; done`;
+
+export class Watchdog {
+  private readonly writer: WritableStreamDefaultWriter<Uint8Array>;
+
+  private constructor(private readonly shell: Deno.ChildProcess) {
+    this.writer = shell.stdin.getWriter();
+  }
+
+  /** Returns null on a system without a POSIX shell. */
+  static start(): Watchdog | null {
+    const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
+    const args = ["-c", SCRIPT, "trilog-work-watchdog"];
+    try {
+      // It has its own process group, so that it survives a signal to the worker's whole group.
+      return new Watchdog(
+        new Deno.Command("/bin/sh", { args, ...streams, detached: true }).spawn(),
+      );
+    } catch {
+      return null;
+    }
+  }
+
+  add(group: number): void {
+    this.send(`+ ${group}\n`);
+  }
+
+  remove(group: number): void {
+    this.send(`- ${group}\n`);
+  }
+
+  async stop(): Promise<void> {
+    await this.writer.close().catch(() => {});
+    await this.shell.status;
+  }
+
+  private send(line: string): void {
+    // The worker carries on if someone has killed its watchdog.
+    this.writer.write(utf8(line)).catch(() => {});
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * This module runs the user's command for jobs. The command's exit status decides whether the jobs
+ * are finished, retried, released or rejected.
+ */
+
+import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
+import type { TrilogError } from "../../base/errors.ts";
+import { errorReason } from "../../base/failures.ts";
+import type { Job } from "../../queue/client/job.ts";
+import type { ReportedError } from "../../queue/client/job_errors.ts";
+import type { CommandLauncher, LaunchedCommand } from "./launcher.ts";
+
+export interface JobHandlerOptions {
+  readonly launcher: CommandLauncher;
+  readonly command: readonly string[];
+  /** The exit status with which the command rejects a job, or null if there is none. */
+  readonly rejectStatus: number | null;
+  /** Whether the command receives a batch of jobs, one per line. */
+  readonly lines: boolean;
+  /** Reports a failed command to the user. */
+  readonly reportFailure: (text: string) => void;
+}
+
+/**
+ * The outcome of a job, for the summary. "put back" means that the job was released after a
+ * temporary failure, and "given up" means that it was rejected. These strings are also keys of the
+ * JSON output.
+ */
+export type JobOutcome = "done" | "failed" | "put back" | "given up";
+
+/** The exit status for a temporary failure (`EX_TEMPFAIL` in sysexits.h). */
+const TEMPORARY_FAILURE = 75;
+/** The delay before a job is retried after a temporary failure. */
+const RELEASE_DELAY_MS = 1_000;
+
+/**
+ * The limit on the total size of a job's environment variables. Operating systems refuse to start a
+ * command with a much larger environment, so without this limit one job could make every worker
+ * fail.
+ */
+const MAX_VARIABLES_BYTES = 100_000;
+
+/** The end of standard error that is stored with a failed attempt, and its last line. */
+const ERROR_OUTPUT_BYTES = 1_200;
+const ERROR_LINE_CHARACTERS = 240;
+
+const NEWLINE = utf8("\n");
+
+/** Runs the command once for all of `jobs`. Its exit status applies to each of them. */
+export async function runJobs(
+  jobs: readonly Job[],
+  handlerOptions: JobHandlerOptions,
+): Promise<JobOutcome> {
+  const { rejectStatus, reportFailure } = handlerOptions;
+  const command = await start(jobs, handlerOptions);
+  const abort = killOnAbort(jobs, command);
+  const { status, signal } = await command.exited;
+  // A command may have succeeded just before it was killed. After a timeout that is too late.
+  if (status === 0 && abort.timeoutReports.length === 0) {
+    await Promise.all(jobs.map((job) => job.done()));
+    return "done";
+  }
+  const [{ topic, partition, offset, attempt }] = jobs;
+  const otherJobsText = jobs.length > 1 ? ` and ${jobs.length - 1} more` : "";
+  const subject = `${topic}/${partition} offset ${offset}${otherJobsText}: attempt ${attempt}`;
+  if (abort.reason !== null) {
+    reportFailure(`${subject} was killed: ${errorReason(abort.reason)}`);
+    await Promise.all([...abort.timeoutReports, ...jobs.map((job) => job.release())]);
+    return "failed";
+  }
+  reportFailure(`${subject} ended with status ${status}`);
+  const ending = signal === null ? `ended with status ${status}` : `was killed by ${signal}`;
+  const error = errorOf(`The command ${ending}`, command);
+  if (status === rejectStatus) {
+    await Promise.all(jobs.map((job) => job.reject({ error })));
+    return "given up";
+  }
+  if (status === TEMPORARY_FAILURE) {
+    await Promise.all(jobs.map((job) => job.release({ in: RELEASE_DELAY_MS })));
+    return "put back";
+  }
+  await Promise.all(jobs.map((job) => job.retry({ error })));
+  return "failed";
+}
+
+/** Starts the command. If that fails, the jobs are released, because they are not at fault. */
+async function start(
+  jobs: readonly Job[],
+  { launcher, command, lines }: JobHandlerOptions,
+): Promise<LaunchedCommand> {
+  const values = jobs.map(({ value }) => value ?? new Uint8Array(0));
+  const input = lines ? concatBytes(values.flatMap((value) => [value, NEWLINE])) : values[0];
+  try {
+    return launcher.start({ command, variables: lines ? {} : variablesOf(jobs[0]), input });
+  } catch (thrown) {
+    await Promise.all(jobs.map((job) => job.release()));
+    throw thrown;
+  }
+}
+
+interface Abort {
+  /** Why the command was killed, or null if it was not. */
+  reason: TrilogError | null;
+  /** The reports of the failed attempts, if the command has timed out. */
+  timeoutReports: Promise<void>[];
+}
+
+/**
+ * Kills the command at the timeout, or when all its jobs were cancelled or have lost their leases.
+ * One cancelled job must not interrupt the rest of its batch.
+ */
+function killOnAbort(jobs: readonly Job[], command: LaunchedCommand): Abort {
+  const abort: Abort = { reason: null, timeoutReports: [] };
+  let abortedCount = 0;
+  const onAbort = (reason: TrilogError) => {
+    abortedCount += 1;
+    const isTimeout = reason.code === "deadline_exceeded";
+    if (abort.reason !== null || (!isTimeout && abortedCount < jobs.length)) return;
+    abort.reason = reason;
+    command.kill();
+    if (!isTimeout) return;
+    const error = errorOf(reason.message, command);
+    abort.timeoutReports = jobs.map((job) => job.retry({ error }));
+    // These are awaited only when the command has exited.
+    for (const report of abort.timeoutReports) report.catch(() => {});
+  };
+  for (const { signal } of jobs) {
+    if (signal.aborted) onAbort(signal.reason);
+    else signal.addEventListener("abort", () => onAbort(signal.reason));
+  }
+  return abort;
+}
+
+/**
+ * Describes a failed attempt. The message ends with the last line of standard error, so that a
+ * search for errors finds it. The end of standard error takes the place of a stack.
+ */
+function errorOf(summary: string, command: LaunchedCommand): ReportedError {
+  const output = displayText(utf8(command.errorOutput().trimEnd()).subarray(-ERROR_OUTPUT_BYTES));
+  if (output === "") return { message: summary, stack: null };
+  const lastLine = output.split(/[\r\n]/).at(-1)!.trim().slice(0, ERROR_LINE_CHARACTERS);
+  return { message: `${summary}: ${lastLine}`, stack: output };
+}
+
+/** Returns the environment variables that describe a job to the command. */
+function variablesOf(job: Job): Record<string, string> {
+  const headers = job.headers.map(({ key, value }): [string, string] => [
+    `TRILOG_HEADER_${key.toUpperCase().replace(/[^A-Z0-9]/g, "_")}`,
+    value === null ? "" : displayText(value),
+  ]);
+  const variables: [string, string][] = [
+    ["TRILOG_TOPIC", job.topic],
+    ["TRILOG_PARTITION", String(job.partition)],
+    ["TRILOG_OFFSET", String(job.offset)],
+    ["TRILOG_JOB", job.address],
+    ["TRILOG_JOB_ID", job.id ?? ""],
+    ["TRILOG_ATTEMPT", String(job.attempt)],
+    ["TRILOG_TIMESTAMP", new Date(job.timestampMs).toJSON() ?? ""],
+    ["TRILOG_KEY", job.key === null ? "" : displayText(job.key)],
+    ...headers,
+  ];
+  let remainingBytes = MAX_VARIABLES_BYTES;
+  return Object.fromEntries(variables.filter(([name, value]) => {
+    const bytes = utf8(name + value).length;
+    // An environment variable cannot contain a zero byte.
+    if (bytes > remainingBytes || value.includes("\0")) return false;
+    remainingBytes -= bytes;
+    return true;
+  }));
+}

@@ -1,0 +1,153 @@
+/**
+ * This module runs a handler function for the jobs of a work group (`client.process`). The result
+ * of the handler decides the outcome of each job.
+ */
+
+import { afterLongDelay, type Clock, type Timer } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import type { Job } from "./job.ts";
+import { PermanentError } from "./job_errors.ts";
+import { integerOption, numberOption, requireKnownOptions } from "./options.ts";
+import type { WorkAccess, WorkOptions } from "./work_options.ts";
+import { Worker } from "./worker.ts";
+
+/** The options of `client.process`. */
+export interface ProcessOptions extends WorkOptions {
+  /** The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1. */
+  readonly concurrency?: number;
+}
+
+/** The options for stopping a {@link JobProcessor}. */
+export interface StopProcessingOptions {
+  /**
+   * How long running handlers may continue, in milliseconds. Defaults to 30,000. With `Infinity`
+   * they may take any time.
+   */
+  readonly graceMs?: number;
+}
+
+/**
+ * Processes one job. The job is done when the handler returns, or when its promise resolves. If it
+ * throws, the attempt has failed and the job is retried. A {@link PermanentError} rejects the job.
+ */
+export type JobHandler = (job: Job) => unknown;
+
+const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
+  "group",
+  "concurrency",
+  "retries",
+  "backoffMs",
+  "longestBackoffMs",
+  "leaseMs",
+  "deadLetters",
+  "ordered",
+  "prefetch",
+  "name",
+];
+const MAX_CONCURRENCY = 10_000;
+const DEFAULT_GRACE_MS = 30_000;
+/**
+ * After a timeout, a handler has this long to react to its signal. It then no longer counts towards
+ * `concurrency`, because handlers that hang would otherwise stop the worker for good.
+ */
+const TIMEOUT_GRACE_MS = 1_000;
+
+/** A worker that runs a handler for each job. Use `client.process` to create it. */
+export class JobProcessor {
+  /**
+   * Resolves when the worker has stopped. Rejects if it has failed permanently, for example because
+   * a topic does not exist or the user lacks a permission. Errors of the handler never reject it.
+   */
+  readonly finished: Promise<void>;
+  private readonly worker: Worker;
+  private readonly clock: Clock;
+  /** The jobs whose handlers are running, each with a function that ends the wait for it. */
+  private readonly running = new Map<Job, () => void>();
+
+  /** @internal */
+  constructor(
+    access: WorkAccess,
+    topics: readonly string[],
+    options: ProcessOptions,
+    private readonly handler: JobHandler,
+  ) {
+    requireKnownOptions(options, OPTION_NAMES);
+    const concurrency = integerOption("concurrency", options.concurrency ?? 1, 1);
+    if (concurrency > MAX_CONCURRENCY) {
+      const reason = `${concurrency} is more than ${MAX_CONCURRENCY}. Start more workers instead`;
+      throw new TrilogError("invalid_argument", `Cannot use option concurrency: ${reason}`);
+    }
+    if (typeof handler !== "function") {
+      throw new TrilogError("invalid_argument", "Cannot process jobs: the handler is no function");
+    }
+    this.clock = access.clock;
+    this.worker = new Worker(access, topics, options);
+    this.finished = this.run(concurrency);
+  }
+
+  /**
+   * Stops the worker. It releases prefetched jobs at once, and waits up to `graceMs` for running
+   * handlers. It then aborts their signals and releases their jobs, which costs no attempt. Resolves
+   * when all outcomes have been reported. A later call can shorten the wait.
+   */
+  async stop({ graceMs = DEFAULT_GRACE_MS }: StopProcessingOptions = {}): Promise<void> {
+    const delayMs = numberOption("graceMs", graceMs, 0);
+    const timer = afterLongDelay(this.clock, delayMs, () => this.releaseRunning());
+    void this.worker.stop();
+    await this.finished.catch(() => {});
+    timer.cancel();
+  }
+
+  private async run(concurrency: number): Promise<void> {
+    const loops = await Promise.allSettled(Array.from({ length: concurrency }, () => this.loop()));
+    await this.worker.stop();
+    for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
+  }
+
+  private async loop(): Promise<void> {
+    for (let job = await this.worker.next(); job !== null; job = await this.worker.next()) {
+      await this.runHandler(job);
+    }
+  }
+
+  /** Resolves when the handler has ended, or when the worker no longer waits for it. */
+  private runHandler(job: Job): Promise<void> {
+    return new Promise((resolve) => {
+      let timer: Timer | null = null;
+      const endWait = () => {
+        timer?.cancel();
+        this.running.delete(job);
+        resolve();
+      };
+      this.running.set(job, endWait);
+      job.onTimeout = () => timer = this.clock.after(TIMEOUT_GRACE_MS, endWait);
+      void this.handle(job).then(endWait);
+    });
+  }
+
+  /**
+   * Runs the handler and reports the outcome. The next job does not wait for the confirmation. If
+   * an outcome cannot be reported, the job is delivered again after its lease.
+   */
+  private async handle(job: Job): Promise<void> {
+    let reported: Promise<void>;
+    try {
+      await this.handler(job);
+      reported = job.complete();
+    } catch (thrown) {
+      const error = thrown ?? `The handler threw ${thrown}`;
+      reported = error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });
+    }
+    reported.catch(() => {});
+  }
+
+  private releaseRunning(): void {
+    const reason = new TrilogError("cancelled", "Cannot finish the job: its worker was stopped");
+    for (const [job, endWait] of [...this.running]) {
+      // The release comes first, so that a listener of the signal cannot fail the attempt.
+      job.release().catch(() => {});
+      job.abort(reason);
+      endWait();
+    }
+  }
+}

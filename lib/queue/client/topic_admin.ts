@@ -1,0 +1,179 @@
+/** This module creates, alters, lists and deletes topics for applications. */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
+import {
+  alterTopicMethod,
+  AUTO_CREATE,
+  compactionOf,
+  configureTopicMethod,
+  createConfiguredTopicMethod,
+  createTopicMethod,
+  deleteTopicMethod,
+  isUntilDone,
+  metadataMethod,
+  type Method,
+  type TopicOption,
+  topicOptionsMethod,
+  UNTIL_DONE,
+} from "../protocol/mod.ts";
+import type { Managers } from "./managers.ts";
+import { flagOption, integerOption, nameOption, requireKnownOptions } from "./options.ts";
+
+/** The settings of a topic that can be changed later. Omitted settings keep their values. */
+export interface AlterTopicOptions {
+  /** The number of partitions, which can only be increased. A new topic has 1 by default. */
+  readonly partitions?: number;
+  /** Whether messages are deleted once every group has finished them, as in a queue of jobs. */
+  readonly untilDone?: boolean;
+  /** How long messages are kept, in milliseconds. 0 means no limit, which is the default. */
+  readonly retentionMs?: number;
+  /** The maximum size of each partition. 0 means no limit, which is the default. */
+  readonly retentionBytes?: number;
+  /** Whether a Kafka client that uses the topic recreates it after a deletion. Defaults to true. */
+  readonly autoCreate?: boolean;
+}
+
+/** The options of `client.createTopic`. */
+export interface CreateTopicOptions extends AlterTopicOptions {
+  /** Whether the topic keeps only the latest message for each key. */
+  readonly compact?: boolean;
+  /** Whether an existing topic of this name is accepted. It keeps its settings. */
+  readonly ifNotExists?: boolean;
+}
+
+/** A topic and its settings. */
+export interface TopicDetails extends Required<AlterTopicOptions> {
+  /** The name of the topic. */
+  readonly name: string;
+  /** Whether the topic keeps only the latest message for each key. */
+  readonly compact: boolean;
+}
+
+/** The part of the client that the administration of topics uses. */
+export interface TopicAdminAccess {
+  readonly managers: Pick<Managers, "request">;
+  readonly newRequestId: () => string;
+  latestMetadata(): Promise<void>;
+}
+
+/** The timeout allows for a new leader, and for the brokers of a new cluster to register. */
+const ADMIN_TIMEOUT_MS = 15_000;
+const ALTERABLE = ["partitions", "untilDone", "retentionMs", "retentionBytes", "autoCreate"];
+
+/** Returns the stored options for the settings of a new topic other than retention. */
+export function optionsOfNewTopic(settings: CreateTopicOptions): TopicOption[] {
+  const { compact, autoCreate, untilDone, retentionBytes = 0, retentionMs = 0 } = settings;
+  const policy = retentionBytes + retentionMs > 0 ? "compact,delete" : "compact";
+  return [
+    ...(compact ? [{ name: "cleanup.policy", value: policy }] : []),
+    ...(autoCreate === false ? [{ name: AUTO_CREATE, value: "false" }] : []),
+    ...(untilDone ? [{ name: UNTIL_DONE, value: "true" }] : []),
+  ];
+}
+
+export class TopicAdmin {
+  constructor(private readonly access: TopicAdminAccess) {}
+
+  async create(name: string, given: CreateTopicOptions): Promise<boolean> {
+    requireKnownOptions(given, [...ALTERABLE, "compact", "ifNotExists"]);
+    validate(name, given);
+    const { partitions = 1, retentionBytes = 0, retentionMs = 0 } = given;
+    const request = { ...this.about(name), partitions, settings: { retentionBytes, retentionMs } };
+    const options = optionsOfNewTopic(given);
+    try {
+      // A request without options also works at feature level 1.
+      if (options.length === 0) await this.change(createTopicMethod, request);
+      else await this.change(createConfiguredTopicMethod, { ...request, options });
+      return true;
+    } catch (thrown) {
+      if (given.ifNotExists && toTrilogError(thrown).code === "topic_exists") return false;
+      throw thrown;
+    }
+  }
+
+  async alter(name: string, given: AlterTopicOptions): Promise<TopicDetails> {
+    requireKnownOptions(given, ALTERABLE);
+    validate(name, given);
+    const { partitions = null, retentionBytes = null, retentionMs = null } = given;
+    if (partitions !== null || retentionBytes !== null || retentionMs !== null) {
+      const request = { ...this.about(name), partitions, retentionBytes, retentionMs };
+      await this.change(alterTopicMethod, request);
+    }
+    const { autoCreate, untilDone } = given;
+    // A null value removes the option.
+    const options = [
+      ...autoCreate === undefined
+        ? []
+        : [{ name: AUTO_CREATE, value: autoCreate ? null : "false" }],
+      ...untilDone === undefined ? [] : [{ name: UNTIL_DONE, value: untilDone ? "true" : null }],
+    ];
+    if (options.length > 0) {
+      const unchanged = { retentionBytes: null, retentionMs: null };
+      await this.change(configureTopicMethod, { ...this.about(name), ...unchanged, options });
+    }
+    const [topic] = await this.list([name]);
+    if (topic !== undefined) return topic;
+    throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
+  }
+
+  async delete(name: string): Promise<boolean> {
+    nameOption("name", name);
+    try {
+      await this.change(deleteTopicMethod, this.about(name));
+      return true;
+    } catch (thrown) {
+      if (toTrilogError(thrown).code === "no_such_topic") return false;
+      throw thrown;
+    }
+  }
+
+  /** Lists the named topics that exist, or all topics if `names` is null. */
+  async list(names: readonly string[] | null): Promise<TopicDetails[]> {
+    const { managers } = this.access;
+    const consistency = "linearizable";
+    const [{ topics }, configured] = await Promise.all([
+      managers.request(metadataMethod, { topics: names, consistency }, ADMIN_TIMEOUT_MS),
+      managers.request(topicOptionsMethod, { consistency }, ADMIN_TIMEOUT_MS).catch((thrown) => {
+        // Topics have no options at feature level 1.
+        if (isUnsupportedVersion(thrown)) return { topics: [] };
+        throw thrown;
+      }),
+    ]);
+    const optionsByTopic = new Map(configured.topics.map(({ topic, options }) => [topic, options]));
+    return topics.map(({ name, partitions, settings: { retentionMs, retentionBytes } }) => {
+      const options = optionsByTopic.get(name) ?? [];
+      return {
+        name,
+        partitions: partitions.length,
+        untilDone: isUntilDone(options),
+        retentionMs,
+        retentionBytes,
+        compact: compactionOf(options) !== null,
+        autoCreate: !options.some(({ name, value }) => name === AUTO_CREATE && value === "false"),
+      };
+    }).sort((left, right) => left.name < right.name ? -1 : 1);
+  }
+
+  private about(name: string): { requestId: string; name: string } {
+    return { requestId: this.access.newRequestId(), name };
+  }
+
+  /** Makes a change and refreshes the client's metadata, so that its next call sees the change. */
+  private async change<Request>(method: Method<Request, unknown>, request: Request): Promise<void> {
+    await this.access.managers.request(method, request, ADMIN_TIMEOUT_MS);
+    // The change is made even if this fails, and the client then refreshes by itself.
+    await this.access.latestMetadata().catch(() => {});
+  }
+}
+
+function validate(name: string, options: CreateTopicOptions): void {
+  nameOption("name", name);
+  if (options.partitions !== undefined) integerOption("partitions", options.partitions, 1);
+  for (const key of ["retentionMs", "retentionBytes"] as const) {
+    if (options[key] !== undefined) integerOption(key, options[key], 0);
+  }
+  for (const key of ["untilDone", "autoCreate", "compact", "ifNotExists"] as const) {
+    if (options[key] !== undefined) flagOption(key, options[key]);
+  }
+}
