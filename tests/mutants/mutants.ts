@@ -2,6 +2,7 @@
 
 import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";
+import { jobOperationMutants } from "./job_operations.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...transactionMutants,
   ...addressMutants,
   ...operationsMutants,
+  ...jobOperationMutants,
   ...ticketMutants,
   ...queueMutants,
 ];

@@ -270,7 +270,8 @@ function withOffsets(flags: QueueFlags, rows: readonly Row[]): Promise<Row[]> {
           .partitionRequest(topic, partition, compactedMethod, {}, bounds)
           // Brokers of earlier releases do not support compaction.
           .catch(() => ({ last: null }));
-        return { ...row, startOffset, endOffset, ...(last === null ? {} : { compacted: last }) };
+        // A result without a time describes the removal of finished jobs, not a compaction by key.
+        return { ...row, startOffset, endOffset, ...(last?.timeMs ? { compacted: last } : {}) };
       } catch {
         return row;
       }

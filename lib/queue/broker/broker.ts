@@ -196,7 +196,7 @@ export class Broker {
     this.fetching = new FetchService(clock);
     this.metrics = new BrokerMetrics(clock);
     this.retention = new Retention({ clock, logger, random });
-    this.finishedMessages = new FinishedMessages(this.committedOffsets, logger);
+    this.finishedMessages = new FinishedMessages(this.committedOffsets, clock, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
     this.jobIds = new JobIds(this.committedOffsets, () => this.knownLevel(), logger);
   }
@@ -679,7 +679,9 @@ export class Broker {
       const assigned = this.assignments.replica(partition.raftGroupId);
       if (assigned === undefined || assigned.isRestoring) continue;
       this.retention.maintain(partition, assigned.settings);
-      if (assigned.untilDone) this.finishedMessages.maintain(partition);
+      if (assigned.untilDone) {
+        this.finishedMessages.maintain(partition, assigned.settings.retentionMs);
+      }
       this.jobIds.maintain(partition);
       void partition.participant.resolveStale();
     }

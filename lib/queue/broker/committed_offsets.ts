@@ -6,6 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import {
@@ -16,6 +17,7 @@ import {
   coordinatorOffsetMethod,
   coordinatorOffsetsMethod,
   finishedOffsetMethod,
+  finishedRangesMethod,
   type Method,
   type PartitionOffsets,
   type PartitionProgress,
@@ -23,6 +25,7 @@ import {
   type ResponseOf,
 } from "../protocol/mod.ts";
 import { encodeCommand, type OffsetCommand } from "../partition/commands.ts";
+import { OffsetRanges } from "../partition/offset_ranges.ts";
 import { firstMessageFrom } from "./fetching.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import {
@@ -48,6 +51,13 @@ export type CommittedOffsetHandler<M> = (
 
 /** The committed offsets in one partition, as reported in metrics. */
 export type OffsetMetrics = Omit<PartitionProgress, "raftGroupId">;
+
+/** The offsets of a partition that all groups have finished. */
+export interface FinishedRanges {
+  readonly finished: OffsetRanges;
+  /** The largest number of pages that a coordinator needed to list them. */
+  readonly pages: number;
+}
 
 type CommittedOffset = ResponseOf<typeof coordinatorOffsetMethod>;
 
@@ -182,6 +192,36 @@ export class CommittedOffsets {
     );
     const offsets = responses.map(({ offset }) => offset).filter((offset) => offset !== null);
     return offsets.length === 0 ? null : Math.min(...offsets);
+  }
+
+  /**
+   * Returns the offsets that all groups have finished. Returns null if no group consumes the
+   * partition, and below feature level 3. Rejects if any coordinator does not respond.
+   */
+  async finishedRangesIn(
+    partition: ServedPartition,
+  ): Promise<FinishedRanges | null> {
+    if (this.level() < THIRD_LEVEL) return null;
+    const { startOffset, endOffset: to } = partition.machine;
+    const partitionRef = partitionRefOf(partition);
+    let pages = 0;
+    const collectFrom = async (coordinatorPartition: number) => {
+      const finished = new OffsetRanges();
+      for (let from = startOffset, page = 1;; page += 1) {
+        const request = { partitionRef, from, to };
+        const { bounds, next } = await this
+          .callCoordinator(coordinatorPartition, finishedRangesMethod, request);
+        pages = Math.max(pages, page);
+        if (bounds === null && page === 1) return [];
+        finished.appendAll(bounds ?? []);
+        if (next === null) return [finished];
+        from = next;
+      }
+    };
+    const requests = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => collectFrom(at));
+    const responses = (await Promise.all(requests)).flat();
+    if (responses.length === 0) return null;
+    return { finished: responses.reduce((common, next) => common.intersection(next)), pages };
   }
 
   /**

@@ -32,7 +32,7 @@ import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { KeyMap } from "../batch/key_map.ts";
 import { type CommandOf, encodeCommand } from "../partition/commands.ts";
-import { LiveBatches, type MergedBatch } from "../partition/live_batches.ts";
+import { LiveBatches, type MergedBatch, mergeSpanMs } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import { isPinned } from "./backup_pins.ts";
 import { CompactionReader } from "./compaction_reader.ts";
@@ -48,11 +48,6 @@ import { proposeBoundsCommand, type ServedPartition } from "./served_partition.t
 export const COMPACTION_LEVEL = 2;
 /** The maximum delay before a partition is checked again after a round could not run yet. */
 const BACKOFF_MS = 10_000;
-/**
- * The number of time spans into which the retention time is divided. Only messages of the same span
- * are merged, because the messages of a batch expire together.
- */
-const SPANS_IN_RETENTION = 8;
 
 export interface CompactionOptions {
   readonly clock: Clock;
@@ -225,7 +220,7 @@ class CompactionPass {
     if (to <= machine.compactedBatches.firstDirtyOffset && !removesTombstones) return null;
     const { nowMs, retentionMs, settings } = this.context;
     const deletedTo = deleteHorizon(machine, settings, nowMs);
-    const spanMs = retentionMs === 0 ? Infinity : retentionMs / SPANS_IN_RETENTION;
+    const spanMs = mergeSpanMs(retentionMs);
     const live = new LiveBatches((record) => this.isLive(record, deletedTo), spanMs);
     for await (const source of this.reader.sources(first.baseOffset, to)) {
       const completed = live.add(source);

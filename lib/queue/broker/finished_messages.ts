@@ -3,14 +3,17 @@
  * consumer group has finished a message when it has committed a later offset, and a work group has
  * finished a message when its job is no longer open. A segment is deleted when at least one group
  * consumes the partition and every such group has finished all messages in the segment. Nothing is
- * deleted while any coordinator is unreachable.
+ * deleted while any coordinator is unreachable. `open_job_compaction.ts` frees the segments that
+ * a few open jobs would keep.
  */
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
+import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
-import { encodeCommand } from "../partition/commands.ts";
+import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
 import { isPinned } from "./backup_pins.ts";
 import type { CommittedOffsets } from "./committed_offsets.ts";
+import { type FinishedRangeSource, OpenJobCompaction } from "./open_job_compaction.ts";
 import { isTrimWorthwhile, segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
@@ -21,37 +24,83 @@ import type { ServedPartition } from "./served_partition.ts";
 const RETAINED_BYTES = 32 * 1024 * 1024;
 
 export class FinishedMessages {
-  private readonly tasks: BackgroundTasks;
+  private readonly deletions: BackgroundTasks;
+  /** A round may wait for those of other partitions, so it is a task of its own. */
+  private readonly rounds: BackgroundTasks;
+  private readonly compaction: OpenJobCompaction;
 
   constructor(
-    private readonly committedOffsets: Pick<CommittedOffsets, "finishedIn">,
+    private readonly committedOffsets: Pick<CommittedOffsets, "finishedIn"> & FinishedRangeSource,
+    clock: Clock,
     private readonly logger: Logger,
   ) {
-    this.tasks = new BackgroundTasks(logger, "cannot delete finished messages");
+    this.deletions = new BackgroundTasks(logger, "cannot delete finished messages");
+    this.rounds = new BackgroundTasks(logger, "cannot remove finished messages between open jobs");
+    this.compaction = new OpenJobCompaction(committedOffsets, clock, logger);
   }
 
   /**
    * Starts deleting the finished messages of a partition. Call it after retention has been applied.
+   * `retentionMs` is the topic's age limit, or 0.
    */
-  maintain(partition: ServedPartition): void {
+  maintain(partition: ServedPartition, retentionMs: number): void {
     const { replica, machine } = partition;
     replica.store.segmentSize.retainedBytes ||= RETAINED_BYTES;
-    // Compacted messages represent the current state of a table, so they never count as finished.
-    const mayDrop = replica.isLeader && machine.compactedBatches.isEmpty &&
-      trimCandidates(partition).length > 0;
-    if (mayDrop) this.tasks.start(() => this.drop(partition), partition);
+    // Messages that were compacted by key represent the current state of a table, so they never
+    // count as finished.
+    const isTable = partition.compaction() !== null && !machine.compactedBatches.isEmpty;
+    if (!replica.isLeader || isTable || trimCandidates(partition).length === 0) return;
+    this.deletions.start(() => this.drop(partition, retentionMs), partition);
   }
 
-  private async drop(partition: ServedPartition): Promise<void> {
-    const finished = await this.committedOffsets.finishedIn(partition) ?? 0;
-    const index = trimCandidates(partition).findLast((first) =>
-      partition.machine.offsetFrom(first) <= finished
-    );
-    if (index === undefined || isPinned(partition)) return;
-    const before = partition.machine.offsetFrom(index);
-    this.logger.info("deleting finished messages", { partition: partition.label, before });
-    await partition.replica.propose(encodeCommand({ kind: "trim", index }));
+  private async drop(partition: ServedPartition, retentionMs: number): Promise<void> {
+    const finished = await this.committedOffsets.finishedIn(partition);
+    if (finished === null || isPinned(partition) || this.compaction.current === partition) return;
+    const deletion = partition.machine.compactedBatches.isEmpty
+      ? segmentDeletion(partition, finished)
+      : compactedDeletion(partition, finished);
+    if (deletion !== null) {
+      const { before, command } = deletion;
+      this.logger.info("deleting finished messages", { partition: partition.label, before });
+      await partition.replica.propose(encodeCommand(command));
+    }
+    this.rounds.start(() => this.compaction.compactIfWorthwhile(partition, retentionMs), partition);
   }
+}
+
+/** A command that deletes the messages before an offset. */
+interface Deletion {
+  readonly before: number;
+  readonly command: PartitionCommand;
+}
+
+/** Returns the deletion of the segments that end at or before the offset `finished`, or null. */
+function segmentDeletion(partition: ServedPartition, finished: number): Deletion | null {
+  const { machine } = partition;
+  const index = trimCandidates(partition).findLast((first) =>
+    machine.offsetFrom(first) <= finished
+  );
+  if (index === undefined) return null;
+  return { before: machine.offsetFrom(index), command: { kind: "trim", index } };
+}
+
+/**
+ * Does the same as {@link segmentDeletion} for a partition whose first messages are in compacted
+ * batches. These lie after newer messages in the log, so they are deleted by offset.
+ */
+function compactedDeletion(partition: ServedPartition, finished: number): Deletion | null {
+  const { compactedBatches, startOffset, lowestIndex, trimmedTo } = partition.machine;
+  const before = Math.max(
+    startOffset,
+    [...compactedBatches].findLast(({ to }) => to <= finished)?.to ?? 0,
+    segmentDeletion(partition, finished)?.before ?? 0,
+  );
+  // A round that was interrupted leaves segments without messages, which any deletion removes.
+  const hasEmptySegments = trimCandidates(partition).some((first) =>
+    first > trimmedTo && first <= lowestIndex
+  );
+  if (before === startOffset && !hasEmptySegments) return null;
+  return { before, command: { kind: "delete_before", offset: before } };
 }
 
 /**

@@ -50,7 +50,12 @@ export const lostOffsets: PartitionHandler<typeof lostOffsetsMethod> = async (pa
 export const lastCompaction: PartitionHandler<typeof compactedMethod> = async (partition) => {
   partition.requireLeader("look up the last compaction of");
   await partition.replica.readBarrier();
-  return { last: partition.machine.compactedBatches.last };
+  const { compactedBatches: { last, end }, backups, startOffset } = partition.machine;
+  const to = Math.max(end, backups.sparseTo);
+  const lacksFinished = partition.isUntilDone() && to > Math.max(startOffset, last?.to ?? 0);
+  return {
+    last: lacksFinished && partition.compaction() === null ? { to, timeMs: 0, dropped: 0 } : last,
+  };
 };
 
 /**

@@ -95,6 +95,8 @@ function startPartition(
   const partition = new ServedPartition(manifest, machine, replica, options.clock);
   partition.compaction = () =>
     options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;
+  partition.isUntilDone = () =>
+    options.assignments.replica(manifest.raftGroupId)?.untilDone ?? false;
   // The managers report whether a topic is being restored from a backup. Until their first report
   // arrives, a partition counts as being restored if all its messages came from a restore.
   partition.isRestoring = () =>

@@ -45,6 +45,8 @@ export class ServedPartition extends ServedReplica {
    * compacted.
    */
   compaction: () => CompactionSettings | null = () => null;
+  /** Returns whether the topic has the option `--until-done`, according to the latest assignments. */
+  isUntilDone: () => boolean = () => false;
   /** Returns whether a restore is writing to the topic, according to the latest assignments. */
   isRestoring: () => boolean = () => false;
   /**

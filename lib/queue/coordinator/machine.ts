@@ -55,6 +55,14 @@ export interface WorkGroup {
   readonly sharePartitions: ReadonlyMap<string, SharePartition>;
 }
 
+/** The progress of all readers of a topic in one of its partitions. */
+export interface PartitionReaders {
+  /** The positions of the readers that finish messages in order. */
+  readonly offsets: readonly number[];
+  /** The tables of the work groups, which finish messages in any order. */
+  readonly tables: readonly WorkTable[];
+}
+
 /** Returns the longest lease that a running job of the group may have. */
 export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
   return Math.max(settings.leaseMs, formerLeaseMs);
@@ -97,10 +105,19 @@ export class GroupMachine implements StateMachine {
 
   /**
    * Returns the offset before which all readers of the topic have finished a partition's messages,
-   * or null if there are no readers. The readers are HTTP consumers and groups. A group counts even
-   * if it has not committed an offset yet.
+   * or null if there are no readers.
    */
   finishedOffset(raftGroupId: string): number | null {
+    const { offsets, tables } = this.readersOf(raftGroupId);
+    const firstOffsets = [...offsets, ...tables.map(({ first }) => first)];
+    return firstOffsets.length === 0 ? null : Math.min(...firstOffsets);
+  }
+
+  /**
+   * Returns the progress of the topic's readers in a partition. The readers are HTTP consumers and
+   * groups. A group that has not started on this partition yet is at offset 0.
+   */
+  readersOf(raftGroupId: string): PartitionReaders {
     const { groups, consumers } = this.storedOffsets.readersOfTopic(raftGroupId);
     const isOfTopic = isInSameTopic(raftGroupId);
     const work = this.list().filter(({ sharePartitions }) =>
@@ -109,12 +126,13 @@ export class GroupMachine implements StateMachine {
     const existing = this.storedOffsets.get(raftGroupId);
     const subscribedGroups = this.members.consumersOf(raftGroupId);
     const committed = (group: string) => existing?.groups.committed(group, 0) ?? 0;
+    const tables = work.map(({ sharePartitions }) => sharePartitions.get(raftGroupId)?.table);
     const offsets = [
       ...[...new Set([...groups, ...subscribedGroups])].map(committed),
       ...consumers.map((consumer) => existing?.consumers.next(consumer) ?? 0),
-      ...work.map(({ sharePartitions }) => sharePartitions.get(raftGroupId)?.table.first ?? 0),
+      ...tables.includes(undefined) ? [0] : [],
     ];
-    return offsets.length === 0 ? null : Math.min(...offsets);
+    return { offsets, tables: tables.filter((table) => table !== undefined) };
   }
 
   /**

@@ -21,6 +21,17 @@ const MAX_MERGED_BYTES = 256 * 1024;
  */
 const MAX_OFFSETS = 2 ** 31 - 1;
 
+/** The number of time spans into which the retention time is divided. */
+const SPANS_IN_RETENTION = 8;
+
+/**
+ * Returns the length of the time spans within which messages may be merged, because the messages of
+ * a batch expire together. `retentionMs` is the topic's age limit, or 0.
+ */
+export function mergeSpanMs(retentionMs: number): number {
+  return retentionMs === 0 ? Infinity : retentionMs / SPANS_IN_RETENTION;
+}
+
 /** A batch from the log that is to be compacted. */
 export interface SourceBatch {
   /** The batch, with its base offset filled in. */
@@ -29,6 +40,8 @@ export interface SourceBatch {
   readonly newestMs: number;
   /** Whether the batch belongs to an aborted transaction, so that none of its messages survives. */
   readonly wasAborted?: boolean;
+  /** Whether the caller knows that no message survives, so that the batch need not be decoded. */
+  readonly isObsolete?: boolean;
 }
 
 export type MergedBatch = Pick<CommandOf<"place">, "batch" | "newestMs">;
@@ -62,11 +75,11 @@ export class LiveBatches {
    * otherwise.
    */
   add(source: SourceBatch): MergedBatch | null {
-    const { batch, newestMs, wasAborted = false } = source;
+    const { batch, newestMs, wasAborted = false, isObsolete = false } = source;
     const { baseOffset: from, offsets, count, compression, baseTimestampMs } = readBatchHeader(
       batch,
     );
-    const live = wasAborted ? [] : [...recordsAsStored(batch)].filter(this.isLive);
+    const live = wasAborted || isObsolete ? [] : [...recordsAsStored(batch)].filter(this.isLive);
     const { pending } = this;
     const to = from + offsets;
     const completed = pending !== null && this.mayMerge(pending, from, to, newestMs, live)
@@ -120,6 +133,7 @@ export class LiveBatches {
   }
 }
 
-function sizeOf({ key, value, headers }: StoredRecord): number {
+/** Returns the approximate size of a record before compression. */
+export function sizeOf({ key, value, headers }: StoredRecord): number {
   return (key?.length ?? 0) + (value?.length ?? 0) + headers.length + RECORD_OVERHEAD_BYTES;
 }

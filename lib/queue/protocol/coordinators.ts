@@ -5,6 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { COORDINATOR_LEVEL } from "./work.ts";
 
@@ -113,6 +114,25 @@ export const finishedOffsetMethod = readMethod("groups.finished", {
    */
   offset: t.nullable(t.whole),
 }, COORDINATOR_FEATURE);
+
+/**
+ * Returns one page of the offsets in [from, to) that all groups of this coordinator partition have
+ * finished. The read is linearizable.
+ */
+export const finishedRangesMethod = readMethod("groups.finished_ranges", {
+  ...partitionFields,
+  partitionRef,
+  from: t.whole,
+  to: t.whole,
+}, {
+  /**
+   * The start and the end of each finished range in ascending order, or null if no group of this
+   * coordinator partition reads the topic.
+   */
+  bounds: t.nullable(t.list(t.whole)),
+  /** The offset at which the next page starts, or null if this is the last page. */
+  next: t.nullable(t.whole),
+}, { since: THIRD_LEVEL, act: "list finished jobs" });
 
 /** Returns all committed offsets in these partitions, for metrics. The result may be stale. */
 export const coordinatorOffsetsMethod = readMethod(

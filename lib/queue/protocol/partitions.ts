@@ -127,7 +127,10 @@ export const restoreMethod = method(
 );
 
 export const compactedMethod = readMethod("broker.compacted", partitionFields, {
-  /** The last compaction, or null if there was none. */
+  /**
+   * The last compaction, or null if there was none. If finished jobs were removed between the open
+   * jobs of an `--until-done` topic, only `to` is known, and the other fields are 0.
+   */
   last: t.nullable(t.record({
     /** The offset before which the compaction examined all messages. */
     to: t.whole,

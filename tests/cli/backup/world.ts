@@ -33,6 +33,7 @@ export const EAGER_COMPACTION = {
 export interface TopicShape {
   readonly partitions?: number;
   readonly retentionBytes?: number;
+  readonly retentionMs?: number;
   readonly options?: Readonly<Record<string, string>>;
 }
 
@@ -99,12 +100,12 @@ export class World {
   }
 
   async createTopic(name: string, shape: TopicShape = {}): Promise<void> {
-    const { partitions = 1, retentionBytes = 0 } = shape;
+    const { partitions = 1, retentionBytes = 0, retentionMs = 0 } = shape;
     await this.ask(protocol.createConfiguredTopicMethod, {
       requestId: this.client.newRequestId(),
       name,
       partitions,
-      settings: { retentionBytes, retentionMs: 0 },
+      settings: { retentionBytes, retentionMs },
       options: Object.entries(shape.options ?? {}).map(([name, value]) => ({ name, value })),
     });
   }

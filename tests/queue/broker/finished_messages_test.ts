@@ -5,6 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
 import { FinishedMessages } from "../../../lib/queue/broker/finished_messages.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
@@ -32,6 +33,7 @@ async function trimsWith(finished: () => Promise<number | null>): Promise<number
       list: () => [1, 2, 3].map((index) => ({ last: { index, term: 1 }, timeMs: 0 })),
     },
     store: {
+      bytes: () => 400,
       segmentSize: { retainedBytes: 0 },
       segmentStarts: () => [1, 2, 3, 4].map((first) => ({ first, bytes: 100 })),
     },
@@ -41,8 +43,14 @@ async function trimsWith(finished: () => Promise<number | null>): Promise<number
       return Promise.resolve();
     },
   };
-  const partition = { machine, replica, label: "t/0" } as unknown as ServedPartition;
-  new FinishedMessages({ finishedIn: finished }, silentLogger).maintain(partition);
+  const settings = { compaction: () => null, isUntilDone: () => true };
+  const partition = { machine, replica, label: "t/0", ...settings } as unknown as ServedPartition;
+  const coordinators = {
+    finishedIn: finished,
+    finishedRangesIn: () => Promise.resolve(null),
+    prepare: () => Promise.resolve(),
+  };
+  new FinishedMessages(coordinators, systemClock, silentLogger).maintain(partition, 0);
   await new Promise((resolve) => setTimeout(resolve));
   return trims;
 }

@@ -37,6 +37,7 @@ import {
   type EndedTransaction,
   exportOffsetsMethod,
   finishedOffsetMethod,
+  finishedRangesMethod,
   groupOffsetsMethod,
   groupRequestMethod,
   listWorkMethod,
@@ -68,6 +69,7 @@ import {
   saveSharePartition,
   traceJob,
 } from "./work_service.ts";
+import { finishedRangesPage } from "./finished_ranges.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { WorkPermissions } from "./work_permissions.ts";
@@ -128,6 +130,7 @@ export class CoordinatorService {
       );
     });
     this.serveOffsets();
+    this.serveProgress();
     this.serveBackups();
     serveSchedules({
       ...this.options,
@@ -296,6 +299,15 @@ export class CoordinatorService {
         await this.leadership(coordinatorPartition),
         request,
       );
+    }, "peers");
+  }
+
+  /** Serves the methods that tell the leaders of partitions how far the groups have come. */
+  private serveProgress(): void {
+    this.handle(finishedRangesMethod, async (coordinatorPartition, { partitionRef, from, to }) => {
+      const leadership = await this.leadership(coordinatorPartition);
+      const machine = await currentState(coordinatorPartition, leadership, partitionRef);
+      return finishedRangesPage(machine.readersOf(partitionRef.raftGroupId), from, to);
     }, "peers");
     this.handle(finishedOffsetMethod, async (coordinatorPartition, { partitionRef }) => {
       const machine = await currentState(

@@ -394,6 +394,7 @@ const internalRows: readonly Row[] = [
     "group.queries",
     "groups.change_positions",
     "groups.finished",
+    "groups.finished_ranges",
     "groups.position",
     "groups.positions",
     "manager.delegated",

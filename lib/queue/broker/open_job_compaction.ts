@@ -1,0 +1,268 @@
+/**
+ * This module compacts the partitions of `--until-done` topics down to their open jobs. A job is
+ * open if some group has not finished it. Only the start of a log can be deleted, so a job that is
+ * dead or delayed would keep all later segments on the disk. In a "round", the leader therefore
+ * appends the open jobs of the oldest segments to the log again, with their original offsets, and
+ * the log then starts after those segments.
+ *
+ * A round uses the commands of compaction by key, and is safe against the same failures (see
+ * `compaction.ts`). A finished job stays finished, so a round may act on an old response of a
+ * coordinator. Only a new or reset group opens such a job again, so a long round asks again every
+ * second, and ends if that has happened. A coordinator that does not respond postpones the
+ * round.
+ *
+ * A round is not recorded as a completed round of compaction by key. That record states that each
+ * key occurs only once, on which the topic would rely if it were later compacted by key.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import type { Logger } from "../../base/logger.ts";
+import { readBatchHeader } from "../batch/batch_header.ts";
+import { endOffsetOf, recordsAsStored } from "../batch/batch_reader.ts";
+import { LiveBatches, type MergedBatch, mergeSpanMs, sizeOf } from "../partition/live_batches.ts";
+import { OffsetRanges } from "../partition/offset_ranges.ts";
+import { isWorthATrim } from "../partition/retention_plan.ts";
+import { isPinned } from "./backup_pins.ts";
+import type { CommittedOffsets, FinishedRanges } from "./committed_offsets.ts";
+import { COMPACTION_LEVEL } from "./compaction.ts";
+import { CompactionReader } from "./compaction_reader.ts";
+import { requireLevel } from "./feature_level.ts";
+import { segmentsOf } from "./retention.ts";
+import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+
+/**
+ * A check that starts no round is followed by a pause in proportion to its cost. These constants
+ * are the pause for each page of finished offsets, the average rate at which such checks read the
+ * log, and the longest pause.
+ */
+const PAUSE_PER_PAGE_MS = 1_000;
+const CHECKED_BYTES_PER_MS = 4 * 1024;
+const MAX_PAUSE_MS = 3_600_000;
+/** A pause ends early when the log has grown by this factor. */
+const GROWTH_FACTOR = 1.5;
+/** The time for which a round relies on a response, for each page of that response. */
+const TRUST_PER_PAGE_MS = 1_000;
+
+export type FinishedRangeSource = Pick<CommittedOffsets, "finishedRangesIn" | "prepare">;
+
+/** A segment start at which the log could begin after a round. */
+interface Boundary {
+  /** The first offset that the round would not copy. */
+  readonly offset: number;
+  /** The size of the segments that the round would delete. */
+  readonly deletedBytes: number;
+}
+
+/** What the leader remembers about the previous check of a partition. */
+interface LastCheck {
+  /** The offset after the last finished job. */
+  readonly finishedTo: number;
+  /** Identifies the last combination of segments and jobs that was not worth a round. */
+  readonly rejected: string;
+  readonly pauseUntilMs: number;
+  readonly logBytes: number;
+}
+
+const NO_CHECK: LastCheck = { finishedTo: 0, rejected: "", pauseUntilMs: 0, logBytes: 0 };
+
+export class OpenJobCompaction {
+  /** The partition whose round is running, or null. */
+  current: ServedPartition | null = null;
+  private readonly lastChecks = new WeakMap<ServedPartition, LastCheck>();
+  /** Partitions take turns in arrival order, so that a busy one cannot starve the others. */
+  private readonly turns = new KeyedMutex<"round">(Infinity);
+
+  constructor(
+    private readonly source: FinishedRangeSource,
+    private readonly clock: Clock,
+    private readonly logger: Logger,
+  ) {}
+
+  /**
+   * Runs a round if that frees at least half of the segments that it rewrites. `retentionMs` is the
+   * topic's age limit, or 0.
+   */
+  async compactIfWorthwhile(partition: ServedPartition, retentionMs: number): Promise<void> {
+    const { pauseUntilMs, logBytes } = this.lastChecks.get(partition) ?? NO_CHECK;
+    const hasGrown = partition.replica.store.bytes() >= GROWTH_FACTOR * logBytes;
+    if (this.clock.monotonicMs() < pauseUntilMs && !hasGrown) return;
+    if (!mayCompact(partition) || boundariesOf(partition, Infinity).length === 0) return;
+    const response = await this.source.finishedRangesIn(partition);
+    if (response === null) return;
+    const { finished, pages } = response;
+    const last = this.lastChecks.get(partition) ?? NO_CHECK;
+    // Workers are usually still running the jobs around the last finished one. A segment is
+    // therefore considered only if they had already passed it at the previous check.
+    const boundaries = boundariesOf(partition, Math.min(last.finishedTo, finished.end));
+    const remember = (rejected: string, readBytes: number) => {
+      const pauseMs = (pages - 1) * PAUSE_PER_PAGE_MS + readBytes / CHECKED_BYTES_PER_MS;
+      this.lastChecks.set(partition, {
+        finishedTo: finished.end,
+        rejected,
+        pauseUntilMs: this.clock.monotonicMs() + Math.min(pauseMs, MAX_PAUSE_MS),
+        logBytes: partition.replica.store.bytes(),
+      });
+    };
+    remember(last.rejected, 0);
+    if (boundaries.length === 0) return;
+    const { offset, deletedBytes } = boundaries.at(-1)!;
+    const situation = `${offset} ${deletedBytes} ${finished.countBefore(offset)}`;
+    if (situation === last.rejected) return;
+    const round = new Round(partition, response, this.source, this.clock);
+    await this.turns.run("round", async () => {
+      const best = await round.bestOf(boundaries);
+      if (best === null) remember(situation, round.readBytes);
+      else await this.run(partition, round, best, retentionMs);
+    });
+  }
+
+  private async run(
+    partition: ServedPartition,
+    round: Round,
+    { offset }: Boundary,
+    retentionMs: number,
+  ): Promise<void> {
+    await requireLevel(partition, COMPACTION_LEVEL, this.source, "compact");
+    // A backup that pins the partition after this point sees the removed jobs as finished.
+    await partition.replica.readBarrier();
+    if (!mayCompact(partition)) return;
+    this.current = partition;
+    try {
+      const removed = await round.copyOpenJobs(offset, retentionMs);
+      this.logger.info("removed finished messages between open jobs", {
+        partition: partition.label,
+        before: offset,
+        removed,
+        keptBytes: partition.machine.compactedBatches.sizeBytes,
+      });
+    } finally {
+      this.current = null;
+    }
+  }
+}
+
+function mayCompact(partition: ServedPartition): boolean {
+  const { isLeader, diskFull } = partition.replica;
+  return isLeader && !diskFull && partition.isUntilDone() && partition.compaction() === null &&
+    !isPinned(partition);
+}
+
+/**
+ * Returns the possible starts of the log up to the offset `limit`. Messages after the start of an
+ * open transaction are excluded, because they may still be aborted.
+ */
+function boundariesOf(partition: ServedPartition, limit: number): Boundary[] {
+  const { machine } = partition;
+  const { lowestIndex, stableOffset } = machine;
+  const boundaries: Boundary[] = [];
+  let deletedBytes = 0;
+  for (const { first, bytes, previousAppendMs } of segmentsOf(partition)) {
+    // The log can start only at a segment with a checkpoint. The segments before the first message
+    // are deleted without a round.
+    if (previousAppendMs !== null && first <= lowestIndex) deletedBytes = 0;
+    else if (previousAppendMs !== null && isWorthATrim(0, deletedBytes)) {
+      const offset = machine.offsetFrom(first);
+      if (offset > Math.min(limit, stableOffset)) break;
+      boundaries.push({ offset, deletedBytes });
+    }
+    deletedBytes += bytes;
+  }
+  return boundaries;
+}
+
+/** One round over one partition. It fails if the partition's leader changes. */
+class Round {
+  /** The size of the batches that {@link bestOf} has read. */
+  readBytes = 0;
+  private readonly reader: CompactionReader;
+  private readonly finished: OffsetRanges;
+  private trustedUntilMs: number;
+
+  constructor(
+    private readonly partition: ServedPartition,
+    { finished, pages }: FinishedRanges,
+    private readonly source: FinishedRangeSource,
+    private readonly clock: Clock,
+  ) {
+    this.finished = finished;
+    this.trustedUntilMs = clock.monotonicMs() + pages * TRUST_PER_PAGE_MS;
+    this.reader = new CompactionReader(partition, clock);
+  }
+
+  /**
+   * Returns the boundary at which the freed bytes exceed the copied bytes the most, or null if they
+   * do so nowhere. The open jobs are measured rather than counted, because their sizes may differ
+   * from those of the finished jobs by any factor.
+   */
+  async bestOf(boundaries: readonly Boundary[]): Promise<Boundary | null> {
+    let [best, bestGain]: [Boundary | null, number] = [null, 0];
+    let from = this.partition.machine.startOffset;
+    let openBytes = 0;
+    for (const boundary of boundaries) {
+      if (!this.finished.hasAll(from, boundary.offset)) {
+        for await (const { batch, wasAborted } of this.reader.sources(from, boundary.offset)) {
+          this.readBytes += batch.length;
+          if (!wasAborted) openBytes += this.openBytesIn(batch);
+        }
+      }
+      from = Math.max(from, boundary.offset);
+      const gain = boundary.deletedBytes - 2 * openBytes;
+      if (gain >= bestGain) [best, bestGain] = [boundary, gain];
+    }
+    return best;
+  }
+
+  /** Returns the share of a batch's stored size that belongs to open jobs. */
+  private openBytesIn(batch: Uint8Array): number {
+    if (this.isFinished(batch)) return 0;
+    let [openBytes, allBytes] = [0, 0];
+    for (const record of recordsAsStored(batch)) {
+      allBytes += sizeOf(record);
+      if (!this.finished.has(record.offset)) openBytes += sizeOf(record);
+    }
+    return openBytes === 0 ? 0 : batch.length * openBytes / allBytes;
+  }
+
+  private isFinished(batch: Uint8Array): boolean {
+    return this.finished.hasAll(readBatchHeader(batch).baseOffset, endOffsetOf(batch));
+  }
+
+  /** Copies the open jobs before the offset `to`, and returns the number of removed messages. */
+  async copyOpenJobs(to: number, retentionMs: number): Promise<number> {
+    const { partition, partition: { machine }, finished } = this;
+    const live = new LiveBatches(
+      ({ offset }) => offset >= machine.startOffset && !finished.has(offset),
+      mergeSpanMs(retentionMs),
+    );
+    for await (const source of this.reader.sources(machine.startOffset, to)) {
+      await this.append(live.add({ ...source, isObsolete: this.isFinished(source.batch) }));
+    }
+    await this.append(live.finish());
+    // This deletes no message. It lets every replica delete the segments that no longer hold any.
+    await proposeBoundsCommand(partition, { kind: "delete_before", offset: machine.startOffset });
+    return live.dropped;
+  }
+
+  private async append(merged: MergedBatch | null): Promise<void> {
+    if (merged === null) return;
+    if (this.clock.monotonicMs() > this.trustedUntilMs) await this.requireStillFinished();
+    this.reader.requireTerm();
+    await proposeBoundsCommand(this.partition, { kind: "place", ...merged, ended: null });
+  }
+
+  /** Throws if a group needs a message again that this round regards as finished. */
+  private async requireStillFinished(): Promise<void> {
+    const { partition } = this;
+    const current = await this.source.finishedRangesIn(partition);
+    const { startOffset, endOffset } = partition.machine;
+    const expected = this.finished.intersection(new OffsetRanges().append(startOffset, endOffset));
+    const confirmed = current?.finished.intersection(expected).countBefore(endOffset);
+    if (confirmed !== expected.countBefore(endOffset) || !partition.isUntilDone()) {
+      const reason = "its groups or settings have changed";
+      throw new TrilogError("unavailable", `Cannot compact ${partition.label}: ${reason}`);
+    }
+    this.trustedUntilMs = this.clock.monotonicMs() + current!.pages * TRUST_PER_PAGE_MS;
+  }
+}

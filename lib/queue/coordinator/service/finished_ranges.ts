@@ -1,0 +1,44 @@
+/**
+ * PURE. This module lists the offsets of a partition that all groups of one coordinator partition
+ * have finished, so that the partition's leader can remove their messages (see
+ * `../../broker/open_job_compaction.ts`). The list names finished offsets rather than open ones, so
+ * that an offset about which nothing is known is kept.
+ */
+
+import { OffsetRanges } from "../../partition/offset_ranges.ts";
+import type { finishedRangesMethod, ResponseOf } from "../../protocol/mod.ts";
+import type { PartitionReaders } from "../machine.ts";
+import type { WorkTable } from "../work_groups/work_table.ts";
+
+/** The number of spans that one response examines. This many take a few milliseconds. */
+const PAGE_SPANS = 10_000;
+
+/** Returns the first page of the finished offsets in [from, to). */
+export function finishedRangesPage(
+  { offsets, tables }: PartitionReaders,
+  from: number,
+  to: number,
+  pageSpans = PAGE_SPANS,
+): ResponseOf<typeof finishedRangesMethod> {
+  if (offsets.length + tables.length === 0) return { bounds: null, next: null };
+  const end = offsets.reduce((lowest, offset) => Math.min(lowest, offset), to);
+  let pageEnd = end;
+  let finished = new OffsetRanges().append(from, end);
+  for (const table of tables) {
+    const page = finishedInTable(table, from, pageEnd, Math.ceil(pageSpans / tables.length));
+    finished = finished.intersection(page.finished);
+    pageEnd = page.end;
+  }
+  return { bounds: finished.bounds, next: pageEnd < end ? pageEnd : null };
+}
+
+/** Examines at most `maxSpans` spans. `end` is the offset at which it has stopped. */
+function finishedInTable(table: WorkTable, from: number, to: number, maxSpans: number) {
+  const finished = new OffsetRanges().append(from, Math.min(to, table.first));
+  let spans = 0;
+  for (const jobs of table.list(from, to)) {
+    if (++spans > maxSpans) return { finished, end: jobs.from };
+    if (jobs.state === "finished") finished.append(jobs.from, jobs.to);
+  }
+  return { finished, end: to };
+}

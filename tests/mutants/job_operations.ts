@@ -1,0 +1,53 @@
+/** These mutants affect the retention and the monitoring of job queues. */
+
+import type { Mutant } from "./mutant.ts";
+
+const ROUNDS = "lib/queue/broker/open_job_compaction.ts";
+const ROUNDS_TEST = "tests/queue/broker/open_job_compaction_test.ts";
+
+export const jobOperationMutants: readonly Mutant[] = [
+  {
+    name: "dead-job-counts-as-finished",
+    file: "lib/queue/coordinator/service/finished_ranges.ts",
+    find: 'jobs.state === "finished"',
+    put: 'jobs.state !== "waiting"',
+    breaks: "The message of a dead job is removed, so the job cannot be retried.",
+    killers: ["tests/queue/work_groups/finished_ranges_test.ts"],
+  },
+  {
+    name: "one-coordinator-decides-what-is-finished",
+    file: "lib/queue/broker/committed_offsets.ts",
+    find: "common.intersection(next)",
+    put: "next",
+    breaks: "A message is removed although a group of another coordinator still needs it.",
+    killers: [ROUNDS_TEST],
+    filter: "while any work group",
+  },
+  {
+    name: "open-jobs-copied-without-gain",
+    file: ROUNDS,
+    find: "boundary.deletedBytes - 2 * openBytes",
+    put: "boundary.deletedBytes",
+    breaks: "A backlog of open jobs is copied again and again.",
+    killers: [ROUNDS_TEST],
+    filter: "a backlog behind",
+  },
+  {
+    name: "round-ignores-reset-group",
+    file: ROUNDS,
+    find: "confirmed !== expected.countBefore(endOffset)",
+    put: "false",
+    breaks: "A long round keeps removing messages that a group was reset to.",
+    killers: [ROUNDS_TEST],
+    filter: "a group is reset",
+  },
+  {
+    name: "no-deletion-after-a-round",
+    file: "lib/queue/broker/finished_messages.ts",
+    find: "partition.compaction() !== null && !machine",
+    put: "!machine",
+    breaks: "A partition never deletes a finished message again after its first round.",
+    killers: [ROUNDS_TEST],
+    filter: "deleted again",
+  },
+];
