@@ -428,7 +428,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "late-retry-takes-a-job-back",
-    file: "lib/queue/coordinator/work_groups/work_table.ts",
+    file: "lib/queue/coordinator/work_groups/transitions.ts",
     find: 'const isCurrentDelivery = state === "taken" && mark === delivery;',
     put: 'const isCurrentDelivery = state === "taken";',
     breaks:
@@ -439,9 +439,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "released-job-counts-as-a-try",
-    file: "lib/queue/coordinator/work_groups/work_table.ts",
-    find: 'this.set(jobs, "waiting", attempts - 1, untilMs);',
-    put: 'this.set(jobs, "waiting", attempts, untilMs);',
+    file: "lib/queue/coordinator/work_groups/transitions.ts",
+    find: 'moved(job, "waiting", attempts - 1, dueMs)',
+    put: 'moved(job, "waiting", attempts, dueMs)',
     breaks: "Releasing an unprocessed job uses up one of its attempts.",
     killers: ["tests/queue/work_groups/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],

@@ -84,7 +84,9 @@ async function readPages(
       // If this page starts after the end of the previous page, the jobs between the two pages were
       // finished after the previous page was read.
       const count = page.first - end;
-      if (count > 0) jobs.push({ count, state: "finished", attempts: 0, timestampMs: 0 });
+      if (count > 0) {
+        jobs.push({ count, state: "finished", attempts: 0, timestampMs: 0, details: null });
+      }
       for (const span of page.jobs) jobs.push(span);
       end = endOfSavedSharePartition(page);
     }

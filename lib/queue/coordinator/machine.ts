@@ -20,7 +20,7 @@ import { MembershipState } from "./consumer_groups/membership_state.ts";
 import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
 import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
-import { STATES, WorkTable } from "./work_groups/work_table.ts";
+import { WorkTable } from "./work_groups/work_table.ts";
 
 const SNAPSHOT_VERSION = 1;
 /** A snapshot has two fields, the version and the state. */
@@ -244,8 +244,7 @@ export class GroupMachine implements StateMachine {
     );
     sum = (sum + transactions.checksum() + pendingOffsets.checksum()) >>> 0;
     for (const { number, table } of this.sharePartitions.values()) {
-      const counts = STATES.map((state) => table.count(state));
-      sum = (sum + mixOf(number, table.first, table.next, ...counts)) >>> 0;
+      sum = (sum + mixOf(number, ...table.checkedValues())) >>> 0;
     }
     return this.schedules.mixInto(sum);
   }
@@ -341,7 +340,9 @@ export class GroupMachine implements StateMachine {
       case "work":
         for (const { sharePartition, changes } of command.sharePartitions) {
           const table = this.sharePartitions.get(sharePartition)?.table;
-          for (const change of decodeChanges(changes)) table?.apply(change, context);
+          for (const change of decodeChanges(changes, levelOf(context))) {
+            table?.apply(change, context);
+          }
         }
         return;
       case "spread_letters":

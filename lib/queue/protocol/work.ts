@@ -284,6 +284,33 @@ export const listWorkMethod = readMethod("groups.list_work", partitionFields, {
 }, WORK);
 export type WorkSummary = ResponseOf<typeof listWorkMethod>["groups"][number];
 
+/** The totals that a share partition keeps in addition to its finished and lost jobs. */
+export const jobTotals = t.record({
+  /** The number of finished jobs that no worker completed. */
+  uncompleted: t.whole,
+  failedAttempts: t.whole,
+  cancelled: t.whole,
+  expired: t.whole,
+});
+export type JobTotals = t.Decoded<typeof jobTotals>;
+
+const savedJobDetails = t.record({
+  priority: t.word(...PRIORITIES),
+  isSuspect: t.flag,
+  /** Whether the jobs stay listed as dead, although they were dead-lettered and count as finished. */
+  isCopied: t.flag,
+});
+
+const savedJobs = t.record({
+  count: t.whole,
+  state: t.word("finished", "waiting", "dead"),
+  attempts: t.whole,
+  /** The log append time at which a waiting job becomes due or a dead job died, and 0 otherwise. */
+  timestampMs: t.whole,
+  details: t.since(THIRD_LEVEL, t.nullable(savedJobDetails), null),
+});
+export type SavedJobs = t.Decoded<typeof savedJobs>;
+
 /**
  * A group's progress in a partition, as it is stored in a backup. Running jobs are saved as
  * waiting.
@@ -296,15 +323,8 @@ export const savedSharePartition = t.record({
   finished: t.whole,
   lost: t.whole,
   /** The jobs from `first` on, as runs with the same state. Later messages were never delivered. */
-  jobs: t.list(t.record({
-    count: t.whole,
-    state: t.word("finished", "waiting", "dead"),
-    attempts: t.whole,
-    /**
-     * The log append time at which a waiting job becomes due or a dead job died, and 0 otherwise.
-     */
-    timestampMs: t.whole,
-  })),
+  jobs: t.list(savedJobs),
+  totals: t.since(THIRD_LEVEL, t.nullable(jobTotals), null),
 });
 export type SavedSharePartition = t.Decoded<typeof savedSharePartition>;
 

@@ -61,5 +61,15 @@ export function jobsPart(
   first: number,
   jobs: SavedSharePartition["jobs"],
 ): Extract<Part, { kind: "work_lane" }> {
-  return { kind: "work_lane", group, topic, partition: 0, first, finished: first, lost: 0, jobs };
+  return {
+    kind: "work_lane",
+    group,
+    topic,
+    partition: 0,
+    first,
+    finished: first,
+    lost: 0,
+    jobs,
+    totals: null,
+  };
 }

@@ -28,7 +28,7 @@ import {
 const waiting = (
   count: number,
   timestampMs = 0,
-) => ({ count, state: "waiting", attempts: 0, timestampMs } as const);
+) => ({ count, state: "waiting", attempts: 0, timestampMs, details: null } as const);
 
 function userPart(name: string, topics: readonly string[]): Part {
   const bytes = new Uint8Array(64);

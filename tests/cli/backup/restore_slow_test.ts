@@ -142,7 +142,13 @@ Deno.test("a restore neither touches the topics of another one nor writes to an 
 
 Deno.test("110,000 delayed jobs in a file of an earlier release are restored and backed up in pages", async () => {
   const jobs = Array.from({ length: 110_000 }, (_, at) => {
-    return { count: 1, state: "waiting", attempts: 0, timestampMs: 2 ** 42 + 5_000 * at } as const;
+    return {
+      count: 1,
+      state: "waiting",
+      attempts: 0,
+      timestampMs: 2 ** 42 + 5_000 * at,
+      details: null,
+    } as const;
   });
   const file = backupFile(
     topicPart("t"),

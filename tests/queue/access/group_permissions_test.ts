@@ -20,7 +20,15 @@ const group = "billing";
 /** Tries to add the topic `other` to the group in every protocol, and expects this refusal. */
 async function requireAddingRefused(user: UserSession, refusal: string): Promise<void> {
   await assertRejects(() => user.work(group, ["other"]), TrilogError, refusal);
-  const page = { topic: "other", partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+  const page = {
+    topic: "other",
+    partition: 0,
+    first: 0,
+    finished: 0,
+    lost: 0,
+    jobs: [],
+    totals: null,
+  };
   const restore = { group, settings: DEFAULT_WORK_SETTINGS, page };
   const restored = user.callCoordinator(group, protocol.restoreJobsMethod, restore);
   await assertRejects(() => restored, TrilogError, refusal);

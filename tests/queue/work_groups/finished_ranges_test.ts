@@ -17,9 +17,9 @@ function randomGroup(random: Prng) {
     const state = random.pick(["finished", "finished", "waiting", "dead"] as const);
     const count = random.between(1, 3);
     isFinished.fill(state === "finished", next, next += count);
-    return { count, state, attempts: state === "finished" ? 0 : 1, timestampMs: 0 };
+    return { count, state, attempts: state === "finished" ? 0 : 1, timestampMs: 0, details: null };
   });
-  return { table: WorkTable.of({ first, finished: 0, lost: 0, jobs }), isFinished };
+  return { table: WorkTable.of({ first, finished: 0, lost: 0, jobs, totals: null }), isFinished };
 }
 
 Deno.test("the pages list exactly the offsets that every reader has finished", () => {

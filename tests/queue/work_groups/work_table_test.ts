@@ -14,18 +14,25 @@ function change(kind: ChangeKind, from: number, to: number, more: Partial<Change
   return { kind, from, to, delivery: 0, untilMs: 0, ...more };
 }
 
+/** Lists the jobs of a table with the fields that feature level 2 has. */
+function rangesOf(table: WorkTable, from?: number, to?: number) {
+  return [...table.list(from, to)].map(({ from, to, state, attempts, mark }) => (
+    { from, to, state, attempts, mark }
+  ));
+}
+
 Deno.test("a failed job is retried, and a later report from its former worker is ignored", () => {
   const table = WorkTable.beginAt(10);
   table.apply(change("take", 10, 13), { index: 7, timeMs: 1 });
   table.apply(change("finish", 10, 11), { index: 8, timeMs: 2 });
   table.apply(change("retry", 11, 12, { delivery: 7, untilMs: 50 }), { index: 9, timeMs: 3 });
-  assertEquals([...table.list()], [
+  assertEquals(rangesOf(table), [
     { from: 11, to: 12, state: "waiting", attempts: 1, mark: 50 },
     { from: 12, to: 13, state: "taken", attempts: 1, mark: 7 },
   ]);
   table.apply(change("take", 11, 12), { index: 10, timeMs: 60 });
   table.apply(change("reject", 11, 13, { delivery: 7 }), { index: 11, timeMs: 61 });
-  assertEquals([...table.list()], [
+  assertEquals(rangesOf(table), [
     { from: 11, to: 12, state: "taken", attempts: 2, mark: 10 },
     { from: 12, to: 13, state: "dead", attempts: 1, mark: 61 },
   ]);
@@ -33,12 +40,12 @@ Deno.test("a failed job is retried, and a later report from its former worker is
   assertEquals([...table.list(11, 12)].map(({ attempts }) => attempts), [1]);
   table.apply(change("finish", 11, 12), { index: 13, timeMs: 63 });
   table.apply(change("revive", 12, 13), { index: 14, timeMs: 64 });
-  assertEquals([...table.list()], [{ from: 12, to: 13, state: "waiting", attempts: 0, mark: 0 }]);
+  assertEquals(rangesOf(table), [{ from: 12, to: 13, state: "waiting", attempts: 0, mark: 0 }]);
   table.apply(change("lose", 12, 20), { index: 15, timeMs: 65 });
   assertEquals([table.first, table.next, table.count("finished"), table.lost], [20, 20, 2, 8]);
 });
 
-type Job = Omit<JobRange, "from" | "to">;
+type Job = Pick<JobRange, "state" | "attempts" | "mark">;
 
 /** Applies a change to a single job. This is the model with which the table is compared. */
 function changed(
@@ -67,6 +74,8 @@ function changed(
       return job.state === "waiting" ? { ...job, mark: untilMs } : job;
     case "revive":
       return job.state === "dead" ? { state: "waiting", attempts: 0, mark: 0 } : job;
+    default:
+      throw new Error(`Feature level 2 has no change ${kind}`);
   }
 }
 
@@ -77,7 +86,7 @@ Deno.test("a table that is restored from a backup redelivers the jobs that were 
   table.apply(change("reject", 12, 13, { delivery: 7 }), { index: 9, timeMs: 3 });
   table.apply(change("retry", 13, 14, { delivery: 7, untilMs: 50 }), { index: 10, timeMs: 4 });
   const copy = WorkTable.of(table.save());
-  assertEquals([...copy.list()], [
+  assertEquals(rangesOf(copy), [
     { from: 10, to: 11, state: "waiting", attempts: 0, mark: 0 },
     { from: 11, to: 12, state: "finished", attempts: 0, mark: 0 },
     { from: 12, to: 13, state: "dead", attempts: 1, mark: 3 },
@@ -110,7 +119,7 @@ Deno.test("after any changes, the table matches a model that tracks each job sep
       }
       const first = jobs.findIndex(({ state }) => state !== "finished");
       assertEquals([table.first, table.next], [first < 0 ? jobs.length : first, jobs.length]);
-      const listed = [...table.list()].flatMap(({ from, to, ...job }) =>
+      const listed = rangesOf(table).flatMap(({ from, to, ...job }) =>
         Array.from({ length: to - from }, () => job)
       );
       assertEquals(listed, jobs.slice(table.first));

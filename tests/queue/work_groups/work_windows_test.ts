@@ -71,6 +71,8 @@ Deno.test("a job that waits for a retry ends when compaction has removed its mes
   const world = filled(1, { backoffMs: 100 });
   const [job] = await ask(world, "a", TAKE);
   world.topic[0][0] = { ...world.topic[0][0], offset: 50 };
+  // The previous leader would deliver the message from its cache.
+  world.newLeader();
   await ask(world, "a", { ...TAKE, sequence: 2, results: [resultOf(job, "retry")] });
   const table = world.table();
   assertEquals([table.first, table.count("finished"), table.lost], [1, 0, 0]);
@@ -217,7 +219,7 @@ Deno.test("adjacent jobs of a key are read once, not once per job", async () => 
     jobs = await ask(world, "a", { ...TAKE, sequence, results: [resultOf(jobs[0], "done")] });
     assertEquals(jobs.map(({ offset }) => offset), [sequence - 1]);
   }
-  assertEquals(world.reads - reads, 1);
+  assertEquals(world.reads - reads, 0);
 });
 
 Deno.test("a message that its producer has delayed blocks no job of its key, under any leader", async () => {

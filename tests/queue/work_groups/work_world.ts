@@ -14,6 +14,7 @@ import { WorkGroupCoordinator } from "../../../lib/queue/coordinator/work_groups
 import type { FetchedRecords } from "../../../lib/queue/coordinator/work_groups/ready_jobs.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
+import { ScanBudget } from "../../../lib/queue/coordinator/work_groups/scan_budget.ts";
 import type { WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
 import type {
   Outcome,
@@ -96,6 +97,9 @@ export class WorkWorld extends VirtualTime {
           ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))
           : Promise.resolve(),
       logTimeMs,
+      level: () => this.level,
+      clusterLevel: () => this.level,
+      scanBudget: new ScanBudget(clock),
       propose: async (command) => {
         const fault = this.fault();
         await sleep(clock, this.entryMs);

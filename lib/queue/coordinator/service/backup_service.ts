@@ -125,7 +125,7 @@ export function jobsPage(
   }
   const { topic, partition, raftGroupId: partitionId, number, table } = sharePartition;
   const saved = table.save(request.from, Math.max(1, Math.min(request.limit, PAGE_SPANS)));
-  return { partitionId, number, next: table.next, page: { topic, partition, ...saved } };
+  return { partitionId, number, next: table.touchedTo, page: { topic, partition, ...saved } };
 }
 
 async function restoreJobs(

@@ -23,6 +23,7 @@ import { serveSchedules } from "../schedules/schedule_service.ts";
 import { Scheduler } from "../schedules/scheduler.ts";
 import { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { AUDITED_METHODS } from "../consumer_groups/context.ts";
+import { ScanBudget } from "../work_groups/scan_budget.ts";
 import { workFamilies } from "../work_groups/work_metrics.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
 import { lookUpOffset } from "../consumer_groups/state/offset_tables.ts";
@@ -40,6 +41,8 @@ import {
   finishedRangesMethod,
   groupOffsetsMethod,
   groupRequestMethod,
+  jobCountsMethod,
+  listJobCountsMethod,
   listWorkMethod,
   type Method,
   noSuchWorkGroup,
@@ -70,6 +73,7 @@ import {
   traceJob,
 } from "./work_service.ts";
 import { finishedRangesPage } from "./finished_ranges.ts";
+import { countJobs, listJobCounts } from "./job_count_service.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { WorkPermissions } from "./work_permissions.ts";
@@ -111,14 +115,17 @@ interface Leadership {
 export class CoordinatorService {
   private readonly leaderships = new Map<CoordinatorPartition, Leadership>();
   private readonly checkTimer: Timer;
+  private readonly scanBudget: ScanBudget;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
+    this.scanBudget = new ScanBudget(options.clock);
     this.checkTimer = every(options.clock, CHECK_INTERVAL_MS, () => this.checkLeaderships());
   }
 
   serve(): void {
     const { access, queue } = this.options;
     this.serveWork();
+    this.serveJobCounts();
     this.handle(groupRequestMethod, (coordinatorPartition, { method, request, asker }, call) => {
       if (call.principal.kind !== "peer" && AUDITED_METHODS.has(method)) {
         const reason = "the request must be sent to a manager, which records it in the audit log";
@@ -205,6 +212,21 @@ export class CoordinatorService {
       }));
       const isVisible = (topic: string) => access.allows(call.principal, "consume", topic);
       return { groups: groups.filter(({ topics }) => topics.every(isVisible)) };
+    });
+  }
+
+  private serveJobCounts(): void {
+    const { access, clusterLevel } = this.options;
+    this.handleGroup(jobCountsMethod, async (partition, coordinator, { group }, call) => {
+      const counts = await countJobs({ partition, coordinator, clusterLevel }, group);
+      // The group may have gained a topic during the wait for its scan.
+      this.permissions(partition, group, call).requireAllTopics();
+      return counts;
+    });
+    this.handle(listJobCountsMethod, async (partition, _, { principal }) => {
+      const coordinator = await this.coordinator(partition);
+      const isVisible = (topic: string) => access.allows(principal, "consume", topic);
+      return { groups: await listJobCounts({ partition, coordinator, clusterLevel }, isVisible) };
     });
   }
 
@@ -594,6 +616,9 @@ export class CoordinatorService {
     return new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       messages: new QueueMessages(this.options.queue),
+      scanBudget: this.scanBudget,
+      level: () => replica.level,
+      clusterLevel: () => this.options.clusterLevel() ?? replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       propose: async (command) => {
         const { id, response } = await replica.propose(command);

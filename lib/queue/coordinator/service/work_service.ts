@@ -71,8 +71,8 @@ export function offsetsInPartitions(
     const work = workGroups.flatMap(({ name: group, sharePartitions }) => {
       const table = sharePartitions.get(raftGroupId)?.table;
       if (table === undefined) return [];
-      const { next, oldestOpen } = table;
-      return [{ group, next, oldestOpen, open: table.count("waiting") + table.count("taken") }];
+      const { touchedTo: next, oldestOpen, touchedOpen: open } = table;
+      return [{ group, next, oldestOpen, open }];
     });
     if (tables === null && work.length === 0) return [];
     return [{ raftGroupId, ...offsetsForMetrics(tables), work }];
@@ -107,21 +107,7 @@ function describeSharePartition(
   { topic, partition, table }: SharePartition,
   nowMs: number,
 ): SharePartitionStatus {
-  const delayed = table.delayedAt(nowMs);
-  return {
-    topic,
-    partition,
-    first: table.first,
-    next: table.next,
-    oldestOpen: table.oldestOpen,
-    isFull: table.isFull,
-    waiting: table.count("waiting") - delayed,
-    delayed,
-    taken: table.count("taken"),
-    dead: table.count("dead"),
-    lost: table.lost,
-    finished: table.count("finished"),
-  };
+  return { topic, partition, ...table.progressAt(nowMs) };
 }
 
 export function saveSharePartition(

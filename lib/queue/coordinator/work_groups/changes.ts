@@ -5,7 +5,9 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { VarintReader, writeVarlong } from "../../batch/varint.ts";
+import { type JobPriority, PRIORITIES } from "../../protocol/work.ts";
 
 /** These codes are stored in logs, so a code must never be reused. */
 const codes = {
@@ -24,12 +26,38 @@ const codes = {
   release: 5,
   /** Running jobs become dead, which means that they are not retried. */
   reject: 6,
-  /** Jobs are delayed. */
+  /** Waiting jobs get a new due time. */
   defer: 7,
-  /** Dead jobs return to the waiting state, as if they had never been delivered. */
+  /** Dead or copied jobs return to the waiting state, as if they had never been delivered. */
   revive: 8,
   /** These offsets hold no messages, because an unclean recovery or a transaction left a gap. */
   pass: 9,
+  /**
+   * Scanned messages become waiting jobs with a priority and a due time. This and the following
+   * kinds require feature level 3.
+   */
+  admit: 10,
+  /** Like `take`, for jobs that their worker does not start at once. */
+  prefetch: 11,
+  /** The lease of running jobs has expired, so they may have crashed their worker. */
+  suspect: 12,
+  /** Waiting jobs of an ordered group wait for an earlier job with the same key. */
+  block: 13,
+  unblock: 14,
+  /** Dead jobs have been copied to the dead-letter topic, and stay listed. */
+  copy: 15,
+  /** Copied jobs are no longer listed. */
+  drop: 16,
+  /** Jobs in any state are finished without being completed. */
+  cancel: 17,
+  /** Waiting jobs are finished because their expiry time has passed. */
+  expire: 18,
+  /** Jobs that are due get one more attempt, and are hidden until a deadline without a lease. */
+  lend: 19,
+  /** Lent jobs get a new deadline. */
+  extend: 20,
+  /** Jobs that are due become dead, because they have used up their attempts. */
+  give_up: 21,
 } as const;
 export type ChangeKind = keyof typeof codes;
 const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
@@ -40,15 +68,18 @@ export interface Change {
   readonly from: number;
   readonly to: number;
   /**
-   * For `retry`, `release` and `reject`, the id of the delivery that the worker reports on. Jobs
-   * that have since been delivered again are not changed. It is 0 for other kinds.
+   * For `retry`, `release`, `reject` and `suspect`, the id of the delivery that has ended. Jobs
+   * that have since been delivered again are not changed. For `lend`, `extend` and `give_up`, the
+   * number of attempts that the jobs must have. It is 0 for other kinds.
    */
   readonly delivery: number;
   /**
-   * For `retry`, `release` and `defer`, the log append time from which the jobs may be delivered.
-   * It is 0 for other kinds.
+   * For `retry`, `release`, `defer`, `admit`, `lend` and `extend`, the log append time from which
+   * the jobs may be delivered. It is 0 for other kinds.
    */
   readonly untilMs: number;
+  /** The priority of the jobs. Only `admit` has one. */
+  readonly priority?: JobPriority | undefined;
 }
 
 /**
@@ -57,6 +88,8 @@ export interface Change {
  */
 export class JobChanges {
   readonly sharePartitions = new Map<number, (Change & { to: number })[]>();
+  /** The number of changes after merging. */
+  size = 0;
 
   get isEmpty(): boolean {
     return this.sharePartitions.size === 0;
@@ -69,14 +102,18 @@ export class JobChanges {
     to: number,
     details: Partial<Change> = {},
   ): void {
-    const { delivery = 0, untilMs = 0 } = details;
+    const { delivery = 0, untilMs = 0, priority } = details;
     let changes = this.sharePartitions.get(sharePartition);
     if (changes === undefined) this.sharePartitions.set(sharePartition, changes = []);
     const last = changes.at(-1);
     const isContiguous = last?.to === from && last.kind === kind &&
-      last.delivery === delivery && last.untilMs === untilMs;
-    if (isContiguous) last.to = to;
-    else changes.push({ kind, from, to, delivery, untilMs });
+      last.delivery === delivery && last.untilMs === untilMs && last.priority === priority;
+    if (isContiguous) {
+      last.to = to;
+      return;
+    }
+    changes.push({ kind, from, to, delivery, untilMs, priority });
+    this.size += 1;
   }
 
   encode() {
@@ -94,7 +131,7 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
   const bytes = new Uint8Array(changes.length * MAX_CHANGE_BYTES);
   let at = 0;
   const previous = { to: 0, delivery: 0, untilMs: 0 };
-  for (const { kind, from, to, delivery, untilMs } of changes) {
+  for (const { kind, from, to, delivery, untilMs, priority = "normal" } of changes) {
     bytes[at] = codes[kind];
     at = writeVarlong(bytes, at + 1, from - previous.to);
     at = writeVarlong(bytes, at, to - from);
@@ -107,35 +144,50 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
       at = writeVarlong(bytes, at, untilMs - previous.untilMs);
       previous.untilMs = untilMs;
     }
+    if (kind === "admit") bytes[at++] = PRIORITIES.indexOf(priority);
   }
   return bytes.slice(0, at);
 }
 
-/** Decodes changes. Throws `malformed` for anything that `encodeChanges` cannot produce. */
-export function decodeChanges(bytes: Uint8Array): Change[] {
+/**
+ * Decodes changes. Throws `malformed` for anything that `encodeChanges` cannot produce, and for
+ * kinds that the feature level does not have.
+ */
+export function decodeChanges(bytes: Uint8Array, level: number = THIRD_LEVEL): Change[] {
   const changes: Change[] = [];
   const reader = new VarintReader(bytes, 0, bytes.length);
   const previous = { to: 0, delivery: 0, untilMs: 0 };
   while (reader.at < bytes.length) {
     const kind = kinds.get(reader.byte()) as ChangeKind | undefined;
-    if (kind === undefined) throw malformed("a kind is unknown");
+    if (kind === undefined || (level < THIRD_LEVEL && codes[kind] >= codes.admit)) {
+      throw malformed("a kind is unknown");
+    }
     const from = previous.to + reader.varlong();
     const to = previous.to = from + reader.varlong();
     const delivery = hasDeliveryId(kind) ? previous.delivery += reader.varlong() : 0;
     const untilMs = hasTime(kind) ? previous.untilMs += reader.varlong() : 0;
     const isRange = from >= 0 && from < to && Number.isSafeInteger(to);
     if (!isRange || delivery < 0 || untilMs < 0) throw malformed("a number is out of range");
-    changes.push({ kind, from, to, delivery, untilMs });
+    const change = { kind, from, to, delivery, untilMs };
+    changes.push(kind === "admit" ? { ...change, priority: readPriority(reader) } : change);
   }
   return changes;
 }
 
+function readPriority(reader: VarintReader): JobPriority {
+  const priority = PRIORITIES.at(reader.byte());
+  if (priority === undefined) throw malformed("a priority is unknown");
+  return priority;
+}
+
 function hasDeliveryId(kind: ChangeKind): boolean {
-  return kind === "retry" || kind === "release" || kind === "reject";
+  return kind === "retry" || kind === "release" || kind === "reject" || kind === "suspect" ||
+    kind === "lend" || kind === "extend" || kind === "give_up";
 }
 
 function hasTime(kind: ChangeKind): boolean {
-  return kind === "retry" || kind === "release" || kind === "defer";
+  return kind === "retry" || kind === "release" || kind === "defer" || kind === "admit" ||
+    kind === "lend" || kind === "extend";
 }
 
 function malformed(reason: string): TrilogError {

@@ -4,9 +4,9 @@
  * as one log entry. Jobs are sent to workers only after that entry is committed, so no other leader
  * can deliver the same jobs.
  *
- * A coordinator exists for one term as leader. Its in-memory state (leases and prefetched messages)
- * can be rebuilt from the replicated tables. The prefetched messages are discarded whenever an
- * entry cannot be replicated.
+ * A coordinator exists for one term as leader. Its in-memory state (leases and the supply of jobs)
+ * can be rebuilt from the replicated tables. The supply is discarded whenever an entry cannot be
+ * replicated.
  *
  * A job in the state `taken` is running, and its `mark` is the id of its delivery. The request
  * field `held` lists the jobs that the worker is running. `changes.ts` describes the kinds of
@@ -14,54 +14,58 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import {
   type Delivery,
-  FULL_TABLE_REASON,
-  type WorkJob,
+  type GroupJobCounts,
   type WorkRequest,
   type WorkResponse,
 } from "../../protocol/work.ts";
-import { type ChangeKind, JobChanges } from "./changes.ts";
+import { type Change, type ChangeKind, JobChanges } from "./changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { GroupRegistration } from "./group_registration.ts";
 import { RecentDeliveries } from "./recent_deliveries.ts";
 import { LeaseExpiry } from "./lease_expiry.ts";
-import { type MessageSource, ReadyJobs } from "./ready_jobs.ts";
+import { jobCounts } from "./job_counts.ts";
+import { classesOfQueues } from "./job_states.ts";
+import { type JobSource, type JobSourceOptions, JobSupply } from "./job_supply.ts";
+import type { MessageSource } from "./ready_jobs.ts";
+import type { JobRequest, Round } from "./round.ts";
+import type { ScanBudget } from "./scan_budget.ts";
+import { SecondLevelSupply } from "./second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
-import { longestLeaseMs, type SharePartition, type WorkGroup } from "../machine.ts";
+import { longestLeaseMs, type SharePartition } from "../machine.ts";
 import { changeForOutcome, DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
-import { jobOf, Worker, Workers } from "./workers.ts";
+import { Worker, Workers } from "./workers.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
+  readonly scanBudget: ScanBudget;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+  /** Returns the feature level of the cluster, to which the next entry raises the partition. */
+  readonly clusterLevel: () => number;
   /** Replicates a command, and also returns the log index of its entry. */
   readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
   /** Resolves once it is certain that this broker was still the leader at the time of the call. */
   readonly barrier: () => Promise<unknown>;
 }
 
-/** A change that the coordinator or an administrator makes, rather than a worker. */
+/** Changes that the coordinator or an administrator makes, rather than a worker. */
 interface QueuedChange {
-  readonly sharePartition: number;
-  readonly kind: ChangeKind;
-  readonly from: number;
-  readonly to: number;
+  readonly record: (changes: JobChanges) => void;
   readonly resolve: () => void;
   readonly reject: (reason: unknown) => void;
 }
 
-interface PendingRequest {
-  readonly request: WorkRequest;
+interface PendingRequest extends JobRequest {
   /** A key that is equal for requests that the same jobs could satisfy. */
   readonly matchKey: string;
-  readonly worker: Worker;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   readonly isCancelled: () => boolean;
-  readonly jobs: WorkJob[];
-  bytes: number;
   readonly resolve: (response: WorkResponse) => void;
   readonly reject: (reason: unknown) => void;
 }
@@ -73,15 +77,20 @@ const CHECK_INTERVAL_MS = 50;
  * more requests share one entry.
  */
 const BUSY_ROUND_REQUESTS = 8;
-/** The delay before a failed read of messages is retried. */
-const READ_RETRY_DELAY_MS = 200;
+/** The kinds of changes after which no worker holds the jobs. */
+const ENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
+  ["finish", "cancel", "retry", "release", "reject"],
+);
+const SUSPECTS = classesOfQueues("suspect");
 
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
   private readonly workers = new Workers();
-  private readonly readyJobs = new Map<number, ReadyJobs>();
-  /** The groups whose settings have changed, so that their prefetched jobs are out of date. */
-  private readonly reconfiguredGroups = new Set<string>();
+  private readonly secondLevelSupply: SecondLevelSupply;
+  private readonly thirdLevelSupply: JobSupply;
+  /** The supply for the feature level. It changes only between rounds. */
+  private supply: JobSource;
+  private isRaisingLevel = false;
   /** The requests that no round has processed yet. */
   private readonly newRequests: PendingRequest[] = [];
   /** The requests that are waiting for jobs. */
@@ -97,7 +106,6 @@ export class WorkGroupCoordinator {
   private wasBusyRound = false;
   private readonly leaseExpiry: LeaseExpiry;
   private readonly registration: GroupRegistration;
-  private rotationCounter = 0;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
@@ -113,8 +121,16 @@ export class WorkGroupCoordinator {
     this.registration = new GroupRegistration({
       ...options,
       run,
-      onConfigured: (group) => this.reconfiguredGroups.add(group),
+      onConfigured: () => this.schedule(),
     });
+    const supplyOptions: JobSourceOptions = {
+      ...options,
+      isAwaited: (group) => this.waitingRequests.some(({ request }) => request.group === group),
+      schedule: () => this.schedule(),
+      onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
+    };
+    this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
+    this.thirdLevelSupply = new JobSupply(supplyOptions);
     this.deadLetters = new DeadLetters({ ...options, run, changeJobs: this.changeJobs.bind(this) });
     const isBusy = () => machine.hasWork || this.waitingRequests.length > 0;
     this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, isBusy), () => this.check());
@@ -138,12 +154,56 @@ export class WorkGroupCoordinator {
     kind: ChangeKind,
     from: number,
     to: number,
+    details: Partial<Change> = {},
   ): Promise<void> {
+    return this.changeInRound((changes) => changes.add(sharePartition, kind, from, to, details));
+  }
+
+  /**
+   * Calls `record` at the start of the next round, when the tables show all earlier rounds. Resolves
+   * when the changes that it has added are committed. `record` must not throw.
+   */
+  changeInRound(record: (changes: JobChanges) => void): Promise<void> {
     if (this.stopped) return Promise.reject(notLeaderError());
     return new Promise((resolve, reject) => {
-      this.queuedChanges.push({ sharePartition, kind, from, to, resolve, reject });
+      this.queuedChanges.push({ record, resolve, reject });
       this.schedule();
     });
+  }
+
+  /**
+   * Waits briefly until the tables of a group cover the messages that were acknowledged before this
+   * call, unless a long backlog remains to be scanned. With `job`, it waits only for that job, even
+   * behind a backlog. Callers must cope with a table that has not caught up.
+   */
+  async catchUp(
+    name: string,
+    job?: { readonly sharePartition: SharePartition; readonly offset: number },
+  ): Promise<void> {
+    this.wake();
+    await this.raiseLevel();
+    const group = this.options.machine.group(name);
+    if (group === undefined || this.options.level() < THIRD_LEVEL || this.stopped) return;
+    const sharePartitions = job ? [job.sharePartition] : [...group.sharePartitions.values()];
+    await this.thirdLevelSupply.catchUp(group, sharePartitions, job?.offset ?? null);
+  }
+
+  /** Returns the counts of an existing group as they are now. See also {@link catchUp}. */
+  countsOf(name: string): GroupJobCounts {
+    const { createdAtMs, sharePartitions } = this.options.machine.group(name)!;
+    const nowMs = this.options.logTimeMs();
+    const counted = [...sharePartitions.values()].map((sharePartition) => ({
+      ...sharePartition,
+      endOffset: this.thirdLevelSupply.endOffsetOf(sharePartition),
+    }));
+    const counts = jobCounts(counted, nowMs, createdAtMs);
+    const partitions = counted.map((one) => ({
+      topic: one.topic,
+      partition: one.partition,
+      isFull: one.table.isFull,
+      counts: counted.length === 1 ? counts : jobCounts([one], nowMs, createdAtMs),
+    }));
+    return { counts, partitions };
   }
 
   /**
@@ -151,19 +211,18 @@ export class WorkGroupCoordinator {
    * dead if it was rejected or has used up its retries. Resolves with the number of those jobs.
    */
   async resolveDead(group: string, operation: "revive" | "drop"): Promise<number> {
-    const kind = operation === "revive" ? "revive" : "finish";
-    const dead = this.options.machine.sharePartitionsOf(group).flatMap((sharePartition) =>
-      [...sharePartition.table.list()].filter(({ state }) => state === "dead").map((jobs) => ({
-        lane: sharePartition,
-        jobs,
-      }))
-    );
-    await Promise.all(
-      dead.map(({ lane: sharePartition, jobs: { from, to } }) =>
-        this.changeJobs(sharePartition, kind, from, to)
-      ),
-    );
-    return dead.reduce((sum, { jobs }) => sum + jobs.to - jobs.from, 0);
+    const dropKind = this.options.level() >= THIRD_LEVEL ? "cancel" : "finish";
+    const kind = operation === "revive" ? "revive" : dropKind;
+    let count = 0;
+    await this.changeInRound((changes) => {
+      for (const { number, table } of this.options.machine.sharePartitionsOf(group)) {
+        for (const { from, to } of table.listIn(["dead"])) {
+          changes.add(number, kind, from, to);
+          count += to - from;
+        }
+      }
+    });
+    return count;
   }
 
   /** Deletes a group and its progress. Returns whether it existed. */
@@ -276,33 +335,18 @@ export class WorkGroupCoordinator {
     const requests = this.newRequests.splice(0);
     this.wasBusyRound = requests.length >= BUSY_ROUND_REQUESTS;
     const queuedChanges = this.queuedChanges.splice(0);
-    for (const name of this.reconfiguredGroups) {
-      for (const { number } of this.options.machine.sharePartitionsOf(name)) {
-        this.readyJobs.delete(number);
-      }
-    }
-    this.reconfiguredGroups.clear();
+    this.followLevel();
     const changes = new JobChanges();
-    for (const { sharePartition, kind, from, to } of queuedChanges) {
-      changes.add(sharePartition, kind, from, to);
-    }
+    for (const { record } of queuedChanges) record(changes);
     for (const pending of requests) {
       this.collectOutcomes(pending.request, changes);
       this.releaseUndelivered(pending, changes);
     }
     this.leaseExpiry.collect(changes);
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
-    const nowMs = this.options.logTimeMs();
-    // Hundreds of workers may wait for one message. If a request finds no job, the other requests
-    // with the same `matchKey` are therefore skipped.
-    const exhaustedMatchKeys = new Set<string>();
-    for (const pending of this.waitingRequests) {
-      if (
-        exhaustedMatchKeys.has(pending.matchKey) || pending.isCancelled() || pending.worker.hasLeft
-      ) continue;
-      this.assignJobs(pending, nowMs, changes);
-      if (pending.jobs.length === 0) exhaustedMatchKeys.add(pending.matchKey);
-    }
+    const round = { changes, nowMs: this.options.logTimeMs() };
+    this.serveWaitingRequests(round);
+    this.supply.endRound(round);
     try {
       const index = changes.isEmpty
         ? 0
@@ -313,6 +357,7 @@ export class WorkGroupCoordinator {
       this.onCommitted(changes);
       for (const { resolve } of queuedChanges) resolve();
       this.respondToAll(requests, index);
+      this.supply.onCommitted(changes);
     } catch (thrown) {
       for (const { reject } of queuedChanges) reject(thrown);
       this.onReplicationFailed(requests, thrown);
@@ -366,56 +411,45 @@ export class WorkGroupCoordinator {
     }
   }
 
-  private assignJobs(pending: PendingRequest, nowMs: number, changes: JobChanges): void {
-    const { request: { group: name, topics, partitionRefs, maxJobs, maxBytes }, jobs } = pending;
-    const group = this.options.machine.group(name);
-    if (group === undefined) return;
-    const isRequested = ({ topic, partition }: SharePartition) =>
-      topics.includes(topic) &&
-      (partitionRefs?.some((partitionRef) =>
-        partitionRef.topic === topic && partitionRef.partition === partition
-      ) ?? true);
-    const sharePartitions = [...group.sharePartitions.values()].filter(isRequested);
-    // Rotate the starting share partition, so that none of them starves.
-    const first = this.rotationCounter++ % Math.max(1, sharePartitions.length);
-    const rotated = [...sharePartitions.slice(first), ...sharePartitions.slice(0, first)];
-    for (const sharePartition of rotated) {
-      const ready = this.readyJobsOf(group, sharePartition);
-      while (jobs.length < maxJobs && (jobs.length === 0 || pending.bytes < maxBytes)) {
-        const record = ready.take(nowMs, (kind, from, to, untilMs = 0) => {
-          changes.add(sharePartition.number, kind, from, to, { untilMs });
-        });
-        if (record === null) break;
-        pending.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
-        jobs.push(jobOf(sharePartition, record));
-      }
-      ready.fill(nowMs);
+  private serveWaitingRequests(round: Round): void {
+    // Hundreds of workers may wait for one message. If a request finds no job, the other requests
+    // with the same `matchKey` are therefore skipped.
+    const exhaustedMatchKeys = new Set<string>();
+    for (const pending of this.waitingRequests) {
+      const { matchKey, worker, request, jobs } = pending;
+      if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
+      const isJobWithheld = this.assignJobs(pending, round);
+      if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
+      // A worker that only prefetches must be told to stop that, or it would never get a suspect.
+      if (isJobWithheld && request.immediate === 0 && worker.mayPrefetch) pending.deadlineMs = 0;
     }
   }
 
-  private readyJobsOf(
-    { settings: { ordered } }: WorkGroup,
-    sharePartition: SharePartition,
-  ): ReadyJobs {
-    const existing = this.readyJobs.get(sharePartition.number);
-    if (existing !== undefined) return existing;
-    const ready = new ReadyJobs({
-      table: sharePartition.table,
-      ordered,
-      read: (offset) => this.options.messages.read(sharePartition, offset),
-      onReady: () => this.waitingRequests.length > 0 && this.schedule(),
-      onFailed: (thrown) => this.onReadFailed(sharePartition, thrown),
-      onFull: () => {
-        const { group, topic, partition } = sharePartition;
-        this.options.logger.warn(`Cannot deliver new jobs: ${FULL_TABLE_REASON}`, {
-          group,
-          topic,
-          partition,
-        });
-      },
-    });
-    this.readyJobs.set(sharePartition.number, ready);
-    return ready;
+  /** Returns whether a job was withheld that another worker could get. */
+  private assignJobs(pending: PendingRequest, round: Round): boolean {
+    const { group: name, maxJobs } = pending.request;
+    const group = this.options.machine.group(name);
+    return group !== undefined && this.supply.assign(group, pending, maxJobs, round);
+  }
+
+  /** Switches to the supply of feature level 3 once the log has that level. */
+  private followLevel(): void {
+    if (this.supply === this.thirdLevelSupply || this.options.level() < THIRD_LEVEL) return;
+    this.secondLevelSupply.clear();
+    this.supply = this.thirdLevelSupply;
+  }
+
+  /**
+   * Writes an empty entry if the cluster has reached feature level 3 and this partition has not. A
+   * partition raises its level only before an entry, and a group without workers writes none.
+   */
+  private async raiseLevel(): Promise<void> {
+    const { level, clusterLevel } = this.options;
+    if (level() >= THIRD_LEVEL || clusterLevel() < THIRD_LEVEL) return;
+    this.isRaisingLevel = true;
+    // If the entry is lost, the next check writes it again.
+    await this.run({ kind: "work", sharePartitions: [] }).catch(() => {});
+    this.isRaisingLevel = false;
   }
 
   private onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
@@ -423,21 +457,13 @@ export class WorkGroupCoordinator {
     if (!isTopicDeletedError(thrown)) {
       this.options.logger.debug("Cannot read the messages of jobs yet", { reason });
     } else this.run({ kind: "forget", raftGroupIds: [sharePartition.raftGroupId] }).catch(() => {});
-    this.options.clock.after(
-      READ_RETRY_DELAY_MS,
-      () => this.waitingRequests.length > 0 && this.schedule(),
-    );
   }
 
   /** Updates the in-memory state after the changes have been committed. */
   private onCommitted(changes: JobChanges): void {
     for (const [sharePartition, list] of changes.sharePartitions) {
-      for (const change of list) {
-        this.readyJobs.get(sharePartition)?.onCommitted(change);
-        if (change.kind === "take" || change.kind === "lose" || change.kind === "pass") continue;
-        for (let offset = change.from; offset < change.to; offset += 1) {
-          this.workers.unassign({ sharePartition, offset });
-        }
+      for (const { kind, from, to } of list) {
+        if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);
       }
     }
   }
@@ -494,7 +520,12 @@ export class WorkGroupCoordinator {
     // Only a request with sequence number 0 renews the jobs in `held`. A request for new jobs lists
     // them only so that lost responses can be detected.
     const leaseMs = this.announceLease(worker, sequence === 0 ? held ?? [] : []);
-    resolve({ jobs, leaseMs, lost, timeoutMs: 0, mayPrefetch: true });
+    // Suspects go only to workers that start them at once.
+    const logTimeMs = this.options.logTimeMs();
+    worker.mayPrefetch = sharePartitions.every(({ table }) =>
+      table.lowestMark(SUSPECTS) > logTimeMs
+    );
+    resolve({ jobs, leaseMs, lost, timeoutMs: 0, mayPrefetch: worker.mayPrefetch });
   }
 
   /** Returns the lease length for a response, and records that the worker has received it. */
@@ -509,11 +540,11 @@ export class WorkGroupCoordinator {
   }
 
   /**
-   * Handles a failure to replicate an entry. Prefetched jobs are discarded, because the entry may
+   * Handles a failure to replicate an entry. The supply of jobs is discarded, because the entry may
    * have been committed or may be committed later.
    */
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
-    this.readyJobs.clear();
+    this.supply.clear();
     this.leaseExpiry.recordFailedProposal();
     for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
   }
@@ -521,17 +552,12 @@ export class WorkGroupCoordinator {
   private check(): void {
     if (this.options.isOver()) return this.stop();
     this.deadLetters.check();
-    for (const sharePartition of this.readyJobs.keys()) {
-      if (!this.options.machine.hasSharePartition(sharePartition)) {
-        this.readyJobs.delete(sharePartition);
-      }
-    }
+    if (!this.isRaisingLevel) void this.raiseLevel();
+    if (!this.busy) this.followLevel();
+    this.supply.check();
     const nowMs = this.options.clock.monotonicMs();
-    const logTimeMs = this.options.logTimeMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
-    const isDue = this.waitingRequests.length > 0 &&
-      [...this.readyJobs.values()].some(({ dueMs }) => dueMs !== null && dueMs <= logTimeMs);
-    if (this.leaseExpiry.check() || hasTimedOutRequest || isDue) this.schedule();
+    if (this.leaseExpiry.check() || hasTimedOutRequest) this.schedule();
   }
 }
 

@@ -4,10 +4,14 @@
  * this leader knows. Leases are kept only in memory, so every running job gets a new lease when the
  * leader changes.
  *
+ * From feature level 3 on, an expiry makes a job a suspect (see `job_picker.ts`). A job that was only
+ * prefetched loses no attempt, because it may never have started.
+ *
  * A group's former lease length is the length that it had before the setting was shortened. Running
  * jobs may still have that length.
  */
 
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import type { JobChanges } from "./changes.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
@@ -17,6 +21,8 @@ import type { Worker, Workers } from "./workers.ts";
 
 export interface LeaseExpiryOptions extends CoordinatorLeadership {
   readonly workers: Workers;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
   /** The interval at which {@link LeaseExpiry.check} is called. */
   readonly checkIntervalMs: number;
@@ -152,9 +158,7 @@ export class LeaseExpiry {
     group: WorkGroup,
   ): Generator<{ sharePartition: number; offset: number }, void, void> {
     for (const { number: sharePartition, table } of group.sharePartitions.values()) {
-      if (table.count("taken") === 0) continue;
-      for (const { from, to, state } of table.list()) {
-        if (state !== "taken") continue;
+      for (const { from, to } of table.listIn(["taken"])) {
         for (let offset = from; offset < to; offset += 1) {
           if (!this.options.workers.isLeased({ sharePartition, offset })) {
             yield { sharePartition, offset };
@@ -169,8 +173,12 @@ export class LeaseExpiry {
       sharePartition.number === number
     );
     const job = sharePartition?.table.at(offset) ?? null;
+    if (job?.state !== "taken") return;
+    if (this.options.level() >= THIRD_LEVEL) {
+      changes.add(number, "suspect", offset, offset + 1, { delivery: job.mark });
+    }
     const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs: 0 };
-    const change = changeForOutcome("retry", job, job?.mark ?? 0, context);
+    const change = changeForOutcome(job.isPrefetched ? "release" : "retry", job, job.mark, context);
     if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
   }
 }

@@ -1,8 +1,8 @@
 /**
- * This module buffers the jobs of one share partition that are ready for delivery. These are
- * retries that are due, and prefetched messages that were never delivered. The leader reads each
- * batch once for all workers. The buffer is not replicated, so a new leader rebuilds it from the
- * replicated table of job states (`work_table.ts`).
+ * This module defines how a coordinator reads messages. For feature level 2, it also buffers the
+ * jobs of one share partition that are ready for delivery. These are retries that are due, and
+ * prefetched messages that were never delivered. The buffer is not replicated, so a new leader
+ * rebuilds it from the replicated table of job states (`work_table.ts`).
  *
  * In that table, the state `taken` means running, and the `mark` of a waiting job is the time at
  * which it is due. In an ordered group, only one job at a time may use each key (see
@@ -10,11 +10,11 @@
  */
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
-import { displayText } from "../../../base/bytes.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { Change, ChangeKind } from "./changes.ts";
+import { timeIn } from "./job_headers.ts";
 import { KeyOrder } from "./key_order.ts";
 import type { SharePartition } from "../machine.ts";
 import { roundedDueTime } from "./work_rules.ts";
@@ -83,8 +83,6 @@ interface LoadedRange {
 const REFILL_THRESHOLD = 256;
 /** Prefetching stops while this many jobs are waiting for their keys. */
 const MAX_BLOCKED_JOBS = 10_000;
-/** The latest supported time. Later ones would not be safe integers after rounding and encoding. */
-const MAX_TIME_MS = 2 ** 50;
 
 export class ReadyJobs {
   private readonly due = new BinaryHeap<DueRange>((left, right) =>
@@ -336,11 +334,4 @@ export class ReadyJobs {
     }
     this.keysRecoveredTo = Math.max(this.keysRecoveredTo + 1, endOf(fetched));
   }
-}
-
-/** Returns the time in a header, or 0 if there is none. */
-function timeIn({ headers }: BatchRecord, name: string): number {
-  const header = headers.find(({ key }) => key === name);
-  const timeMs = Number(header?.value == null ? 0 : displayText(header.value));
-  return Number.isSafeInteger(timeMs) && timeMs > 0 ? Math.min(timeMs, MAX_TIME_MS) : 0;
 }

@@ -28,13 +28,13 @@ export function workFamilies(groups: readonly ReportedGroup[]): MetricFamily[] {
     const labels = ["group", name];
     const sum = (count: (table: WorkTable) => number) =>
       [...sharePartitions.values()].reduce((total, { table }) => total + count(table), 0);
-    const delayed = sum((table) => table.delayedAt(logTimeMs));
-    const byState = {
-      waiting: sum((table) => table.count("waiting")) - delayed,
-      delayed,
-      taken: sum((table) => table.count("taken")),
-      dead: sum((table) => table.count("dead")),
-    };
+    const byState = { waiting: 0, delayed: 0, taken: 0, dead: 0 };
+    for (const { table } of sharePartitions.values()) {
+      const progress = table.progressAt(logTimeMs);
+      for (const state of ["waiting", "delayed", "taken", "dead"] as const) {
+        byState[state] += progress[state];
+      }
+    }
     for (const [state, value] of Object.entries(byState)) {
       jobs.push({ suffix: "", labels: [...labels, "state", state], value });
     }

@@ -29,6 +29,8 @@ export class Worker {
   leaseMs: number | null = null;
   /** Whether the worker has left the group. If it has, its waiting requests get no jobs. */
   hasLeft = false;
+  /** Whether the last response allowed the worker to prefetch jobs. */
+  mayPrefetch = true;
   /** The jobs that the worker holds, keyed by share partition and offset. */
   readonly jobs = new Map<string, LeasedJob>();
   /** The response to the worker's last request for jobs. A retry gets the same response. */
@@ -50,10 +52,22 @@ export class Worker {
 export function jobOf(
   { number: sharePartition, topic, partition }: SharePartition,
   record: BatchRecord,
+  isSuspect: boolean,
 ): WorkJob {
   const { offset, timestampMs, key, value, headers } = record;
-  const position = { sharePartition, topic, partition, offset, delivery: 0, attempt: 0 };
-  return { ...position, timestampMs, key, value, headers, isSuspect: false };
+  return {
+    sharePartition,
+    topic,
+    partition,
+    offset,
+    delivery: 0,
+    attempt: 0,
+    timestampMs,
+    key,
+    value,
+    headers,
+    isSuspect,
+  };
 }
 
 function keyOf({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): string {
@@ -147,6 +161,20 @@ export class Workers {
     const key = keyOf(job);
     this.owners.get(key)?.jobs.delete(key);
     this.owners.delete(key);
+  }
+
+  /** Removes the jobs at the offsets [from, to) of a share partition from their workers. */
+  unassignRange(sharePartition: number, from: number, to: number): void {
+    if (to - from <= this.owners.size) {
+      for (let offset = from; offset < to; offset += 1) this.unassign({ sharePartition, offset });
+      return;
+    }
+    for (const [key, worker] of this.owners) {
+      const job = worker.jobs.get(key)!;
+      if (job.sharePartition === sharePartition && job.offset >= from && job.offset < to) {
+        this.unassign(job);
+      }
+    }
   }
 
   isLeased(job: Pick<Delivery, "sharePartition" | "offset">): boolean {

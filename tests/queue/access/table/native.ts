@@ -222,7 +222,15 @@ const consumerGroupRows: readonly Row[] = [
   }, { note: "with a method that managers note in the audit log" }),
 ];
 
-const sharePartition = { topic, partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+const sharePartition = {
+  topic,
+  partition: 0,
+  first: 0,
+  finished: 0,
+  lost: 0,
+  jobs: [],
+  totals: null,
+};
 const workGroup = async (user: UserSession) => {
   const group = await objects.workGroup(user);
   return { group, topic, partition: 0, offset: 0, partitionRefs: [], act: "drop" } as const;
@@ -254,6 +262,11 @@ const workGroupRows: readonly Row[] = [
   row(CONSUME, protocol.deadJobsMethod, workGroup, { note: OWN_TOPICS }),
   row(CONSUME, protocol.deleteWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("consume *", protocol.deleteWorkMethod, settingsOnly, { note: "a group without topics" }),
+  row(CONSUME, protocol.jobCountsMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.listJobCountsMethod, workGroup, {
+    note: OWN_TOPICS,
+    shows: ({ groups }) => groups.some(({ topics }) => topics.includes(topic)),
+  }),
   row(CONSUME, protocol.listWorkMethod, workGroup, {
     note: OWN_TOPICS,
     shows: ({ groups }) => groups.some(({ topics }) => topics.includes(topic)),

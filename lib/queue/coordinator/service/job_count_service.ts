@@ -1,0 +1,54 @@
+/** This module serves the counts of jobs for the work groups that this broker coordinates. */
+
+import { THIRD_LEVEL } from "../../../base/levels.ts";
+import {
+  type GroupJobCounts,
+  type JobCountsSummary,
+  noSuchWorkGroup,
+} from "../../protocol/work.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import type { WorkGroup } from "../machine.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+
+export interface JobCountContext {
+  readonly partition: CoordinatorPartition;
+  readonly coordinator: WorkGroupCoordinator;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+}
+
+/** Returns the counts of a group, which include the jobs that were enqueued before the call. */
+export async function countJobs(context: JobCountContext, group: string): Promise<GroupJobCounts> {
+  const { partition: { machine }, coordinator } = context;
+  requireThirdLevel(context);
+  await coordinator.catchUp(group);
+  if (machine.group(group) === undefined) throw noSuchWorkGroup(group);
+  return coordinator.countsOf(group);
+}
+
+/** Returns the counts of the groups whose topics are all visible. */
+export async function listJobCounts(
+  context: JobCountContext,
+  isVisible: (topic: string) => boolean,
+): Promise<JobCountsSummary[]> {
+  const { partition: { machine }, coordinator } = context;
+  requireThirdLevel(context);
+  const visibleGroups = () => machine.list().filter((group) => topicsOf(group).every(isVisible));
+  await Promise.all(visibleGroups().map(({ name }) => coordinator.catchUp(name)));
+  return visibleGroups().map((group) => ({
+    group: group.name,
+    topics: topicsOf(group),
+    settings: group.settings,
+    workers: coordinator.workersOf(group.name).length,
+    counts: coordinator.countsOf(group.name).counts,
+  }));
+}
+
+function topicsOf({ sharePartitions }: WorkGroup): string[] {
+  return [...new Set(sharePartitions.values().map(({ topic }) => topic))].sort();
+}
+
+function requireThirdLevel({ partition, clusterLevel }: JobCountContext): void {
+  requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, "count jobs");
+}

@@ -1,0 +1,48 @@
+/** PURE. This module computes the counts of jobs that every view of a work group shows. */
+
+import type { JobCounts } from "../../protocol/work.ts";
+import { classesOf, DELIVERABLE } from "./job_states.ts";
+import type { WorkTable } from "./work_table.ts";
+
+export interface CountedPartition {
+  readonly table: WorkTable;
+  /** The end offset of the partition, as far as the coordinator knows it. */
+  readonly endOffset: number;
+}
+
+const LENT = classesOf("lent");
+
+/**
+ * Returns the counts of some share partitions of one group at a log append time. A job whose due
+ * time is unknown, for example after a restore, counts as ready since the group was created.
+ */
+export function jobCounts(
+  partitions: readonly CountedPartition[],
+  nowMs: number,
+  createdAtMs: number,
+): JobCounts {
+  const sum = (count: (table: WorkTable, endOffset: number) => number) =>
+    partitions.reduce((total, { table, endOffset }) => total + count(table, endOffset), 0);
+  const delayed = sum((table) => table.delayedAt(nowMs));
+  const overdue = sum((table) => table.dueAt(LENT, nowMs).count);
+  const ready = sum((table) => table.count("waiting")) - delayed + overdue;
+  const oldestMs = partitions.reduce(
+    (oldestMs, { table }) => Math.min(oldestMs, table.lowestMark(DELIVERABLE) || createdAtMs),
+    nowMs,
+  );
+  return {
+    ready,
+    delayed,
+    blocked: sum((table) => table.count("blocked")),
+    running: sum((table) => table.count("taken") + table.count("lent")) - overdue,
+    dead: sum((table) => table.count("dead") + table.count("copied")),
+    unscanned: sum((table, endOffset) => Math.max(0, endOffset - table.next)),
+    oldestReadyAgeMs: ready === 0 ? null : Math.round(nowMs - oldestMs),
+    // Only a forged backup can make this difference negative.
+    completed: sum((table) => Math.max(0, table.count("finished") - table.totals.uncompleted)),
+    failedAttempts: sum(({ totals }) => totals.failedAttempts),
+    cancelled: sum(({ totals }) => totals.cancelled),
+    expired: sum(({ totals }) => totals.expired),
+    lost: sum((table) => table.lost),
+  };
+}

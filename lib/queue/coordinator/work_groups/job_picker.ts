@@ -1,0 +1,94 @@
+/**
+ * This module fills one request with jobs from the queues of its share partitions. `rotation.ts`
+ * decides the kind and priority of each job. Among the partitions that have such jobs, the one that
+ * was served longest ago comes first.
+ *
+ * A suspect is a job whose lease has expired before. It is the only job in its response, is never
+ * prefetched, and does not go to a worker that holds another suspect. A job that crashes its worker
+ * therefore cannot use up the attempts of the jobs around it.
+ */
+
+import type { BatchRecord } from "../../batch/batch_reader.ts";
+import { classesOfQueues, QUEUE_COUNT } from "./job_states.ts";
+import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
+import type { Rotation } from "./rotation.ts";
+import { hasRoom, type JobRequest, type Round } from "./round.ts";
+import { jobOf } from "./workers.ts";
+
+const SUSPECT_QUEUES = classesOfQueues("suspect");
+
+export class JobPicker {
+  /** For each queue number, the queues that may have jobs, with the next one to serve last. */
+  private readonly candidates: JobQueue[][] = Array.from({ length: QUEUE_COUNT }, () => []);
+  /** For each queue number, the message of the next job. */
+  private readonly heads: (BatchRecord | null)[] = new Array(QUEUE_COUNT).fill(null);
+  /** The bit masks of the queue numbers that have a next job, and that are waiting for one. */
+  private available = 0;
+  private loading = 0;
+
+  constructor(partitions: readonly PartitionJobs[], private readonly round: Round) {
+    for (const partition of partitions) {
+      partition.open(round);
+      for (const queue of partition.queues) {
+        if (queue.due.peek(round) !== null) this.candidates[queue.number].push(queue);
+      }
+    }
+    this.candidates.forEach((queues, number) => {
+      queues.reverse().sort((left, right) => right.servedAt - left.servedAt);
+      this.findHead(number);
+    });
+  }
+
+  get hasSuspects(): boolean {
+    return ((this.available | this.loading) & SUSPECT_QUEUES) !== 0;
+  }
+
+  /** Assigns jobs to a request. `servedAt` must be higher in each call. */
+  fill(
+    pending: JobRequest,
+    maxJobs: number,
+    { rotation, mayTakeSuspect, servedAt }: {
+      readonly rotation: Rotation;
+      readonly mayTakeSuspect: boolean;
+      readonly servedAt: number;
+    },
+  ): void {
+    const { jobs, request } = pending;
+    const immediate = request.immediate ?? Infinity;
+    while (hasRoom(pending, maxJobs)) {
+      const queues = (this.available | this.loading) & (mayTakeSuspect ? ~0 : ~SUSPECT_QUEUES);
+      if (queues === 0) return;
+      const number = rotation.next(queues);
+      const record = this.heads[number];
+      const isSuspect = (SUSPECT_QUEUES >>> number & 1) === 1;
+      // The queue keeps its turn for the next request.
+      if (record === null || (isSuspect && jobs.length > 0)) return;
+      rotation.advance(queues, number);
+      const queue = this.candidates[number].at(-1)!;
+      const { sharePartition } = queue.owner;
+      const kind = jobs.length < immediate ? "take" : "prefetch";
+      this.round.changes.add(sharePartition.number, kind, record.offset, record.offset + 1);
+      pending.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
+      jobs.push(jobOf(sharePartition, record, isSuspect));
+      queue.servedAt = servedAt;
+      queue.due.shift();
+      if (isSuspect) return;
+      this.findHead(number);
+    }
+  }
+
+  private findHead(number: number): void {
+    const queues = this.candidates[number];
+    for (; queues.length > 0; queues.pop()) {
+      const queue = queues[queues.length - 1];
+      const head = queue.owner.peek(queue, this.round);
+      if (head === "loading") this.loading |= 1 << number;
+      if (head === "loading" || head === null) continue;
+      this.heads[number] = head;
+      this.available |= 1 << number;
+      return;
+    }
+    this.heads[number] = null;
+    this.available &= ~(1 << number);
+  }
+}

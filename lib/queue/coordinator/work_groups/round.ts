@@ -1,0 +1,36 @@
+/**
+ * PURE. This module defines what the parts of a coordinator share during one dispatch round, in
+ * which it collects the changes for one log entry.
+ */
+
+import type { WorkJob, WorkRequest } from "../../protocol/work.ts";
+import type { JobChanges } from "./changes.ts";
+import type { Worker } from "./workers.ts";
+
+export interface Round {
+  /** The changes so far. The tables do not reflect them until the entry is committed. */
+  readonly changes: JobChanges;
+  /** The log append time at the start of the round. */
+  readonly nowMs: number;
+}
+
+/** A request that waits for jobs. */
+export interface JobRequest {
+  readonly request: WorkRequest;
+  readonly worker: Worker;
+  /** The jobs that the request has been assigned, and their total size. */
+  readonly jobs: WorkJob[];
+  bytes: number;
+}
+
+/** A round with this many changes leaves scanning and key checks to the next round. */
+const MAX_CHANGES = 20_000;
+
+export function isFull({ changes }: Round): boolean {
+  return changes.size >= MAX_CHANGES;
+}
+
+/** Returns whether a request that may get `maxJobs` jobs has room for another one. */
+export function hasRoom({ request, jobs, bytes }: JobRequest, maxJobs: number): boolean {
+  return jobs.length < maxJobs && (jobs.length === 0 || bytes < request.maxBytes);
+}

@@ -1,0 +1,26 @@
+/**
+ * This module limits the rate at which the coordinators of one broker scan backlogs that no worker
+ * is waiting for, so that a large backlog does not slow down producers and consumers.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+
+const BYTES_PER_MS = 20_000;
+/** The budget that may accumulate while nothing is scanned. */
+const BURST_MS = 100;
+
+export class ScanBudget {
+  /** The time at which the bytes that were read so far are paid for. */
+  private paidAtMs = -Infinity;
+
+  constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
+
+  get isExhausted(): boolean {
+    return this.paidAtMs > this.clock.monotonicMs();
+  }
+
+  charge(bytes: number): void {
+    const earliestMs = this.clock.monotonicMs() - BURST_MS;
+    this.paidAtMs = Math.max(this.paidAtMs, earliestMs) + bytes / BYTES_PER_MS;
+  }
+}
