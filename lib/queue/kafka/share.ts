@@ -18,7 +18,6 @@ import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coor
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
   type Delivery,
-  type Outcome,
   UNCHANGED_SETTINGS,
   type WorkJob,
   workMethod,
@@ -48,6 +47,8 @@ import {
   type AcquiredMessage,
   applyRenewals,
   CLOSE_EPOCH,
+  DELIVERY_ENDS,
+  type DeliveryEnd,
   partitionKey,
   type ShareSession,
   ShareSessions,
@@ -75,7 +76,7 @@ const MAX_CACHED_MEMBERS = 10_000;
  * The outcome for each of Kafka's acknowledge types: gap, accept, release, reject and renew. A gap
  * is an offset without a message.
  */
-const OUTCOMES: readonly (Outcome | null)[] = ["done", "done", "retry", "reject", null];
+const ACKNOWLEDGED_ENDS: readonly (DeliveryEnd | null)[] = [DELIVERY_ENDS.accepted, DELIVERY_ENDS.accepted, DELIVERY_ENDS.released, DELIVERY_ENDS.rejected, null];
 const GAP = 0;
 const RENEW = 4;
 
@@ -168,7 +169,7 @@ class ShareRequests {
   private async abandon(session: ShareSession, peer: KafkaPeer): Promise<void> {
     const group = storedGroupName(session.groupId);
     if (group === null || session.leaseMs === null) return;
-    const results = [...takeExpired(session, Infinity, "retry"), ...session.unconfirmed];
+    const results = [...takeExpired(session, Infinity, DELIVERY_ENDS.disconnected), ...session.unconfirmed.splice(0)];
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
     await this.requestWork(session, group, { ...NO_JOBS, results, held: [] }, context);
@@ -271,7 +272,7 @@ class ShareRequests {
     context: RequestContext,
   ): Promise<Map<string, number>> {
     const nowMs = this.host.clock.monotonicMs();
-    const results = takeExpired(session, nowMs, "retry");
+    const results = takeExpired(session, nowMs, DELIVERY_ENDS.lockExpired);
     const { codes: errorCodes, finished, renewed } = applyAcknowledgements(
       session,
       request.topics,
@@ -280,7 +281,7 @@ class ShareRequests {
     results.push(...finished, ...session.unconfirmed.splice(0));
     await this.refuseForbidden(errorCodes, context);
     const isClosing = request.shareSessionEpoch === CLOSE_EPOCH;
-    if (isClosing) results.push(...takeExpired(session, Infinity, "release"));
+    if (isClosing) results.push(...takeExpired(session, Infinity, DELIVERY_ENDS.returned));
     if (results.length + renewed.length === 0 && !isClosing) return errorCodes;
     const held = isClosing ? [] : renewed.length === 0 ? null : renewed;
     try {
@@ -363,6 +364,12 @@ class ShareRequests {
     }
     session.needsResync = false;
     const ids = await topicIds.idsOf(topicsIn(response.jobs));
+    if (context.peer.signal.aborted) {
+      // The member disconnected while this request waited, so it never receives these messages.
+      session.unconfirmed.push(...response.jobs.map((job) => workResultOf(job, DELIVERY_ENDS.returned)));
+      await this.abandon(session, context.peer);
+      return null;
+    }
     const isInSession = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
     // If a topic was deleted and created again, the client does not know the new topic id yet. The
     // messages of that topic are omitted here, and the next request does not list them in `held`,
@@ -458,15 +465,15 @@ function applyAcknowledgements(session: ShareSession, topics: AcknowledgedTopics
       errorCodes.set(key, kafkaError.none);
       for (const [offset, type] of acknowledgedOffsets(acknowledgementBatches)) {
         const delivery = acquired.get(offset)?.delivery;
-        const outcome = OUTCOMES[type] ?? null;
+        const end = ACKNOWLEDGED_ENDS[type] ?? null;
         if (delivery === undefined) {
           if (type !== GAP) errorCodes.set(key, kafkaError.invalidRecordState);
         } else if (type === RENEW) {
           acquired.set(offset, { delivery, untilMs });
           renewed.push(delivery);
-        } else if (outcome !== null) {
+        } else if (end !== null) {
           acquired.delete(offset);
-          finished.push(workResultOf(delivery, outcome));
+          finished.push(workResultOf(delivery, end));
         }
       }
     }

@@ -60,12 +60,37 @@ export function partitionKey(topicId: string, partition: number): string {
   return `${topicId}/${partition}`;
 }
 
+/** A way in which a delivery to a member ends. */
+export type DeliveryEnd = Pick<WorkResult, "outcome" | "error" | "isAbandoned">;
+
+function failure(outcome: Outcome, message: string, isAbandoned: boolean): DeliveryEnd {
+  return { outcome, error: { message, stack: null }, isAbandoned };
+}
+
+/**
+ * The ways in which a delivery ends. A member that crashes or hangs fails its whole batch, although
+ * one message may be the cause. Those messages are abandoned, so the coordinator then delivers them
+ * one at a time, and only the poison message uses up its deliveries.
+ */
+export const DELIVERY_ENDS = {
+  accepted: { outcome: "done", error: null },
+  released: failure("retry", "The share consumer released the message", false),
+  rejected: failure("reject", "The share consumer rejected the message", false),
+  lockExpired: failure("retry", "The share consumer's lock on the message expired", true),
+  disconnected: failure("retry", "The share consumer disconnected while it held the message", true),
+  /** The member has closed its session, or has never received the message. */
+  returned: { outcome: "release", error: null },
+} as const satisfies Record<string, DeliveryEnd>;
+
 /**
  * Returns the result to report for a delivery. It has no retry delay, because Kafka redelivers
  * immediately.
  */
-export function workResultOf(delivery: Delivery, outcome: Outcome): WorkResult {
-  return { ...delivery, outcome, delayMs: 0, error: null };
+export function workResultOf(
+  { sharePartition, offset, delivery }: Delivery,
+  end: DeliveryEnd,
+): WorkResult {
+  return { sharePartition, offset, delivery, delayMs: 0, ...end };
 }
 
 /**
@@ -75,14 +100,14 @@ export function workResultOf(delivery: Delivery, outcome: Outcome): WorkResult {
 export function takeExpired(
   { acquired }: ShareSession,
   nowMs: number,
-  outcome: Outcome,
+  end: DeliveryEnd,
 ): WorkResult[] {
   const expired: WorkResult[] = [];
   for (const messages of acquired.values()) {
     for (const [offset, { delivery, untilMs }] of messages) {
       if (untilMs > nowMs) continue;
       messages.delete(offset);
-      expired.push(workResultOf(delivery, outcome));
+      expired.push(workResultOf(delivery, end));
     }
   }
   return expired;

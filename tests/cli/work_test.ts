@@ -1,0 +1,131 @@
+/** These tests run `trilog work` on virtual time, with simulated commands. */
+
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { command } from "../../cmd/work.ts";
+import { utf8 } from "../../lib/base/bytes.ts";
+import { TrilogError } from "../../lib/base/errors.ts";
+import type { CommandExit, CommandLauncher, LaunchRequest } from "../../lib/cli/work/launcher.ts";
+import { runWork, type WorkFlags } from "../../lib/cli/work/work.ts";
+import type { Client } from "../../lib/queue/client/client.ts";
+import type { WorkOptions } from "../../lib/queue/client/work_options.ts";
+import { parseCommand } from "../../lib/terminal/parse.ts";
+import { HandlerWorld } from "../queue/work_groups/handler_world.ts";
+import { FakeTerminal } from "../terminal/fake_terminal.ts";
+
+/** What a simulated command does. */
+interface Behaviour {
+  readonly takesMs?: number;
+  readonly status?: number;
+  readonly errors?: string;
+}
+
+function startWork(world: HandlerWorld, flags: string, behave: (run: LaunchRequest) => Behaviour) {
+  const state = { starts: 0, kills: 0, trouble: null as string | null, isOver: false };
+  const launcher: CommandLauncher = {
+    start(request) {
+      const { takesMs = 1, status = 0, errors = "" } = behave(request);
+      const { promise: exited, resolve } = Promise.withResolvers<CommandExit>();
+      state.starts += 1;
+      world.clock.after(takesMs, () => resolve({ status, signal: null }));
+      const kill = () => {
+        state.kills += 1;
+        resolve({ status: 137, signal: "SIGKILL" });
+      };
+      return { exited, kill, errorOutput: () => errors };
+    },
+  };
+  const client = {
+    clock: world.clock,
+    topic: () => Promise.resolve(),
+    work: (_: string, options: WorkOptions) => world.worker(options),
+    get trouble() {
+      return state.trouble;
+    },
+  } as unknown as Client;
+  const words = `jobs --group g ${flags} -- program`.split(/ +/);
+  const terminal = new FakeTerminal();
+  const invocation = {
+    flags: parseCommand(command, words, () => undefined).flags as WorkFlags,
+    args: { topic: "jobs" },
+    words: ["program"],
+    json: false,
+    terminal,
+    signal: new AbortController().signal,
+  };
+  const ended = runWork(invocation, { client, launcher }).finally(() => state.isOver = true);
+  return { state, terminal, ended };
+}
+
+Deno.test("--idle counts from the end of the last job, however short the jobs are", async () => {
+  const world = new HandlerWorld(1);
+  const { state, terminal, ended } = startWork(world, "--idle 1s", () => ({}));
+  for (let at = 0; at < 20; at += 1) {
+    await world.run(500);
+    world.produce(0);
+  }
+  await world.run(900);
+  assertEquals(state.isOver, false);
+  assertEquals([await world.settle(ended, 1_000), terminal.stderr], [0, "21 jobs done\n"]);
+});
+
+Deno.test("--idle ends neither a long job nor a worker that cannot reach its coordinator", async () => {
+  const world = new HandlerWorld(2);
+  const { state, ended } = startWork(world, "--idle 1s", () => ({ takesMs: 5_000 }));
+  await world.until("both jobs are done", () => state.starts === 2 && world.table().first === 2);
+  state.trouble = "no broker answers";
+  await world.run(10_000);
+  world.produce(0);
+  state.trouble = null;
+  await world.settle(ended);
+  assertEquals(world.table().first, 3);
+});
+
+Deno.test("a failed command reports its status and the end of its standard error", async () => {
+  const world = new HandlerWorld(3);
+  const errors = `${"€".repeat(5_000)}\nTraceback\nValueError: no address\n`;
+  const behaviours = [{ status: 1, errors }, { status: 9 }, { status: 75, errors }];
+  const flags = "--max 3 --reject-status 9";
+  await world.settle(
+    startWork(world, flags, ({ variables }) => behaviours[+variables.TRILOG_OFFSET]).ended,
+  );
+  assertEquals(world.results.map(({ outcome, error }) => [outcome, error?.message]), [
+    ["retry", "The command ended with status 1: ValueError: no address"],
+    ["reject", "The command ended with status 9"],
+    ["release", undefined],
+  ]);
+  const stack = world.results[0].error!.stack!;
+  assert(stack.endsWith("€\nTraceback\nValueError: no address") && utf8(stack).length < 2_048);
+});
+
+Deno.test("a timeout kills the command, and fails every job of its batch once", async () => {
+  const world = new HandlerWorld(3);
+  world.overrides = { timeoutMs: 2_000 };
+  const hangs = () => ({ takesMs: 50_000, errors: "connecting" });
+  const { state, terminal, ended } = startWork(world, "--batch 3 --max 3", hangs);
+  await world.settle(ended, 3_000);
+  const message = "Cannot finish the job: it ran longer than the group's timeout of 2s: connecting";
+  const reported = world.results.map(({ outcome, error }) => [outcome, error?.message]);
+  assertEquals([state.kills, reported], [1, Array(3).fill(["retry", message])]);
+  assertStringIncludes(terminal.stderr, "offset 0 and 2 more: attempt 1 was killed: it ran longer");
+});
+
+Deno.test("a command is killed when all jobs of its batch are cancelled, and not before", async () => {
+  const world = new HandlerWorld(2);
+  const { state, ended } = startWork(world, "--batch 2 --max 2 --lease 1s", () => ({ takesMs: 50_000 }));
+  await world.run(200);
+  for (const offset of [0, 1]) {
+    await world.cancel(offset);
+    await world.run(1_000);
+    assertEquals(state.kills, offset);
+  }
+  assertEquals(await world.settle(ended, 1_000), 0);
+});
+
+Deno.test("a command that cannot start costs its job no attempt", async () => {
+  const world = new HandlerWorld(1);
+  const { ended } = startWork(world, "", () => {
+    throw new TrilogError("invalid_argument", "Cannot start program: there is no such program");
+  });
+  await assertRejects(() => world.settle(ended), TrilogError, "no such program");
+  assertEquals((await world.settle(world.worker().next()))?.attempt, 1);
+});
