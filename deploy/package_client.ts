@@ -78,6 +78,12 @@ const DECLARATION_PATTERN =
   /(?:^|\*\/ )(?:export )?(?:declare )?(?:class|interface|type|const|function) (\w+)/gm;
 
 /**
+ * Matches a comment that `deno pack` puts between `readonly` and the name of a property. If it spans
+ * lines, TypeScript takes `readonly` for a property of its own.
+ */
+const MISPLACED_COMMENT_PATTERN = /\breadonly (\/\*\*[^]*?\*\/)/g;
+
+/**
  * Joins all declarations into one file, which exports only the names that the entry module exports.
  * One file is needed because Deno and TypeScript resolve imports between declaration files
  * differently.
@@ -97,7 +103,7 @@ function joinDeclarations(folder: string): string {
     texts.set(path, text.replaceAll(IMPORT_PATTERN, ""));
   };
   visit(entry);
-  const joined = [...texts.values()].join("\n");
+  const joined = [...texts.values()].join("\n").replaceAll(MISPLACED_COMMENT_PATTERN, "$1 readonly");
   const names = [...joined.matchAll(DECLARATION_PATTERN)].map(([, name]) => name).sort();
   const duplicates = names.filter((name, at) => name === names[at - 1]);
   if (duplicates.length > 0) {
@@ -187,7 +193,7 @@ function manifest(version: string): Record<string, unknown> {
 function readme(version: string): string {
   return `# trilog ${version}
 
-Producers and consumers of trilog's message queue, for Deno and for Node.js from 20 on, and the
+Background jobs, producers and consumers of trilog's queue, for Deno and for Node.js from 20 on, and the
 command \`trilog\`: \`npx trilog up\` runs a cluster.
 
     import { Client } from "trilog";
@@ -197,6 +203,12 @@ command \`trilog\`: \`npx trilog up\` runs a cluster.
     await producer.send("orders", { key: "alice", value: "one apple" });
     await producer.stop();
     client.close();
+
+Background jobs are enqueued with \`client.enqueue\` and run by a handler:
+
+    await client.createTopic("mail", { untilDone: true, ifNotExists: true });
+    await client.enqueue("mail", { to: "ann" });
+    const worker = client.process("mail", { group: "senders" }, (job) => send(job.json()));
 
 The documentation is in \`client.d.ts\`.
 `;

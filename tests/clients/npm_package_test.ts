@@ -64,6 +64,20 @@ async function archive(harness: Harness): Promise<string> {
   return made.split("\n")[0];
 }
 
+/** Compiles a program with TypeScript's strictest settings, which also check the package's types. */
+async function runStrictProgram(harness: Harness, project: string, bootstrap: string) {
+  const tools = ["typescript@5", "@types/node@20"];
+  await runOk(harness, project, npm!, "install", "--no-audit", "--no-fund", "--prefer-offline", ...tools);
+  const program = Deno.readTextFileSync(join(ROOT, "tests", "e2e", "package_jobs_program.ts"));
+  Deno.writeTextFileSync(join(project, "jobs.ts"), `${program}console.log(await runJobs("${bootstrap}"));`);
+  const strict = ["--strict", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
+  const target = ["--module", "nodenext", "--target", "es2022", "--lib", "es2022", "--types", "node"];
+  const tsc = startIn(harness, project, join("node_modules", ".bin", "tsc"), ...strict, ...target, "jobs.ts");
+  assertEquals(await tsc.status(INSTALL_MS), 0, tsc.text("stdout"));
+  const output = await runOk(harness, project, node!, "jobs.js");
+  assertEquals(output, "ann | no recipient | nightly | true | false\n");
+}
+
 for (const [how, source] of [["an archive", archive], ["a git URL", repository]] as const) {
   const { test } = skippedIf(!npm || !node || (source === repository && !git));
   test(`npm installs the library and the command from ${how}`, async (harness) => {
@@ -84,6 +98,7 @@ for (const [how, source] of [["an archive", archive], ["a git URL", repository]]
     const create = ["topic", "create", "orders", "--bootstrap", bootstrap];
     assertStringIncludes(await runOk(harness, project, command, ...create), "created topic");
     assertEquals(await runOk(harness, project, node!, "main.js", bootstrap), "true one apple\n");
+    if (source === archive) await runStrictProgram(harness, project, bootstrap);
     assertEquals(await up.terminate(), 0);
   });
 }

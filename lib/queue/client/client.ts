@@ -331,7 +331,7 @@ export class Client {
    *
    * @internal
    */
-  refresh(deadlineMs = REQUEST_TIMEOUT_MS): Promise<ClusterMetadata> {
+  refresh(deadlineMs: number = REQUEST_TIMEOUT_MS): Promise<ClusterMetadata> {
     return this.metadata.all(deadlineMs);
   }
 

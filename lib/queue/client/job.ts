@@ -160,7 +160,7 @@ export class Job {
    *
    * @internal
    */
-  complete(): Promise<void> {
+  reportMovedOn(): Promise<void> {
     return this.controller?.signal.aborted ? this.release() : this.done();
   }
 
@@ -169,7 +169,7 @@ export class Job {
    *
    * @internal
    */
-  abandon(): Promise<void> {
+  reportAbandoned(): Promise<void> {
     const error = { message: ABANDONED_MESSAGE, stack: null };
     return this.reported ??= this.report({
       outcome: "release",

@@ -133,7 +133,7 @@ export class JobProcessor {
     let reported: Promise<void>;
     try {
       await this.handler(job);
-      reported = job.complete();
+      reported = job.reportMovedOn();
     } catch (thrown) {
       const error = thrown ?? `The handler threw ${thrown}`;
       reported = error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });

@@ -58,12 +58,12 @@ export class Worker implements AsyncIterable<Job> {
       for (let job = await this.next(); job !== null; job = await this.next()) {
         last = job;
         yield job;
-        job.complete().catch(() => {});
+        job.reportMovedOn().catch(() => {});
         last = null;
       }
     } finally {
       // An iterator cannot tell `break` from an exception.
-      last?.abandon().catch(() => {});
+      last?.reportAbandoned().catch(() => {});
       await this.stop();
     }
   }

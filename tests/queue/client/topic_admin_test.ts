@@ -1,0 +1,42 @@
+/** These tests check the library's administration of topics, on virtual time. */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
+
+const DEFAULTS = {
+  partitions: 1,
+  untilDone: false,
+  retentionMs: 0,
+  retentionBytes: 0,
+  compact: false,
+  autoCreate: true,
+};
+
+Deno.test("a program creates, alters, lists and deletes topics, and sees each change at once", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { client } = cluster.program;
+  const refuses = async (code: string, call: Promise<unknown>) =>
+    assertEquals((await assertRejects(() => call, TrilogError)).code, code);
+  await cluster.settle((async () => {
+    assertEquals(await client.createTopic("mail", { untilDone: true, retentionMs: 5_000 }), true);
+    await client.createTopic("last", { compact: true, autoCreate: false, partitions: 2 });
+    await refuses("topic_exists", client.createTopic("mail"));
+    assertEquals(await client.createTopic("mail", { ifNotExists: true, partitions: 9 }), false);
+    assertEquals(await client.listTopics(), [
+      { ...DEFAULTS, name: "last", compact: true, autoCreate: false, partitions: 2 },
+      { ...DEFAULTS, name: "mail", untilDone: true, retentionMs: 5_000 },
+    ]);
+    await client.topic("mail");
+    const altered = await client.alterTopic("mail", { partitions: 3, untilDone: false });
+    assertEquals(altered, { ...DEFAULTS, name: "mail", partitions: 3, retentionMs: 5_000 });
+    assertEquals(client.partitionCount("mail"), 3);
+    await refuses("invalid_argument", client.alterTopic("mail", { partitions: 2 }));
+    assertEquals([await client.deleteTopic("mail"), await client.deleteTopic("mail")], [true, false]);
+    await refuses("no_such_topic", client.topic("mail"));
+    await refuses("no_such_topic", client.alterTopic("mail", {}));
+    for (const wrong of [{ partitions: 0 }, { retentionMs: 1.5 }, { untilDone: "no" }, { ttl: 1 }]) {
+      await refuses("invalid_argument", client.createTopic("other", wrong as object));
+    }
+  })());
+});
