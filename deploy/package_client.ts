@@ -103,7 +103,10 @@ function joinDeclarations(folder: string): string {
     texts.set(path, text.replaceAll(IMPORT_PATTERN, ""));
   };
   visit(entry);
-  const joined = [...texts.values()].join("\n").replaceAll(MISPLACED_COMMENT_PATTERN, "$1 readonly");
+  const joined = [...texts.values()].join("\n").replaceAll(
+    MISPLACED_COMMENT_PATTERN,
+    "$1 readonly",
+  );
   const names = [...joined.matchAll(DECLARATION_PATTERN)].map(([, name]) => name).sort();
   const duplicates = names.filter((name, at) => name === names[at - 1]);
   if (duplicates.length > 0) {

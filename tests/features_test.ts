@@ -35,7 +35,11 @@ Deno.test("every heading of the docs has its row in tests/README.md, with tests 
   const links = PAGES.flatMap(linksTo);
   const listed = rows.map(({ link }) => link);
   assertEquals(links.filter((link) => !listed.includes(link)), [], "no row");
-  const known = [...links, ...PAGES];
+  // A guide in docs/jobs has one row for the whole page.
+  const guides = [...Deno.readDirSync(join(DOCS, "jobs"))].map(({ name }) =>
+    `../docs/jobs/${name}`
+  );
+  const known = [...links, ...PAGES, ...guides];
   assertEquals(listed.filter((link) => !known.includes(link)), [], "no such heading");
   const missing = rows.flatMap(({ files }) => files).filter((file) =>
     !existsSync(join(HERE, file))

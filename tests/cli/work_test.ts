@@ -111,7 +111,11 @@ Deno.test("a timeout kills the command, and fails every job of its batch once", 
 
 Deno.test("a command is killed when all jobs of its batch are cancelled, and not before", async () => {
   const world = new HandlerWorld(2);
-  const { state, ended } = startWork(world, "--batch 2 --max 2 --lease 1s", () => ({ takesMs: 50_000 }));
+  const { state, ended } = startWork(
+    world,
+    "--batch 2 --max 2 --lease 1s",
+    () => ({ takesMs: 50_000 }),
+  );
   await world.run(200);
   for (const offset of [0, 1]) {
     await world.cancel(offset);

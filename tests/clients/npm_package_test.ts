@@ -67,12 +67,40 @@ async function archive(harness: Harness): Promise<string> {
 /** Compiles a program with TypeScript's strictest settings, which also check the package's types. */
 async function runStrictProgram(harness: Harness, project: string, bootstrap: string) {
   const tools = ["typescript@5", "@types/node@20"];
-  await runOk(harness, project, npm!, "install", "--no-audit", "--no-fund", "--prefer-offline", ...tools);
+  await runOk(
+    harness,
+    project,
+    npm!,
+    "install",
+    "--no-audit",
+    "--no-fund",
+    "--prefer-offline",
+    ...tools,
+  );
   const program = Deno.readTextFileSync(join(ROOT, "tests", "e2e", "package_jobs_program.ts"));
-  Deno.writeTextFileSync(join(project, "jobs.ts"), `${program}console.log(await runJobs("${bootstrap}"));`);
+  Deno.writeTextFileSync(
+    join(project, "jobs.ts"),
+    `${program}console.log(await runJobs("${bootstrap}"));`,
+  );
   const strict = ["--strict", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
-  const target = ["--module", "nodenext", "--target", "es2022", "--lib", "es2022", "--types", "node"];
-  const tsc = startIn(harness, project, join("node_modules", ".bin", "tsc"), ...strict, ...target, "jobs.ts");
+  const target = [
+    "--module",
+    "nodenext",
+    "--target",
+    "es2022",
+    "--lib",
+    "es2022",
+    "--types",
+    "node",
+  ];
+  const tsc = startIn(
+    harness,
+    project,
+    join("node_modules", ".bin", "tsc"),
+    ...strict,
+    ...target,
+    "jobs.ts",
+  );
   assertEquals(await tsc.status(INSTALL_MS), 0, tsc.text("stdout"));
   const output = await runOk(harness, project, node!, "jobs.js");
   assertEquals(output, "ann | no recipient | nightly | true | false\n");

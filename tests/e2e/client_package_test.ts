@@ -82,9 +82,19 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
     assertEquals(wrong.code, 1, "a value that is a number does not pass the types");
     assertStringIncludes(wrong.output, "TS2322");
 
-    const jobsProgram = Deno.readTextFileSync(join(import.meta.dirname!, "package_jobs_program.ts"));
+    const jobsProgram = Deno.readTextFileSync(
+      join(import.meta.dirname!, "package_jobs_program.ts"),
+    );
     write("jobs.ts", `${jobsProgram}console.log(await runJobs("${cluster.bootstrap}"));`);
-    const jobs = await run(project, Deno.execPath(), "run", "--quiet", "--check", "--allow-net=127.0.0.1", "jobs.ts");
+    const jobs = await run(
+      project,
+      Deno.execPath(),
+      "run",
+      "--quiet",
+      "--check",
+      "--allow-net=127.0.0.1",
+      "jobs.ts",
+    );
     assertEquals(jobs, { code: 0, output: "ann | no recipient | nightly | true | false\n" });
 
     const node = findProgram("node");

@@ -36,7 +36,11 @@ export async function runJobs(bootstrap: string): Promise<string> {
   const jobs = client.jobs("senders");
   await jobs.configure({ topics: ["mail"], timeoutMs: 60_000 });
   const options = { group: "senders", concurrency: 10 };
-  const worker: JobProcessor = client.process("mail", options, (job: Job) => send(job.json(), job.signal));
+  const worker: JobProcessor = client.process(
+    "mail",
+    options,
+    (job: Job) => send(job.json(), job.signal),
+  );
   let counts: JobCounts = await jobs.counts();
   while (counts.completed + counts.dead < 2) {
     await new Promise((resolve) => setTimeout(resolve, 50));

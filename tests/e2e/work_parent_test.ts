@@ -64,19 +64,23 @@ onLinux.test("a command gets the user's environment, without the variables of tr
   const user = [cache, "PATH=/usr/bin:/bin", "DENO_DIR=/my deno", "DENO_X=", "program=it's $mine"];
   const words = [harness.binary, ...await withJob("t"), "--max", "1", "--", "env"];
   const { stdout } = await harness.runWith("env", ["-i", ...user, ...words]);
-  const ofShellOrJob = /^(PWD|SHLVL|_|TRILOG_(TOPIC|PARTITION|OFFSET|ATTEMPT|TIMESTAMP|KEY|JOB_ID))=/;
+  const ofShellOrJob =
+    /^(PWD|SHLVL|_|TRILOG_(TOPIC|PARTITION|OFFSET|ATTEMPT|TIMESTAMP|KEY|JOB_ID))=/;
   const variables = stdout.trimEnd().split("\n").filter((line) => !ofShellOrJob.test(line));
   assertEquals(variables.sort(), [...user, "TRILOG_JOB=t/0/0"].sort());
 });
 
-skippedIf(unshare === null).test("as process 1, a worker reaps orphans and still sees how its command ended", async (harness) => {
-  const withJob = await startServer(harness);
-  // A zombie would stay in /proc.
-  const script = "orphan=$(sleep 0.1 >/dev/null & echo $!); " +
-    "while [ -e /proc/$orphan ]; do sleep 0.1; done; exit 9";
-  const { stdout } = await harness.runWith(unshare!, [
-    ...["-p", "-f", "--mount-proc", "--kill-child", harness.binary, ...await withJob("t")],
-    ...["--max", "1", "--reject-status", "9", "--json", "--", "sh", "-c", script],
-  ]);
-  assertEquals(JSON.parse(stdout), { done: 0, failed: 0, "put back": 0, "given up": 1 });
-});
+skippedIf(unshare === null).test(
+  "as process 1, a worker reaps orphans and still sees how its command ended",
+  async (harness) => {
+    const withJob = await startServer(harness);
+    // A zombie would stay in /proc.
+    const script = "orphan=$(sleep 0.1 >/dev/null & echo $!); " +
+      "while [ -e /proc/$orphan ]; do sleep 0.1; done; exit 9";
+    const { stdout } = await harness.runWith(unshare!, [
+      ...["-p", "-f", "--mount-proc", "--kill-child", harness.binary, ...await withJob("t")],
+      ...["--max", "1", "--reject-status", "9", "--json", "--", "sh", "-c", script],
+    ]);
+    assertEquals(JSON.parse(stdout), { done: 0, failed: 0, "put back": 0, "given up": 1 });
+  },
+);

@@ -14,6 +14,7 @@ import { replicaMutants } from "./replica.ts";
 import { storageMutants } from "./storage.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
+import { workerMutants } from "./workers.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
@@ -28,5 +29,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...operationsMutants,
   ...jobOperationMutants,
   ...ticketMutants,
+  ...workerMutants,
   ...queueMutants,
 ];

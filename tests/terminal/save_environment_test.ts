@@ -14,6 +14,8 @@ Deno.test("a launcher saves every variable that it assigns before it starts tril
   const launchers = ["self_extracting.sh", "npm_command.sh", "start_deno.sh"].map(script).join("");
   const assigned = [...launchers.matchAll(/(?<![\w$-])(\w+)=|\bfor (\w+) in\b/g)]
     .map(([, name, loopName]) => name ?? loopName).filter((name) => !UNAFFECTED.includes(name));
-  const saved = /for trilog_name in ([^;]*);/.exec(script("save_environment.sh"))![1].match(/\w+/g)!;
+  const saved = /for trilog_name in ([^;]*);/.exec(script("save_environment.sh"))![1].match(
+    /\w+/g,
+  )!;
   assertEquals(new Set(assigned), new Set(saved));
 });

@@ -76,7 +76,13 @@ const MAX_CACHED_MEMBERS = 10_000;
  * The outcome for each of Kafka's acknowledge types: gap, accept, release, reject and renew. A gap
  * is an offset without a message.
  */
-const ACKNOWLEDGED_ENDS: readonly (DeliveryEnd | null)[] = [DELIVERY_ENDS.accepted, DELIVERY_ENDS.accepted, DELIVERY_ENDS.released, DELIVERY_ENDS.rejected, null];
+const ACKNOWLEDGED_ENDS: readonly (DeliveryEnd | null)[] = [
+  DELIVERY_ENDS.accepted,
+  DELIVERY_ENDS.accepted,
+  DELIVERY_ENDS.released,
+  DELIVERY_ENDS.rejected,
+  null,
+];
 const GAP = 0;
 const RENEW = 4;
 
@@ -169,7 +175,10 @@ class ShareRequests {
   private async abandon(session: ShareSession, peer: KafkaPeer): Promise<void> {
     const group = storedGroupName(session.groupId);
     if (group === null || session.leaseMs === null) return;
-    const results = [...takeExpired(session, Infinity, DELIVERY_ENDS.disconnected), ...session.unconfirmed.splice(0)];
+    const results = [
+      ...takeExpired(session, Infinity, DELIVERY_ENDS.disconnected),
+      ...session.unconfirmed.splice(0),
+    ];
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
     await this.requestWork(session, group, { ...NO_JOBS, results, held: [] }, context);
@@ -366,7 +375,9 @@ class ShareRequests {
     const ids = await topicIds.idsOf(topicsIn(response.jobs));
     if (context.peer.signal.aborted) {
       // The member disconnected while this request waited, so it never receives these messages.
-      session.unconfirmed.push(...response.jobs.map((job) => workResultOf(job, DELIVERY_ENDS.returned)));
+      session.unconfirmed.push(
+        ...response.jobs.map((job) => workResultOf(job, DELIVERY_ENDS.returned)),
+      );
       await this.abandon(session, context.peer);
       return null;
     }

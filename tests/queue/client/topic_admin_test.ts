@@ -32,10 +32,15 @@ Deno.test("a program creates, alters, lists and deletes topics, and sees each ch
     assertEquals(altered, { ...DEFAULTS, name: "mail", partitions: 3, retentionMs: 5_000 });
     assertEquals(client.partitionCount("mail"), 3);
     await refuses("invalid_argument", client.alterTopic("mail", { partitions: 2 }));
-    assertEquals([await client.deleteTopic("mail"), await client.deleteTopic("mail")], [true, false]);
+    assertEquals([await client.deleteTopic("mail"), await client.deleteTopic("mail")], [
+      true,
+      false,
+    ]);
     await refuses("no_such_topic", client.topic("mail"));
     await refuses("no_such_topic", client.alterTopic("mail", {}));
-    for (const wrong of [{ partitions: 0 }, { retentionMs: 1.5 }, { untilDone: "no" }, { ttl: 1 }]) {
+    for (
+      const wrong of [{ partitions: 0 }, { retentionMs: 1.5 }, { untilDone: "no" }, { ttl: 1 }]
+    ) {
       await refuses("invalid_argument", client.createTopic("other", wrong as object));
     }
   })());

@@ -69,7 +69,31 @@ async function shareWorld() {
       const part = response!.responses[0]?.partitions[0];
       return [part?.acknowledgeErrorCode ?? 0, part?.acquiredRecords[0]?.deliveryCount ?? null];
     };
-    return { fetch, connection };
+    /** Accepts the messages at `accepted`, and returns the offsets of newly acquired ones. */
+    const poll = async (accepted: readonly number[], maxWaitMs = 200): Promise<number[]> => {
+      const acknowledgementBatches = accepted.map((offset) => ({
+        firstOffset: offset,
+        lastOffset: offset,
+        acknowledgeTypes: [ACCEPT],
+      }));
+      const response = await ShareFetch!({
+        ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs, minBytes: 1 },
+        ...{
+          maxBytes: 9_000,
+          maxRecords: 99,
+          batchSize: 99,
+          shareAcquireMode: 0,
+          isRenewAck: false,
+        },
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+        forgottenTopicsData: [],
+      }, context);
+      const ranges = response!.responses[0]?.partitions[0].acquiredRecords ?? [];
+      return ranges.flatMap(({ firstOffset, lastOffset }) =>
+        Array.from({ length: lastOffset - firstOffset + 1 }, (_, at) => firstOffset + at)
+      );
+    };
+    return { fetch, poll, connection };
   };
   return { world, host, topics, set, settle, member };
 }
@@ -136,6 +160,42 @@ Deno.test("the messages of a member that disconnects are redelivered immediately
   assertEquals(await first.fetch(), [0, 1]);
   first.connection.abort();
   assertEquals(await member("b").fetch(), [0, 2]);
+});
+
+Deno.test("a message that crashes or hangs its consumers does not use up the deliveries of its batch", async () => {
+  const POISON = 3;
+  for (const hangs of [false, true]) {
+    const { member, world } = await shareWorld();
+    for (let at = 1; at < 20; at += 1) world.produce(0);
+    for (let life = 0; life < 8; life += 1) {
+      const { poll, connection } = member(`member-${life}`);
+      let batch = await world.settle(poll([]));
+      while (batch.length > 0 && !batch.includes(POISON)) batch = await world.settle(poll(batch));
+      if (hangs) await world.run(31_000);
+      connection.abort();
+      await world.run(100);
+    }
+    const open = [...world.table().list()].filter(({ state }) => state !== "finished");
+    assertEquals(open.map(({ from, to, state, attempts }) => [from, to, state, attempts]), [[
+      POISON,
+      POISON + 1,
+      "dead",
+      5,
+    ]]);
+  }
+});
+
+Deno.test("a member that disconnects during its first fetch does not take a message with it", async () => {
+  const { member, world } = await shareWorld();
+  const first = member("a");
+  await world.settle(first.poll(await world.settle(first.poll([]))));
+  const { poll, connection } = member("b");
+  const waiting = poll([], 20_000);
+  await world.run(1_000);
+  connection.abort();
+  world.produce(0);
+  await world.settle(waiting);
+  assertEquals(await member("c").fetch(), [0, 1]);
 });
 
 Deno.test("a message can be accepted in the request that removes its partition from the session", async () => {

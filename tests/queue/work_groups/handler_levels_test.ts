@@ -10,7 +10,9 @@ Deno.test("at feature level 2, a handler prefetches and fails jobs although its 
   const { client } = cluster.program;
   await cluster.settle(client.createTopic("jobs", { untilDone: true }));
   const producer = client.producer();
-  await cluster.settle(Promise.all(Array.from({ length: 50 }, () => producer.send("jobs", { value: "x" }))));
+  await cluster.settle(
+    Promise.all(Array.from({ length: 50 }, () => producer.send("jobs", { value: "x" }))),
+  );
   let runs = 0;
   const worker = client.process("jobs", { group: "g", retries: 1, backoffMs: 10 }, ({ offset }) => {
     runs += 1;

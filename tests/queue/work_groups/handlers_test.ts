@@ -156,7 +156,9 @@ Deno.test("a worker declares which jobs it only prefetches, and stops prefetchin
   const world = new HandlerWorld(400);
   const worker = world.worker();
   const finish = async (count: number) => {
-    for (let at = 0; at < count; at += 1) await world.settle((await world.settle(worker.next()))!.done());
+    for (let at = 0; at < count; at += 1) {
+      await world.settle((await world.settle(worker.next()))!.done());
+    }
   };
   await finish(30);
   const fetches = () => world.requests.splice(0).filter(({ maxJobs }) => maxJobs > 0);
@@ -191,7 +193,9 @@ Deno.test("any thrown value becomes well-formed text of at most 2 KiB", () => {
       throw new Error("no properties");
     },
   });
-  const values = [cycle, hostile, new Error("€".repeat(9_999)), "\ud800", 7n, Symbol("s"), { id: 1n }];
+  const values = [cycle, hostile, new Error("€".repeat(9_999)), "\ud800", 7n, Symbol("s"), {
+    id: 1n,
+  }];
   for (const { message, stack } of values.map(reportedErrorOf)) {
     const text = message + (stack ?? "");
     assert(message !== "" && text.isWellFormed() && utf8(text).length <= 2_048, text);
@@ -208,5 +212,8 @@ Deno.test("a job has an address, and the id with which it was enqueued", async (
   world.produce(0, null, { "trilog-id": "welcome-42" });
   const worker = world.worker();
   const jobs = [await world.settle(worker.next()), await world.settle(worker.next())];
-  assertEquals(jobs.map((job) => [job?.address, job?.id]), [["jobs/0/0", null], ["jobs/0/1", "welcome-42"]]);
+  assertEquals(jobs.map((job) => [job?.address, job?.id]), [["jobs/0/0", null], [
+    "jobs/0/1",
+    "welcome-42",
+  ]]);
 });

@@ -25,6 +25,7 @@ import {
 } from "../../protocol/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
+import { resolveAbandoned } from "./abandoned_jobs.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { GroupRegistration } from "./group_registration.ts";
 import { RecentDeliveries } from "./recent_deliveries.ts";
@@ -381,9 +382,13 @@ export class WorkGroupCoordinator {
       subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
     );
     const nowMs = this.options.logTimeMs();
-    for (const { sharePartition: number, offset, delivery, outcome, delayMs } of results) {
+    const hasSuspects = this.options.level() >= THIRD_LEVEL;
+    for (const reported of results) {
+      const { sharePartition: number, offset, delivery } = reported;
       const job = sharePartitions.get(number)?.table.at(offset) ?? null;
       const { settings } = existing;
+      const result = hasSuspects ? resolveAbandoned(reported, job, settings, changes) : reported;
+      const { outcome, delayMs } = result;
       const change = changeForOutcome(outcome, job, delivery, {
         settings,
         nowMs,

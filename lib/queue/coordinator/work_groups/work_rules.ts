@@ -63,16 +63,16 @@ export function areSame(left: WorkSettings, right: WorkSettings): boolean {
 }
 
 /** Returns the log append time at which a job is retried after the given number of attempts. */
-export function nextAttemptMs(
+export function nextAttemptMs(settings: WorkSettings, attempts: number, nowMs: number): number {
+  return roundedDueTime(nowMs, backoffAfter(settings, attempts));
+}
+
+/** Returns the delay before a job is retried after the given number of attempts. */
+export function backoffAfter(
   { backoffMs, longestBackoffMs }: WorkSettings,
   attempts: number,
-  nowMs: number,
 ): number {
-  const delayMs = Math.min(
-    longestBackoffMs,
-    backoffMs * 2 ** Math.min(50, Math.max(0, attempts - 1)),
-  );
-  return roundedDueTime(nowMs, delayMs);
+  return Math.min(longestBackoffMs, backoffMs * 2 ** Math.min(50, Math.max(0, attempts - 1)));
 }
 
 /**

@@ -1,0 +1,29 @@
+/**
+ * PURE. This module handles abandoned jobs, to which the application gave no outcome. A Kafka member
+ * abandons its batch when it crashes, and a `for await` loop abandons its job when it is left. The
+ * job may be the cause, so it becomes a suspect, as it does when its lease expires.
+ */
+
+import type { WorkResult, WorkSettings } from "../../protocol/work.ts";
+import type { JobChanges } from "./changes.ts";
+import type { JobRange } from "./job_states.ts";
+import { backoffAfter } from "./work_rules.ts";
+
+/**
+ * Marks an abandoned job as a suspect, and returns the result to apply in place of the reported one.
+ * It needs feature level 3.
+ */
+export function resolveAbandoned(
+  result: WorkResult,
+  job: JobRange | null,
+  settings: WorkSettings,
+  changes: JobChanges,
+): WorkResult {
+  const { sharePartition, offset, delivery, outcome, isAbandoned } = result;
+  if (!isAbandoned || job?.state !== "taken" || job.mark !== delivery) return result;
+  if (!job.isSuspect) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
+  if (outcome !== "release") return result;
+  // The first time may be an ordinary `break`, which is no failure.
+  if (!job.isSuspect) return { ...result, error: null };
+  return { ...result, delayMs: backoffAfter(settings, job.attempts) };
+}
