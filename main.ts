@@ -35,6 +35,7 @@ const commands: CommandTable = {
   produce: () => import("./cmd/produce.ts"),
   recover: () => import("./cmd/recover.ts"),
   revoke: () => import("./cmd/revoke.ts"),
+  schedule: () => import("./cmd/schedule.ts"),
   server: () => import("./cmd/server.ts"),
   sim: () => import("./cmd/sim.ts"),
   tls: () => import("./cmd/tls.ts"),

@@ -18,6 +18,7 @@ export const command = defineCommand({
   examples: [
     "cat access.log | trilog produce logs",
     "echo reminder | trilog produce mails --delay 1h --ttl 1d",
+    "echo ann@example.com | trilog produce mails --id welcome-42 --priority high",
     "trilog produce orders --key-separator : --compression gzip < orders.txt",
     "trilog produce orders --header source=web --header trace=4bf92f < orders.txt",
     "trilog consume orders --json | trilog produce copy --input json",

@@ -24,6 +24,7 @@ import { counted } from "../../base/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
 import { readWithoutCut } from "./backup_direct.ts";
 import { BackupWriter } from "./backup_file.ts";
+import { writeSchedules } from "./backup_schedules.ts";
 import {
   BACKUP_LIMITS,
   type BackupContext,
@@ -111,6 +112,9 @@ export async function backUp(
     const source = await (consistentBackup?.read() ??
       (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata)));
     await writeSource(context, source, withData, Math.min(level, maxLevel));
+    if (level >= THIRD_LEVEL) {
+      await writeSchedules(context, source.metadata.topics, Math.min(level, maxLevel));
+    }
     topics = source.metadata.topics.length;
   } finally {
     await consistentBackup?.close();

@@ -18,6 +18,7 @@
  * - One `work_group` part per work group. The group's job states in each partition follow in a
  *   `work_lane` part. States that do not fit continue in `work_page` parts (data).
  * - One `user` part per user, with the password verifiers.
+ * - One `schedule` part per schedule.
  * - One `end` part with the counts of topics and messages.
  *
  * The file is renamed to its final name once it is complete and synced.
@@ -31,6 +32,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { userRecord } from "../../queue/protocol/users.ts";
 import { COORDINATOR_LEVEL, savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
@@ -83,6 +85,7 @@ const partCodecs = {
   work_lane: t.prefixed({ group: t.name }, savedSharePartition),
   work_page: t.prefixed({ group: t.name }, savedSharePartition),
   user: t.record({ user: userRecord }),
+  schedule: t.record({ topic: t.name, name: t.name, definition: scheduleDefinition }),
   end: t.record({ topics: t.whole, messages: t.whole }),
 } as const;
 
@@ -90,6 +93,7 @@ type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
 function levelFor(part: Part): number {
+  if (part.kind === "schedule") return THIRD_LEVEL;
   if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) return THIRD_LEVEL;
   if (part.kind === "work_group" || part.kind === "work_lane") return COORDINATOR_LEVEL;
   return part.kind === "topic" && part.options !== null ? 2 : FIRST_LEVEL;

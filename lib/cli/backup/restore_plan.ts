@@ -65,6 +65,7 @@ export type Step =
   | BatchesStep
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
   | { readonly kind: "positions"; readonly committedOffsets: readonly SavedOffset[] }
+  | { readonly kind: "schedule"; readonly request: Routed<typeof protocol.setScheduleMethod> }
   | { readonly kind: "users"; readonly request: RequestOf<typeof protocol.stageUsersMethod> }
   | { readonly kind: "open"; readonly request: RequestOf<typeof protocol.openRestoreMethod> };
 
@@ -126,9 +127,13 @@ export function* planRestore(
   const committedOffsets: SavedOffset[] = [];
   const groups = new Map<string, WorkSettings>();
   const groupsWithJobs = new Set<string>();
+  const schedules: Step[] = [];
   for (const part of restorableParts(summary, warn)) {
     yield* packer.addPart(part);
     if (part.kind === "position") committedOffsets.push(part);
+    if (part.kind === "schedule") {
+      schedules.push({ kind: "schedule", request: { ...part, isRestore: true } });
+    }
     if (part.kind === "work_group") groups.set(part.group, part.settings);
     if (part.kind !== "work_lane" && part.kind !== "work_page") continue;
     const { group } = part;
@@ -148,6 +153,7 @@ export function* planRestore(
   ) {
     yield { kind: "positions", committedOffsets: offsetsOfGroup };
   }
+  yield* schedules;
   const { users, topics } = summary;
   for (let at = 0; at < users.length; at += sizes.pageUsers) {
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
@@ -292,6 +298,10 @@ function whyRejected(step: Step): string | null {
       const oversized = step.committedOffsets
         .find(({ metadata }) => utf8(metadata ?? "").length > limits.offsetMetadataBytes);
       return oversized ? `the offset metadata of group ${oversized.group} is too long` : null;
+    }
+    case "schedule": {
+      const reason = protocol.whyScheduleIsTooLarge(step.request.definition);
+      return reason && `schedule ${step.request.name} is too large: ${reason}`;
     }
     case "users":
       return whyOversized(protocol.stageUsersMethod, step.request);

@@ -113,7 +113,7 @@ export class ResumableRestore {
   }
 
   private async prepareFor({ kind }: Step): Promise<void> {
-    if (kind !== "batches" && kind !== "jobs" && kind !== "positions") return;
+    if (kind === "topic" || kind === "users" || kind === "open") return;
     const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
     await this.client.managers.request(
       protocol.createCoordinatorTopicMethod,
@@ -146,6 +146,11 @@ export class ResumableRestore {
       }
       case "positions":
         return this.sendCommittedOffsets(step.committedOffsets);
+      case "schedule": {
+        const { request } = step;
+        const method = protocol.setScheduleMethod;
+        return callCoordinatorOf(client, request.topic, method, request, LONG_TIMEOUT_MS);
+      }
       case "users":
         return client.managers.request(protocol.stageUsersMethod, step.request, MANAGER_TIMEOUT_MS);
       case "open":
@@ -258,6 +263,7 @@ function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
 function keyOf(step: Step): string {
   if (step.kind === "batches") return partitionLabel(step);
   if (step.kind === "jobs") return step.request.group;
+  if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
   return step.kind === "positions" ? step.committedOffsets[0].group : step.kind;
 }
 

@@ -100,6 +100,11 @@ class SummaryReader {
       case "work_lane":
       case "work_page":
         return this.addJobs(part);
+      case "schedule":
+        if (!topics.has(part.topic)) {
+          throwCorrupt(file, `it has no topic for schedule ${part.name}`);
+        }
+        return;
       case "user":
         return void this.users.push(part.user);
       case "end":

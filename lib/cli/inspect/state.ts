@@ -45,6 +45,9 @@ export function* partsOf(
     const described = machine.describe();
     yield { name: "first offset", value: String(described.startOffset) };
     yield { name: "end offset", value: String(described.endOffset) };
+    const { size, scheduleCount } = machine.ids;
+    if (size > 0) yield { name: "job ids", value: String(size) };
+    if (scheduleCount > 0) yield { name: "schedules with ticks", value: String(scheduleCount) };
     if (withOffsets) yield* offsetParts(described, "");
   }
 }
@@ -70,6 +73,12 @@ function* committedOffsetsOf(machine: GroupMachine): Generator<StatePart> {
   for (const { topic, partition, groups, consumers } of partitions) {
     const committedOffsets = { groups: groups.list(), consumers: consumers.list() };
     yield* offsetParts(committedOffsets, ` in ${topic}/${partition}`);
+  }
+  for (const { name, target, definition, lastAtMs, nextAtMs } of machine.schedules.list()) {
+    const [last, next] = [lastAtMs, nextAtMs]
+      .map((tickMs) => tickMs === null ? "none" : new Date(tickMs).toISOString());
+    const value = `${definition.cron} (${definition.zone}), last tick ${last}, next tick ${next}`;
+    yield { name: `schedule ${name} of ${target.topic}/${target.partition}`, value };
   }
   for (const { name, sharePartitions } of machine.list()) {
     for (const { topic, partition, table } of sharePartitions.values()) {

@@ -8,9 +8,9 @@ import { describeInvalidJson, parseJson } from "../../base/json.ts";
 import { nearestWord } from "../../base/suggest.ts";
 import { readTime } from "../../base/times.ts";
 import { visible } from "../../base/visible.ts";
+import { type JobProperties, withJobHeaders } from "../../queue/client/job_message.ts";
 import { OPEN_LINE } from "../../queue/client/lines.ts";
 import type { OutgoingHeader, OutgoingMessage } from "../../queue/client/outgoing.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../queue/protocol/work.ts";
 import { hasNewline, lineContent } from "../../terminal/lines.ts";
 
 /**
@@ -25,31 +25,30 @@ export interface CommonFields {
   readonly headers: readonly OutgoingHeader[];
 }
 
-/** The flags that control when work groups may deliver a message, and when it expires. */
-export interface Schedule {
+/** The flags that control when and in which order work groups deliver a message, and its id. */
+export interface Schedule extends Pick<JobProperties, "id" | "priority"> {
   readonly delayMs: number | undefined;
   readonly atMs: number | undefined;
   readonly ttlMs: number | undefined;
 }
 
 /**
- * Wraps a reader to add the headers for a message's due time and expiry, based on the current time.
+ * Wraps a reader to add the headers of a job. The due time and the expiry are based on the time at
+ * which each line is read.
  */
 export function withSchedule(
   read: MessageReader,
-  { delayMs, atMs, ttlMs }: Schedule,
+  { delayMs, atMs, ttlMs, id, priority }: Schedule,
   nowMs: () => number,
 ): MessageReader {
-  const header = (key: string, timeMs: number) => ({ key, value: utf8(String(timeMs)) });
+  if ([delayMs, atMs, ttlMs, id, priority].every((flag) => flag === undefined)) return read;
   return (line) => {
     const message = read(line);
     if (message === null) return null;
-    const notBeforeMs = atMs ?? (delayMs === undefined ? undefined : nowMs() + delayMs);
-    const scheduleHeaders = [
-      ...(notBeforeMs === undefined ? [] : [header(NOT_BEFORE_HEADER, notBeforeMs)]),
-      ...(ttlMs === undefined ? [] : [header(EXPIRES_HEADER, (notBeforeMs ?? nowMs()) + ttlMs)]),
-    ];
-    return { ...message, headers: [...message.headers ?? [], ...scheduleHeaders] };
+    const dueAtMs = atMs ?? (delayMs === undefined ? undefined : nowMs() + delayMs);
+    const expiresAtMs = ttlMs === undefined ? undefined : (dueAtMs ?? nowMs()) + ttlMs;
+    const properties = { id, priority, dueAtMs, expiresAtMs };
+    return { ...message, headers: withJobHeaders(message.headers ?? [], properties) };
   };
 }
 
@@ -220,4 +219,12 @@ function invalid(name: string, expected: string): TrilogError {
 
 function unreadableMessageError(reason: string, cause?: unknown): TrilogError {
   return new TrilogError("invalid_argument", `Cannot read message: ${reason}`, { cause });
+}
+
+/** Parses `name=value`. The value may itself contain `=`. */
+export function parseHeader(text: string): OutgoingHeader {
+  const at = text.indexOf("=");
+  if (at > 0) return { key: text.slice(0, at), value: utf8(text.slice(at + 1)) };
+  const reason = `${JSON.stringify(text)} is not NAME=VALUE`;
+  throw new TrilogError("usage", `Cannot use --header: ${reason}`);
 }

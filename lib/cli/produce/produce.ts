@@ -12,9 +12,11 @@ import { systemClock } from "../../base/system_clock.ts";
 import { detectUtf16, textChunks } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
 import { compressions } from "../../queue/batch/compression.ts";
-import type { OutgoingHeader } from "../../queue/client/outgoing.ts";
+import { DEFAULT_UNIQUE_FOR_MS } from "../../queue/client/job_ids.ts";
+import { validJobId } from "../../queue/client/job_message.ts";
 import type { Producer } from "../../queue/client/producer.ts";
 import type { DeliveryCallback } from "../../queue/client/producer_options.ts";
+import { PRIORITIES, retentionConflict, validDelayMs } from "../../queue/protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -29,10 +31,12 @@ import {
   jsonReader,
   lineReader,
   type MessageReader,
+  parseHeader,
   type Schedule,
   separatorOf,
   withSchedule,
 } from "./message_readers.ts";
+import { produceUnique, readOnlyMessage } from "./unique_job.ts";
 
 /**
  * The maximum length of a JSON line. It is long enough for the largest message in base64, or as
@@ -68,6 +72,15 @@ export const produceFlags = {
   ttl: {
     type: "duration",
     help: "time to live; work groups skip a message once it has been deliverable for this long",
+  },
+  priority: { type: "choice", choices: PRIORITIES, help: "the priority of the messages as jobs" },
+  id: {
+    type: "string",
+    help: "send a single line as a job with this id, unless the topic remembers the id",
+  },
+  uniqueFor: {
+    type: "duration",
+    help: "how long the id is remembered after the job is due; the default is 1h",
   },
   linger: {
     type: "duration",
@@ -117,12 +130,22 @@ export function produceLines(
       "offset yet and may still be lost";
     throw new TrilogError("usage", `Cannot use --receipts: ${reason}`);
   }
-  const toMessage = withSchedule(
-    readerOf(flags, terminal),
-    scheduleOf(flags),
-    () => systemClock.wallMs(),
-  );
+  const schedule = scheduleOf(flags);
+  const toMessage = withSchedule(readerOf(flags, terminal), schedule, () => systemClock.wallMs());
   return withClient(flags, async (client) => {
+    const conflict = retentionConflict(await client.topic(args.topic), delayOf(schedule));
+    if (conflict !== null) printError(terminal, `warning: ${conflict}`);
+    const batches = readLineBatches(inputOf(flags, terminal), maxLineBytes(flags));
+    if (flags.id !== undefined) {
+      const message = await readOnlyMessage(batches, toMessage, signal);
+      const { id, uniqueFor: uniqueForMs = DEFAULT_UNIQUE_FOR_MS, timeout: deadlineMs, receipts } =
+        flags;
+      const delayMs = delayOf(schedule);
+      const dueAtMs = delayMs > 0 ? systemClock.wallMs() + delayMs : 0;
+      const options = { id, uniqueForMs, dueAtMs, deadlineMs, receipts };
+      await produceUnique(client, args.topic, message, options, { terminal, json });
+      return 0;
+    }
     const producer = client.producer({
       lingerMs: flags.linger,
       batchBytes: flags.batchSize,
@@ -140,15 +163,7 @@ export function produceLines(
       stallReason: () => client.trouble,
     });
     const deliveries = new Deliveries(producer, progress, json ? terminal : null, flags.receipts);
-    // A line that also holds a key may be longer than the size limit for values. The size of the
-    // value is checked separately.
-    const lineBytes = flags.input === "json"
-      ? MAX_JSON_LINE_BYTES
-      : flags.keySeparator === undefined
-      ? limits.messageBytes
-      : limits.recordBytes;
     await progress.during(async () => {
-      const batches = readLineBatches(inputOf(flags, terminal), lineBytes);
       await deliveries.sendAll(batches, args.topic, toMessage, signal)
         .finally(() => deliveries.finish());
       if (flags.keySeparator !== undefined && !json) deliveries.warnAboutMissingKeys(terminal);
@@ -156,6 +171,15 @@ export function produceLines(
     });
     return 0;
   }, { connectMs: flags.timeout, terminal: json ? null : terminal, signal });
+}
+
+/**
+ * Returns the size limit of a line. A line that also holds a key may be longer than the limit for
+ * values, because the size of the value is checked separately.
+ */
+function maxLineBytes({ input, keySeparator }: ProduceFlags): number {
+  if (input === "json") return MAX_JSON_LINE_BYTES;
+  return keySeparator === undefined ? limits.messageBytes : limits.recordBytes;
 }
 
 /**
@@ -189,13 +213,28 @@ function readerOf(
   );
 }
 
-/** Returns the delay, due time and time to live that the flags select. */
-function scheduleOf({ delay: delayMs, at, ttl: ttlMs }: ProduceFlags): Schedule {
-  if (at === undefined) return { delayMs, ttlMs, atMs: undefined };
-  if (delayMs !== undefined) throw new TrilogError("usage", "Cannot use --at and --delay together");
-  const time = readTime(at);
-  if ("timeMs" in time) return { delayMs, ttlMs, atMs: time.timeMs };
-  throw new TrilogError("usage", `Cannot use --at ${at}: the time ${time.fault}`);
+/** Validates and returns the properties of jobs that the flags select. */
+function scheduleOf(flags: ProduceFlags): Schedule {
+  const { delay: delayMs, at, ttl: ttlMs, uniqueFor, id, priority } = flags;
+  const refusal = (text: string) => new TrilogError("usage", `Cannot use ${text}`);
+  if (at !== undefined && delayMs !== undefined) throw refusal("--at and --delay together");
+  if (id === undefined && uniqueFor !== undefined) throw refusal("--unique-for without --id");
+  if (id !== undefined && flags.acks === "leader") {
+    throw refusal("--id with --acks leader: an id is checked only when its message is committed");
+  }
+  const time = at === undefined ? { timeMs: undefined } : readTime(at);
+  if (!("timeMs" in time)) throw refusal(`--at ${at}: the time ${time.fault}`);
+  const schedule = { delayMs, atMs: time.timeMs, ttlMs, priority, id };
+  if (id !== undefined) validJobId(id);
+  validDelayMs(at === undefined ? "--delay" : "the delay until --at", delayOf(schedule));
+  validDelayMs("--ttl", ttlMs ?? 0);
+  validDelayMs("--unique-for", uniqueFor ?? 0);
+  return schedule;
+}
+
+/** Returns the time until a message that is read now will be due. */
+function delayOf({ delayMs, atMs }: Schedule): number {
+  return delayMs ?? Math.max(0, (atMs ?? 0) - systemClock.wallMs());
 }
 
 /** Sends messages, counts their acknowledgements, and records the first failure. */
@@ -294,12 +333,4 @@ class Deliveries {
     this.failure ??= error;
     this.failureController.abort();
   }
-}
-
-/** Parses `name=value`. The value may itself contain `=`. */
-function parseHeader(text: string): OutgoingHeader {
-  const at = text.indexOf("=");
-  if (at > 0) return { key: text.slice(0, at), value: utf8(text.slice(at + 1)) };
-  const reason = `${JSON.stringify(text)} is not NAME=VALUE`;
-  throw new TrilogError("usage", `Cannot use --header: ${reason}`);
 }

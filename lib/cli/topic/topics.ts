@@ -22,7 +22,8 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { printResult, printResults } from "../../terminal/terminal.ts";
+import { jobIdWarning } from "./job_id_warning.ts";
+import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
   counted,
   formatDuration,
@@ -153,7 +154,7 @@ export const alterFlags = {
 
 export async function alterTopic(
   { flags, args: { name }, ...output }: Invocation<
-    FlagValues<typeof alterFlags>,
+    FlagValues<typeof alterFlags> & QueueFlags,
     RequiredArgs<"name">
   >,
   callManager: ManagerCall,
@@ -174,9 +175,11 @@ export async function alterTopic(
       `Cannot alter topic ${name}: give at least one setting to change; see --help`,
     );
   }
+  const warning = partitions === null ? null : await jobIdWarning(flags, name, partitions);
   if (changesSizeOrRetention) {
     const request = { requestId: newRequestId(), name, partitions, retentionBytes, retentionMs };
     await callManager(alterTopicMethod, request);
+    if (warning !== null) printError(output.terminal, warning);
   }
   if (options.length > 0) {
     const unchangedRetention = { retentionBytes: null, retentionMs: null };

@@ -82,7 +82,7 @@ export class JobIds {
     partition.requireLeader(ACTION);
     requireClusterLevel(partition, this.clusterLevel(), THIRD_LEVEL, "use job ids");
     await replica.readBarrier();
-    return { found: machine.ids.find(idHash, replica.logTimeMs()) };
+    return { found: machine.ids.find(idHash, replica.logTimeMs()), ids: machine.ids.size };
   }
 
   async forget(

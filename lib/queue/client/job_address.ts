@@ -14,9 +14,6 @@ export interface JobAddress {
   readonly offset: number;
 }
 
-/** The number of characters of an invalid address that an error shows. */
-const MAX_SHOWN = 80;
-
 /** Returns the address of a job, such as `mail/0/1234`. */
 export function formatJobAddress({ topic, partition, offset }: JobAddress): string {
   return `${topic}/${partition}/${offset}`;
@@ -29,7 +26,7 @@ export function parseJobAddress(address: string): JobAddress {
   if (isValidName(topic) && Number.isSafeInteger(partition) && Number.isSafeInteger(offset)) {
     return { topic, partition, offset };
   }
-  const shown = visible(String(address).slice(0, MAX_SHOWN));
+  const shown = visible(String(address));
   const reason = "an address has the form TOPIC/PARTITION/OFFSET, such as mail/0/1234";
   throw new TrilogError("invalid_argument", `Cannot use job address ${shown}: ${reason}`);
 }

@@ -48,7 +48,9 @@ export class TopicSchedules implements Schedules {
 
   async set(name: string, options: ScheduleOptions): Promise<Schedule> {
     const definition = definitionOf(nameOption("name", name), options);
-    return this.scheduleOf(await this.call(setScheduleMethod, { name, definition }));
+    return this.scheduleOf(
+      await this.call(setScheduleMethod, { name, definition, isRestore: false }),
+    );
   }
 
   async get(name: string): Promise<Schedule | null> {

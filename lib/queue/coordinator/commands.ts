@@ -226,7 +226,7 @@ const commandTypes = {
      * partition are unchanged.
      */
     plannedAtMs: t.whole,
-    nextAtMs: t.whole,
+    nextAtMs: t.nullable(t.whole),
     /** Whether a stored schedule of this name belongs to the same topic, and not to a deleted one. */
     isSameTopic: t.flag,
   }),

@@ -70,6 +70,8 @@ export const findIdMethod = readMethod("broker.find_id", {
 }, {
   /** The message, or null if the partition does not remember the id. */
   found: t.nullable(t.record({ offset: t.whole, expiresAtMs: t.whole })),
+  /** The number of ids in the partition, including those that expired in the last minute. */
+  ids: t.whole,
 }, JOB_IDS);
 
 /**

@@ -8,6 +8,7 @@ import { utf8 } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { groupedNumber } from "../../base/units.ts";
+import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { PRIORITIES } from "./work.ts";
 
@@ -72,7 +73,13 @@ const topicFields = { ...partitionFields, topic: t.name } as const;
 /** Creates or changes a schedule. It has no effect if the schedule already has this definition. */
 export const setScheduleMethod = method(
   "groups.set_schedule",
-  { ...topicFields, name: t.name, definition: scheduleDefinition },
+  {
+    ...topicFields,
+    name: t.name,
+    definition: scheduleDefinition,
+    /** A restored schedule is accepted even if its last tick has passed since the backup. */
+    isRestore: t.flag,
+  },
   scheduleStatus,
   SCHEDULES,
 );
@@ -88,6 +95,21 @@ export const listSchedulesMethod = readMethod("groups.list_schedules", {
   /** The first name of the next page, or null if this page is the last. */
   next: t.nullable(t.name),
 }, SCHEDULES);
+
+/**
+ * Returns one page of all schedules in a coordinator partition, for a backup. They are sorted by
+ * topic and name. An empty page marks the end.
+ */
+export const saveSchedulesMethod = readMethod(
+  "groups.save_schedules",
+  { ...partitionFields, afterTopic: t.label, afterName: t.label },
+  {
+    schedules: t.list(
+      t.record({ name: t.name, target: partitionRef, definition: scheduleDefinition }),
+    ),
+  },
+  SCHEDULES,
+);
 
 /** Deletes a schedule. A retry with the same `requestId` gets the original response. */
 export const deleteScheduleMethod = method(

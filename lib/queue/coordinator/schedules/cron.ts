@@ -17,7 +17,7 @@ export class CronTicks {
     const refusal = (reason: string) =>
       new TrilogError(
         "invalid_argument",
-        `Cannot use cron expression ${visible(cron.slice(0, MAX_CRON_CHARACTERS))}: ${reason}. ` +
+        `Cannot use cron expression ${visible(cron)}: ${reason}. ` +
           'Write minute, hour, day, month and weekday, such as "0 3 * * *"',
       );
     if (cron.length > MAX_CRON_CHARACTERS) {
@@ -55,7 +55,6 @@ function requireZone(zone: string): void {
   } catch {
     // The refusal below covers this case too.
   }
-  const shown = visible(zone.slice(0, MAX_ZONE_CHARACTERS));
   const reason = "it is unknown. Use a name such as UTC or Europe/Berlin";
-  throw new TrilogError("invalid_argument", `Cannot use time zone ${shown}: ${reason}`);
+  throw new TrilogError("invalid_argument", `Cannot use time zone ${visible(zone)}: ${reason}`);
 }

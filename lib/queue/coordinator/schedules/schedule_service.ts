@@ -4,7 +4,7 @@ import { equalBytes, utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { THIRD_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import type { Access } from "../../access/access.ts";
+import { type Access, CLUSTER } from "../../access/access.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import type { Client } from "../../client/client.ts";
@@ -16,6 +16,7 @@ import {
   type Method,
   type RequestOf,
   type ResponseOf,
+  saveSchedulesMethod,
   type ScheduleStatus,
   setScheduleMethod,
   type TopicMetadata,
@@ -61,6 +62,15 @@ export function serveSchedules(options: ScheduleServiceOptions): void {
   handle(setScheduleMethod, setSchedule);
   handle(listSchedulesMethod, listSchedules);
   handle(deleteScheduleMethod, deleteSchedule);
+  options.handle(saveSchedulesMethod, async (partition, { afterTopic, afterName }, call) => {
+    options.access.authorize(call.principal, "admin", CLUSTER);
+    partition.requireLeader("ask");
+    await partition.replica.readBarrier();
+    const later = partition.machine.schedules.list().filter(({ name, target: { topic } }) =>
+      topic > afterTopic || (topic === afterTopic && name > afterName)
+    );
+    return { schedules: later.slice(0, MAX_PAGE_SCHEDULES) };
+  });
 }
 
 async function contextOf(
@@ -84,7 +94,7 @@ async function contextOf(
 
 async function setSchedule(
   context: TopicContext,
-  { name, definition }: RequestOf<typeof setScheduleMethod>,
+  { name, definition, isRestore }: RequestOf<typeof setScheduleMethod>,
 ): Promise<ScheduleStatus> {
   const { scheduler, topic: { name: topic, partitions } } = context;
   const refusal = (reason: string) =>
@@ -97,7 +107,9 @@ async function setSchedule(
   }
   const plannedAtMs = Math.max(scheduler.nowMs(), existing?.lastAtMs ?? 0);
   const nextAtMs = new CronTicks(definition).after(plannedAtMs);
-  if (nextAtMs === null) throw refusal("its cron expression matches no time in the future");
+  if (nextAtMs === null && !isRestore) {
+    throw refusal("its cron expression matches no time in the future");
+  }
   // Only the partition that has received a tick can recognise it, so the partition changes only if
   // a new key requires it.
   const { key } = definition;

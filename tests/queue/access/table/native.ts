@@ -353,7 +353,8 @@ const schedule = ({ cluster }: UserSession) => {
     ...{ cron: "@yearly", zone: "UTC", key: null, value: batch, headers: [] },
     ...{ priority: "normal", missed: "latest" } as const,
   };
-  return { ...cluster.coordinatorOf(topic), topic, name: "yearly", definition, from: "", limit: 1 };
+  const fields = { name: "yearly", definition, isRestore: false, from: "", limit: 1 };
+  return { ...cluster.coordinatorOf(topic), topic, ...fields };
 };
 
 const jobIdAndScheduleRows: readonly Row[] = [
@@ -364,6 +365,7 @@ const jobIdAndScheduleRows: readonly Row[] = [
   row("produce orders", protocol.setScheduleMethod, schedule),
   row("produce orders", protocol.listSchedulesMethod, schedule),
   row("produce orders", protocol.deleteScheduleMethod, schedule),
+  row(CLUSTER, protocol.saveSchedulesMethod, { afterTopic: "", afterName: "" }),
 ];
 
 const restore = { restoreId: "r" };

@@ -1,0 +1,74 @@
+/**
+ * This module declares `trilog schedule` and its subcommands, which manage the cron schedules of a
+ * topic.
+ */
+
+import {
+  deleteSchedule,
+  listSchedules,
+  setFlags,
+  setSchedule,
+  showSchedule,
+} from "../lib/cli/schedule/schedules.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
+
+const topic = { help: "the topic that receives the jobs", completion: "topic" } as const;
+const topicAndName = { topic, name: { help: "name of the schedule" } } as const;
+
+const set = defineCommand({
+  name: "set",
+  summary: "create or change a schedule",
+  details: "The cluster adds one job to the topic at every time that matches the cron\n" +
+    "expression, even while servers fail. The fields are minute, hour, day, month and\n" +
+    "weekday, and may be preceded by the second. The flags replace the whole\n" +
+    "definition. Setting the same definition again has no effect.",
+  examples: [
+    "trilog schedule set reports nightly --cron '0 3 * * *' --zone Europe/Berlin --value '{}'",
+    "trilog schedule set billing hourly --cron @hourly --missed all",
+  ],
+  positionals: topicAndName,
+  flags: setFlags,
+  run: setSchedule,
+});
+
+const list = defineCommand({
+  name: "list",
+  summary: "list the schedules of a topic, with their last and next ticks",
+  examples: ["trilog schedule list reports", "trilog schedule list reports --json"],
+  positionals: { topic },
+  flags: queueFlags,
+  run: listSchedules,
+});
+
+const show = defineCommand({
+  name: "show",
+  summary: "show a schedule and the job that it adds",
+  examples: ["trilog schedule show reports nightly", "trilog schedule show reports nightly --json"],
+  positionals: topicAndName,
+  flags: queueFlags,
+  run: showSchedule,
+});
+
+const remove = defineCommand({
+  name: "delete",
+  summary: "delete a schedule",
+  details: "The jobs that the schedule has already added remain in the topic.",
+  examples: [
+    "trilog schedule delete reports nightly",
+    "trilog schedule delete reports nightly --json",
+  ],
+  positionals: topicAndName,
+  flags: queueFlags,
+  run: deleteSchedule,
+});
+
+export const command = defineCommand({
+  name: "schedule",
+  summary: "add jobs to a topic at the times of cron expressions",
+  examples: [
+    "trilog schedule set reports nightly --cron '0 3 * * *'",
+    "trilog schedule list reports",
+  ],
+  subcommands: [set, list, show, remove],
+});

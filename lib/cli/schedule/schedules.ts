@@ -1,0 +1,150 @@
+/** This module implements the subcommands of `trilog schedule`, and formats schedules for display. */
+
+import { displayText, textOf } from "../../base/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { printable } from "../../base/visible.ts";
+import type { Schedule } from "../../queue/client/schedule_options.ts";
+import { PRIORITIES } from "../../queue/protocol/mod.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { exitStatus } from "../../terminal/program.ts";
+import { tableLines } from "../../terminal/table.ts";
+import { printResult, printResults } from "../../terminal/terminal.ts";
+import { parseHeader } from "../produce/message_readers.ts";
+import { withClient } from "../shared/queue_client.ts";
+
+export const setFlags = {
+  cron: {
+    type: "string",
+    required: true,
+    placeholder: "EXPRESSION",
+    help: "when to add a job, such as '0 3 * * *' or @hourly",
+  },
+  zone: {
+    type: "string",
+    default: "UTC",
+    placeholder: "NAME",
+    help: "time zone of the cron expression, such as Europe/Berlin",
+  },
+  value: { type: "string", help: "the value of each job; it is empty by default" },
+  key: { type: "string", help: "the key of each job" },
+  header: {
+    type: "texts",
+    placeholder: "NAME=VALUE",
+    help: "add this header to each job; may be repeated",
+  },
+  priority: {
+    type: "choice",
+    choices: PRIORITIES,
+    default: "normal",
+    help: "the priority of each job",
+  },
+  missed: {
+    type: "choice",
+    choices: ["latest", "all"],
+    default: "latest",
+    help: `which ticks to send after an outage: only the "latest", or "all" of the last 1,000`,
+  },
+  ...queueFlags,
+} as const;
+
+type Named = RequiredArgs<"topic" | "name">;
+
+export function setSchedule(
+  { flags, args: { topic, name }, ...output }: Invocation<FlagValues<typeof setFlags>, Named>,
+): Promise<number> {
+  const { cron, zone, value, key, priority, missed } = flags;
+  const headers = flags.header.map(parseHeader);
+  return withClient(flags, async (client) => {
+    const options = { cron, zone, value, key, headers, priority, missed };
+    const schedule = await client.schedules(topic).set(name, options);
+    await printResult(output, scheduleObject(schedule), [
+      `schedule ${name} of topic ${topic} is set; its next tick is ${timeText(schedule.nextAtMs)}`,
+      ...problemLines(schedule),
+    ]);
+    return exitStatus.done;
+  });
+}
+
+export function listSchedules(
+  { flags, args: { topic }, ...output }: Invocation<QueueFlags, RequiredArgs<"topic">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const schedules = await client.schedules(topic).list();
+    const rows = schedules.map(({ name, cron, zone, lastAtMs, nextAtMs }) => {
+      return [name, cron, zone, timeText(lastAtMs), timeText(nextAtMs)];
+    });
+    const lines = schedules.length === 0 ? [`topic ${topic} has no schedules`] : [
+      ...tableLines(["NAME", "CRON", "ZONE", "LAST", "NEXT"], rows),
+      ...schedules.flatMap(problemLines),
+    ];
+    await printResults(output, schedules.map(scheduleObject), lines);
+    return exitStatus.done;
+  });
+}
+
+export function showSchedule(
+  { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const schedule = await client.schedules(topic).get(name);
+    if (schedule === null) throw noSuchSchedule("show", topic, name);
+    const { cron, zone, key, value, headers, priority, missed, partition } = schedule;
+    const lines = [
+      `schedule ${name} of topic ${topic}, partition ${partition}`,
+      `cron: ${cron} (${zone})`,
+      `last tick: ${timeText(schedule.lastAtMs)}`,
+      `next tick: ${timeText(schedule.nextAtMs)}`,
+      `missed ticks: ${missed}`,
+      `priority: ${priority}`,
+      ...key === null ? [] : [`key: ${displayText(key)}`],
+      ...headers.map(({ key, value }) => `header: ${key}=${value ? displayText(value) : ""}`),
+      `value: ${displayText(value)}`,
+    ].map((line) => printable(line));
+    await printResult(output, scheduleObject(schedule), [...lines, ...problemLines(schedule)]);
+    return exitStatus.done;
+  });
+}
+
+export function deleteSchedule(
+  { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    if (!await client.schedules(topic).delete(name)) throw noSuchSchedule("delete", topic, name);
+    await printResult(output, { topic, name }, `deleted schedule ${name} of topic ${topic}`);
+    return exitStatus.done;
+  });
+}
+
+function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
+  const reason = `topic ${topic} has none of that name; see trilog schedule list ${topic}`;
+  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
+}
+
+function timeText(timeMs: number | null): string {
+  return timeMs === null ? "none" : new Date(timeMs).toISOString().replace(".000", "");
+}
+
+function problemLines({ name, problem }: Schedule): string[] {
+  return problem === null ? [] : [`schedule ${name} is waiting: ${printable(problem)}`];
+}
+
+/**
+ * Returns a schedule for `--json`. As in `trilog consume --json`, the key, the value and the values
+ * of headers are text if all of them are valid UTF-8, and base64 otherwise.
+ */
+function scheduleObject(schedule: Schedule): object {
+  const { key, value, headers } = schedule;
+  const encodedWith = (encode: (bytes: Uint8Array) => string) => ({
+    ...schedule,
+    key: key && encode(key),
+    value: encode(value),
+    headers: headers.map(({ key, value }) => ({ key, value: value && encode(value) })),
+  });
+  try {
+    return encodedWith(textOf);
+  } catch {
+    return { ...encodedWith((bytes) => bytes.toBase64()), encoding: "base64" };
+  }
+}

@@ -1,0 +1,33 @@
+/** This module warns that adding partitions to a topic weakens the deduplication of job ids. */
+
+import { ID_HASH_BYTES } from "../../queue/partition/id_table.ts";
+import { findIdMethod } from "../../queue/protocol/mod.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import { withClient } from "../shared/queue_client.ts";
+
+/** Ids are spread by their hash, so a few partitions show whether a topic has any. */
+const MAX_ASKED_PARTITIONS = 32;
+const REQUEST_MS = 1_000;
+
+/**
+ * Returns the warning if the topic remembers job ids and has fewer than `count` partitions, and null
+ * otherwise. It never rejects, because the warning must not prevent the change.
+ */
+export function jobIdWarning(
+  flags: QueueFlags,
+  topic: string,
+  count: number,
+): Promise<string | null> {
+  return withClient(flags, async (client) => {
+    const { partitions } = await client.topic(topic);
+    if (count <= partitions.length) return null;
+    const request = { idHash: new Uint8Array(ID_HASH_BYTES) };
+    const hasIds = ({ partition }: { readonly partition: number }) =>
+      client.partitionRequest(topic, partition, findIdMethod, request, { deadlineMs: REQUEST_MS })
+        .then(({ ids }) => ids > 0, () => false);
+    const results = await Promise.all(partitions.slice(0, MAX_ASKED_PARTITIONS).map(hasIds));
+    if (!results.includes(true)) return null;
+    return `warning: topic ${topic} remembers job ids, and an id may now select another partition. ` +
+      "Until the current ids expire, a job that is enqueued again may not be recognised as a duplicate";
+  }).catch(() => null);
+}

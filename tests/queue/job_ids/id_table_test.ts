@@ -1,0 +1,165 @@
+/** These tests check how the state machine of a partition remembers job ids and ticks. */
+
+import { assertEquals, assertNotEquals } from "@std/assert";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
+import { idHashOf } from "../../../lib/queue/client/job_ids.ts";
+import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
+import { IdTable } from "../../../lib/queue/partition/id_table.ts";
+import { resultOrCode } from "../../refusals.ts";
+import { Applier, batchOf, sentBy } from "../partition/support.ts";
+
+const FIVE_MINUTES_MS = 300_000;
+
+class Partition extends Applier {
+  override level = THIRD_LEVEL;
+  override timeMs = 1_000;
+
+  /** Returns the offset, followed by `duplicate` for a duplicate, or the code of a refusal. */
+  append(id: string, more: Partial<CommandOf<"append_unique">> = {}): string {
+    const fields = { batch: batchOf(1), dueAtMs: 0, uniqueForMs: FIVE_MINUTES_MS, ...more };
+    const response = this.command({ kind: "append_unique", idHash: idHashOf(id), ...fields });
+    return resultOrCode(() => {
+      const { baseOffset, duplicate } = produceResponse.decode(response);
+      return duplicate ? `${baseOffset} duplicate` : `${baseOffset}`;
+    });
+  }
+
+  /** Returns whether the tick was appended. */
+  tick(name: string, tickMs: number): boolean {
+    const fields = { batch: batchOf(1), idHash: idHashOf(name), tickMs };
+    return !produceResponse.decode(this.command({ kind: "append_tick", ...fields })).duplicate;
+  }
+
+  forget(id: string | null, beforeOffset: number): void {
+    this.command({ kind: "forget_ids", idHash: id === null ? null : idHashOf(id), beforeOffset });
+  }
+}
+
+Deno.test("ids: an id lasts exactly its lifetime, on a quiet partition and despite duplicates", () => {
+  const partition = new Partition();
+  assertEquals(partition.append("a"), "0");
+  partition.timeMs += FIVE_MINUTES_MS - 1;
+  assertEquals(partition.append("a"), "0 duplicate");
+  partition.timeMs += 1;
+  assertEquals([partition.append("a"), partition.append("a")], ["1", "1 duplicate"]);
+  assertEquals(partition.machine.endOffset, 2);
+});
+
+Deno.test("ids: the lifetime of a delayed job's id starts when the job is due", () => {
+  const partition = new Partition();
+  partition.append("a", { dueAtMs: 50_000, uniqueForMs: 10 });
+  partition.timeMs = 50_009;
+  assertEquals(partition.append("a"), "0 duplicate");
+  partition.timeMs = 50_010;
+  assertEquals(partition.append("a"), "1");
+});
+
+Deno.test("ids: a retry gets the original response, even after its id was freed or expired", () => {
+  const partition = new Partition();
+  const request = { batch: sentBy(FIRST_SINGLE_BATCH_PRODUCER_ID + 7, 0), uniqueForMs: 5 };
+  assertEquals([partition.append("a", request), partition.append("a", request)], ["0", "0"]);
+  partition.forget("a", 1);
+  partition.timeMs += 10;
+  assertEquals(partition.append("a", request), "0");
+  assertEquals(partition.machine.endOffset, 1);
+});
+
+Deno.test("ids: a repeated cancellation or purge spares the ids of later jobs", () => {
+  const partition = new Partition();
+  for (const id of ["a", "b", "c"]) partition.append(id);
+  partition.forget("a", 1);
+  assertEquals([partition.append("a"), partition.append("b")], ["3", "1 duplicate"]);
+  partition.forget("a", 1);
+  partition.forget(null, 3);
+  assertEquals(["a", "b", "c"].map((id) => partition.append(id)), ["3 duplicate", "4", "5"]);
+  partition.forget(null, 3);
+  assertEquals(partition.append("b"), "4 duplicate");
+});
+
+Deno.test("ids: a full table refuses new ids, and accepts one as soon as any has expired", () => {
+  const partition = new Partition();
+  partition.machine.ids = new IdTable({ ids: 2, schedules: 2 });
+  partition.append("long");
+  partition.append("short", { uniqueForMs: 10 });
+  assertEquals([partition.append("c"), partition.append("long")], ["storage_full", "0 duplicate"]);
+  partition.timeMs += 10;
+  assertEquals([partition.append("c"), partition.append("d")], ["2", "storage_full"]);
+  assertEquals(partition.machine.ids.size, 2);
+});
+
+Deno.test("ids: invalid commands and lower feature levels leave the state unchanged", () => {
+  const partition = new Partition();
+  const before = partition.machine.snapshot().slice();
+  for (const batch of [batchOf(2), sentBy(5, 0), new Uint8Array(3)]) {
+    assertEquals(partition.append("a", { batch }), "invalid_batch");
+  }
+  assertEquals(partition.append("a", { idHash: new Uint8Array(15) }), "malformed");
+  partition.level = SECOND_LEVEL;
+  assertEquals(partition.append("a"), "malformed");
+  assertEquals(partition.machine.snapshot(), before);
+});
+
+Deno.test("ticks: only a later tick is appended, however much time passes", () => {
+  const partition = new Partition();
+  assertEquals([partition.tick("n", 20), partition.tick("other", 10)], [true, true]);
+  partition.timeMs += 1e11;
+  partition.command({ kind: "stamp" });
+  partition.forget(null, Number.MAX_SAFE_INTEGER);
+  assertEquals([20, 10, 30].map((tickMs) => partition.tick("n", tickMs)), [false, false, true]);
+});
+
+Deno.test("ticks: evicting an idle schedule admits no duplicate of its ticks", () => {
+  const partition = new Partition();
+  partition.machine.ids = new IdTable({ ids: 2, schedules: 2 });
+  ["a", "b", "c"].forEach((name, at) => partition.tick(name, 10 + at));
+  assertEquals(partition.machine.ids.scheduleCount, 2);
+  assertEquals([partition.tick("a", 10), partition.tick("a", 20)], [false, true]);
+});
+
+Deno.test("ids: a replica that restores snapshots agrees with one that replays, and with a map", () => {
+  const random = new Prng(1);
+  const [replaying, restoring] = [new Partition(), new Partition()];
+  const expected = new Map<string, { offset: number; untilMs: number }>();
+  for (let step = 0; step < 1_500; step += 1) {
+    const id = `id${random.below(40)}`;
+    const timeMs = replaying.timeMs = restoring.timeMs += random.below(20) === 0
+      ? 500
+      : random.below(3);
+    const { endOffset: offset } = replaying.machine;
+    const choice = random.below(10);
+    if (choice === 0) {
+      const [which, before] = [random.below(5) === 0 ? null : id, Math.max(0, offset - 5)];
+      for (const partition of [replaying, restoring]) partition.forget(which, before);
+      for (const [key, known] of expected) {
+        if ((which ?? key) === key && known.offset < before) expected.delete(key);
+      }
+    } else if (choice === 1) assertEquals(replaying.tick(id, timeMs), restoring.tick(id, timeMs));
+    else {
+      const uniqueForMs = [0, 100, 100, 2_000, Number.MAX_SAFE_INTEGER][random.below(5)];
+      const known = expected.get(id);
+      const isDuplicate = known !== undefined && timeMs < known.untilMs;
+      if (!isDuplicate) expected.set(id, { offset, untilMs: timeMs + uniqueForMs });
+      for (const partition of [replaying, restoring]) {
+        const result = partition.append(id, { uniqueForMs });
+        assertEquals(result, isDuplicate ? `${known.offset} duplicate` : `${offset}`);
+      }
+    }
+    if (step % 10 !== 0) continue;
+    restoring.machine.restore(restoring.machine.snapshot().slice());
+    assertEquals(restoring.machine.snapshot().slice(), replaying.machine.snapshot().slice());
+    assertEquals(restoring.machine.checksum(), replaying.machine.checksum());
+  }
+});
+
+Deno.test("ids: the checksum covers ids, and a stamp removes the expired ones", () => {
+  const [partition, plain] = [new Partition(), new Partition()];
+  partition.append("a");
+  plain.produce(batchOf(1));
+  assertNotEquals(partition.machine.checksum(), plain.machine.checksum());
+  partition.timeMs += FIVE_MINUTES_MS;
+  partition.command({ kind: "stamp" });
+  assertEquals(partition.machine.checksum(), plain.machine.checksum());
+  assertEquals(partition.machine.snapshot().slice(), plain.machine.snapshot().slice());
+});

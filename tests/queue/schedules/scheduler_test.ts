@@ -1,0 +1,233 @@
+/**
+ * These tests check which ticks a coordinator sends. They run successive leaders against the state
+ * machines of a coordinator partition and of a message partition, on virtual time.
+ */
+
+import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
+import { encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { CronTicks } from "../../../lib/queue/coordinator/schedules/cron.ts";
+import { Scheduler } from "../../../lib/queue/coordinator/schedules/scheduler.ts";
+import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
+import { MAX_SCHEDULES, type ScheduleDefinition } from "../../../lib/queue/protocol/mod.ts";
+import { VirtualClock } from "../../virtual_time.ts";
+import { Applier } from "../partition/support.ts";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const START_MS = Date.UTC(2027, 0, 1);
+
+class ScheduleWorld extends VirtualClock {
+  readonly machine = new GroupMachine();
+  readonly partition = Object.assign(new Applier(), { level: THIRD_LEVEL });
+  /** The minutes since the start of the ticks that the partition has appended. */
+  readonly ticks: number[] = [];
+  /** How far the wall clock is ahead of virtual time. */
+  offsetMs = 0;
+  losesProposals = false;
+  isPartitionDown = false;
+  leader = this.newLeader();
+  private index = 0;
+
+  override wallMs(): number {
+    return START_MS + this.offsetMs + Math.floor(this.nowMs);
+  }
+
+  apply(command: Uint8Array, level = THIRD_LEVEL) {
+    return this.machine.apply(command, { index: ++this.index, term: 1, timeMs: 0, level });
+  }
+
+  /** Starts a leader that knows only a snapshot. Earlier leaders do not notice that. */
+  newLeader(): Scheduler {
+    this.machine.restore(this.machine.snapshot().slice());
+    const partitionRequest = async (...[, , , request]: [string, number, unknown, object]) => {
+      await sleep(this, 1);
+      if (this.isPartitionDown) throw new TrilogError("unavailable", "Cannot append: test");
+      const command = { ...request, kind: "append_tick" } as CommandOf<"append_tick">;
+      const { duplicate } = produceResponse.decode(this.partition.command(command));
+      const [{ headers }] = recordsAsStored(command.batch);
+      const tickMs = Number(textOf(headers.find(({ key }) => key === "trilog-tick")!.value!));
+      if (!duplicate) this.ticks.push((tickMs - START_MS) / MINUTE_MS);
+      return { duplicate } as never;
+    };
+    return this.leader = new Scheduler({
+      ...{ clock: this, logger: silentLogger, machine: this.machine, coordinatorPartition: 0 },
+      ...{ term: 1, isOver: () => false, logTimeMs: () => this.wallMs() },
+      queue: { partitionRequest },
+      propose: async (command) => {
+        await sleep(this, 1);
+        if (this.losesProposals) throw new TrilogError("not_leader", "Cannot propose: test");
+        return { response: this.apply(command) };
+      },
+    });
+  }
+
+  set(cron: string, more: Partial<ScheduleDefinition> = {}, name = "n", level = THIRD_LEVEL) {
+    const definition = {
+      ...{ cron, zone: "UTC", key: null, value: utf8("v"), headers: [] },
+      ...{ priority: "normal", missed: "latest" } as const,
+      ...more,
+    };
+    const plannedAtMs = this.wallMs();
+    const nextAtMs = cron === "" ? null : new CronTicks(definition).after(plannedAtMs);
+    const target = { topic: "t", partition: 0, raftGroupId: "p/1/0" };
+    const fields = { name, target, definition, plannedAtMs, nextAtMs, isSameTopic: true };
+    return this.apply(encodeCommand({ kind: "set_schedule", ...fields }, 1), level);
+  }
+
+  /** Lets the leader take a step every 30 seconds, the last one at the end. */
+  async lead(minutes: number): Promise<void> {
+    for (let step = 0; step < minutes * 2; step += 1) {
+      await this.run(28_000);
+      this.leader.step();
+      await this.run(2_000);
+    }
+  }
+
+  get problem(): string | null {
+    return this.leader.problemOf(this.machine.schedules.get("t", "n")!);
+  }
+}
+
+Deno.test("cron: fixed times tick once on the days on which daylight saving time changes", () => {
+  const ticksAfter = (cron: string, from: string, count: number) => {
+    const ticks = new CronTicks({ cron, zone: "Europe/Berlin" });
+    let timeMs = Date.parse(from);
+    return Array.from({ length: count }, () => {
+      timeMs = ticks.after(timeMs)!;
+      assertEquals(ticks.atOrBefore(timeMs + 999), timeMs);
+      return new Date(timeMs).toISOString().slice(5, 16);
+    });
+  };
+  assertEquals(ticksAfter("30 2 * * *", "2027-03-27T12:00Z", 2), ["03-28T01:00", "03-29T00:30"]);
+  assertEquals(ticksAfter("30 2,14 * * *", "2027-10-30T22:00Z", 2), ["10-31T00:30", "10-31T13:30"]);
+  assertEquals(ticksAfter("30 * * * *", "2027-10-31T00:00Z", 2), ["10-31T00:30", "10-31T01:30"]);
+});
+
+Deno.test("cron: invalid expressions and zones are refused, and control characters escaped", () => {
+  for (const cron of ["", "* * *", "61 * * * *", "@reboot", "2030-01-01T00:00", "1,".repeat(200)]) {
+    assertThrows(() => new CronTicks({ cron, zone: "UTC" }), TrilogError, "Cannot use cron");
+  }
+  for (const zone of ["", "Mars/Olympus"]) {
+    assertThrows(
+      () => new CronTicks({ cron: "@daily", zone }),
+      TrilogError,
+      "Cannot use time zone",
+    );
+  }
+  const { message } = assertThrows(
+    () => new CronTicks({ cron: "\x1b * * * *", zone: "UTC" }),
+    Error,
+  );
+  assertEquals(message.includes("\x1b"), false);
+});
+
+Deno.test("scheduler: a crash between sending and recording adds no duplicate", async () => {
+  const world = new ScheduleWorld();
+  world.set("*/10 * * * *", { missed: "all" });
+  world.losesProposals = true;
+  await world.lead(25);
+  world.losesProposals = false;
+  world.newLeader();
+  await world.lead(10);
+  assertEquals(world.ticks, [10, 20, 30]);
+  const { lastAtMs, nextAtMs } = world.machine.schedules.get("t", "n")!;
+  assertEquals([lastAtMs, nextAtMs], [START_MS + 30 * MINUTE_MS, START_MS + 40 * MINUTE_MS]);
+});
+
+Deno.test("scheduler: after an outage, the latest tick or the last 1,000 are sent", async () => {
+  for (const missed of ["latest", "all"] as const) {
+    const world = new ScheduleWorld();
+    world.set("* * * * * *", { missed });
+    await world.run(30 * MINUTE_MS);
+    world.newLeader().step();
+    await world.run(5_000);
+    const count = missed === "all" ? 1_000 : 1;
+    const seconds = world.ticks.map((minutes) => Math.round(minutes * 60));
+    assertEquals(seconds, Array.from({ length: count }, (_, at) => 1_801 - count + at));
+  }
+});
+
+Deno.test("scheduler: a failure is reported and retried, and a new value keeps the due tick", async () => {
+  const world = new ScheduleWorld();
+  world.set("5 * * * *");
+  world.isPartitionDown = true;
+  await world.lead(10);
+  assertEquals([world.ticks, world.problem], [[], "Cannot append: test"]);
+  world.set("5 * * * *", { value: utf8("new") });
+  world.isPartitionDown = false;
+  await world.lead(1);
+  assertEquals([world.ticks, world.problem], [[5], null]);
+});
+
+Deno.test("scheduler: a tick in flight does not overwrite the next tick of a new expression", async () => {
+  const world = new ScheduleWorld();
+  world.set("* * * * *");
+  await world.run(MINUTE_MS);
+  world.leader.step();
+  await world.until("the tick", () => world.ticks.length > 0);
+  world.set("7 * * * *");
+  await world.lead(10);
+  assertEquals(world.ticks, [1, 7]);
+});
+
+Deno.test("scheduler: a new leader of a partition that was idle for hours ticks on time", async () => {
+  const world = new ScheduleWorld();
+  world.set("0 3 * * *");
+  await world.lead(179);
+  world.newLeader();
+  await world.lead(2);
+  assertEquals(world.ticks, [180]);
+});
+
+Deno.test("scheduler: a clock that is far ahead sends nothing, and plans nothing for good", async () => {
+  const world = new ScheduleWorld();
+  world.set("*/10 * * * *");
+  await world.lead(1);
+  world.offsetMs = 365 * 24 * HOUR_MS;
+  world.set("25 * * * *", {}, "planned-wrongly");
+  await world.lead(4);
+  world.newLeader();
+  await world.lead(4);
+  assertMatch(world.problem!, /Ticks resume in 5\dm/);
+  world.offsetMs = 0;
+  await world.lead(17);
+  assertEquals([world.ticks, world.problem], [[10, 20, 25], null]);
+});
+
+Deno.test("scheduler: after a long outage, ticks wait one hour in all, despite restarts", async () => {
+  const world = new ScheduleWorld();
+  world.set("0 3 * * *");
+  await world.run(10 * HOUR_MS);
+  for (let restart = 0; restart < 3; restart += 1) {
+    world.newLeader();
+    await world.lead(20);
+  }
+  assertEquals(world.ticks, []);
+  await world.lead(1);
+  assertEquals(world.ticks, [180]);
+  assertEquals(world.machine.schedules.clock.jumpedToMs, 0);
+});
+
+Deno.test("schedules: the table has a limit, recognises retried deletions, and needs level 3", () => {
+  const world = new ScheduleWorld();
+  const empty = world.machine.snapshot().slice();
+  assertEquals(world.set("@daily", {}, "n", SECOND_LEVEL), false);
+  assertEquals(world.machine.snapshot(), empty);
+  for (let at = 0; at < MAX_SCHEDULES; at += 1) world.set("", {}, `n${at}`);
+  assertMatch(String(world.set("@daily")), /storage_full/);
+  assertEquals(world.set("@daily", {}, "n0"), [0, true]);
+  const remove = (requestId: string) =>
+    world.apply(encodeCommand({ kind: "delete_schedule", topic: "t", name: "n0", requestId }, 1));
+  assertEquals([remove("a"), remove("b")], [[0, true], [0, false]]);
+  world.set("@daily", {}, "n0");
+  const checksum = world.machine.checksum();
+  world.newLeader();
+  assertEquals([remove("a"), world.machine.checksum()], [[0, true], checksum]);
+});
