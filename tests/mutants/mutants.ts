@@ -3,6 +3,7 @@
 import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";
 import { jobOperationMutants } from "./job_operations.ts";
+import { jobIdMutants } from "./job_ids.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -23,6 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...replicaMutants,
   ...joinMutants,
+  ...jobIdMutants,
   ...permissionMutants,
   ...transactionMutants,
   ...addressMutants,

@@ -6,7 +6,7 @@ import { ID_HEADER } from "../protocol/job_ids.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { PermanentError, type ReportedError, reportedErrorOf } from "./job_errors.ts";
 import type { Message } from "./message.ts";
-import { durationOption } from "./options.ts";
+import { validDelayMs } from "../protocol/delays.ts";
 
 /** Options that control when a job is delivered again. */
 export interface PauseOptions {
@@ -199,7 +199,7 @@ export class Job {
 
   /** Reports the outcome of the job, unless one was reported already. */
   private end(outcome: JobOutcome, options: PauseOptions & FailureOptions): Promise<void> {
-    const delayMs = options.in === undefined ? null : durationOption("in", options.in, 0);
+    const delayMs = options.in === undefined ? null : validDelayMs("option in", options.in);
     const error = options.error == null ? null : reportedErrorOf(options.error);
     return this.reported ??= this.report({ outcome, delayMs, error, isAbandoned: false });
   }

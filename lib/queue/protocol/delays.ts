@@ -9,6 +9,18 @@ import { formatDuration } from "../../base/units.ts";
 /** The longest delay, pause, time to live or lifetime of an id, which is 100 years. */
 export const MAX_DELAY_MS = 36_525 * 86_400_000;
 
+/** The latest time that a job can have. Later ones would not be safe integers after encoding. */
+export const MAX_JOB_TIME_MS = 2 ** 50;
+
+/**
+ * Returns the time that the text of a header holds, or 0 if it holds none. Any producer can write
+ * such a header, so it cannot be refused. A fraction or a huge number is therefore honoured too.
+ */
+export function timeOfHeader(text: string): number {
+  const timeMs = Number(text);
+  return timeMs > 0 ? Math.min(Math.ceil(timeMs), MAX_JOB_TIME_MS) : 0;
+}
+
 /**
  * Returns a delay in whole milliseconds. A fraction is rounded up, so that a job never runs early.
  * Throws `invalid_argument` unless the delay is a number from 0 to {@link MAX_DELAY_MS}. `name` is

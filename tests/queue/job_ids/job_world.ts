@@ -2,6 +2,8 @@
 
 import { textOf } from "../../../lib/base/bytes.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import type { World } from "../../cli/backup/world.ts";
 
@@ -30,6 +32,20 @@ export function refusalOf(world: World, call: Promise<unknown>): Promise<string>
     const { code, message } = toTrilogError(thrown);
     return `${code}: ${message}`;
   }));
+}
+
+/** Returns the running coordinator of a group, or of the schedules of a topic. */
+export function coordinatorOf(world: World, name: string) {
+  for (const machine of world.cluster.deployment.brokers.filter(({ running }) => running)) {
+    const served = machine.broker?.servedReplica(
+      protocol.COORDINATOR_TOPIC,
+      coordinatorPartitionOf(name),
+    );
+    if (served instanceof CoordinatorPartition && served.replica.isLeader) {
+      return { machine, served };
+    }
+  }
+  return null;
 }
 
 export function deleteTopic(world: World, name: string): Promise<unknown> {

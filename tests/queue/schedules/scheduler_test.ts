@@ -9,7 +9,7 @@ import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { CronTicks } from "../../../lib/queue/coordinator/schedules/cron.ts";
@@ -51,7 +51,7 @@ class ScheduleWorld extends VirtualClock {
       if (this.isPartitionDown) throw new TrilogError("unavailable", "Cannot append: test");
       const command = { ...request, kind: "append_tick" } as CommandOf<"append_tick">;
       const { duplicate } = produceResponse.decode(this.partition.command(command));
-      const [{ headers }] = recordsAsStored(command.batch);
+      const [{ headers }] = recordsOf(command.batch);
       const tickMs = Number(textOf(headers.find(({ key }) => key === "trilog-tick")!.value!));
       if (!duplicate) this.ticks.push((tickMs - START_MS) / MINUTE_MS);
       return { duplicate } as never;

@@ -2,25 +2,12 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import type { ScheduleOptions } from "../../../lib/queue/client/schedule_options.ts";
-import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { World } from "../../cli/backup/world.ts";
-import { deleteTopic, jobsIn, refusalOf } from "../job_ids/job_world.ts";
+import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../job_ids/job_world.ts";
 
 const EVERY_SECOND = "* * * * * *";
-
-function coordinatorOf(world: World, topic: string) {
-  for (const machine of world.cluster.deployment.brokers.filter(({ running }) => running)) {
-    const served = machine.broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(topic));
-    if (served instanceof CoordinatorPartition && served.replica.isLeader) {
-      return { machine, served };
-    }
-  }
-  return null;
-}
 
 Deno.test("schedules: every tick arrives once while leaders are killed", async () => {
   const world = await World.start(1);
@@ -79,15 +66,15 @@ Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refu
 });
 
 Deno.test("schedules: a recreated topic gets neither the schedules nor the ticks of the old one", async () => {
-  const world = await World.start(3, { offsetCleaningEveryMs: 3_000 });
+  const world = await World.start(3);
   await world.createTopic("reports");
   const schedules = world.client.schedules("reports");
   await world.settle(schedules.set("often", { cron: EVERY_SECOND }));
-  await world.settle(schedules.set("rarely", { cron: "@yearly" }));
+  await world.settle(schedules.set("rarely", { cron: "0 0 1 6 *" }));
   await deleteTopic(world, "reports");
   await world.createTopic("reports");
   assertEquals(await world.settle(schedules.list()), []);
-  await world.settle(schedules.set("rarely", { cron: "@yearly" }));
+  await world.settle(schedules.set("rarely", { cron: "0 0 1 6 *" }));
   const table = () => coordinatorOf(world, "reports")!.served.machine.schedules;
   await world.cluster.until("the old schedule is removed", () => table().size === 1);
   await world.cluster.run(2_000);
@@ -99,19 +86,28 @@ Deno.test("schedules: a backup holds all of them, and they tick after the restor
   const world = await World.start(4);
   await world.createTopic("reports");
   const schedules = world.client.schedules("reports");
-  // These need several pages, and the last tick of the first one passes before the backup.
-  await world.settle(schedules.set("ended", { cron: "4 0 0 1 1 * 2024" }));
+  const often = await world.settle(
+    schedules.set("often", { cron: EVERY_SECOND, value: "restored" }),
+  );
+  // The only tick of this schedule passes before the restore. The others need several pages.
+  const endsAtMs = often.nextAtMs! + 1_000;
+  const [year, month, day, hour, minute, second] = new Date(endsAtMs).toISOString().split(/\D/);
+  const once = [second, minute, hour, day, month, "*", year].join(" ");
+  await world.settle(schedules.set("ended", { cron: once }));
   const set = (at: number) =>
-    schedules.set(`n${at}`, { cron: "@yearly", value: "v".repeat(4_000) });
+    schedules.set(`n${at}`, { cron: "0 0 1 6 *", value: "v".repeat(4_000) });
   await world.settle(Promise.all(Array.from({ length: 120 }, (_, at) => set(at))));
-  await world.settle(schedules.set("often", { cron: EVERY_SECOND, value: "restored" }));
   const older = world.startBackup({ withData: false, maxLevel: SECOND_LEVEL });
   await world.settle(older.done);
   assertMatch(older.warnings.join(), /omits 122 schedules/);
   assert(levelOfBackup(older.file) <= SECOND_LEVEL);
   const file = await world.backUp({ withData: false });
-  const restored = await World.start(5);
-  await restored.cluster.run(5_000);
+  const restored = await World.start(4);
+  const { brokers } = restored.cluster.deployment;
+  await restored.cluster.until(
+    "the tick has passed",
+    () => brokers.every(({ clock }) => clock.wallMs() > endsAtMs),
+  );
   await restored.settle(restored.startRestore(file).done);
   const definitionsIn = async (one: World) =>
     (await one.settle(one.client.schedules("reports").list()))

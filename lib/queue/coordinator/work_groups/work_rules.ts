@@ -5,6 +5,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { MAX_JOB_TIME_MS } from "../../protocol/delays.ts";
 import {
   DEFAULT_KEEP_DEAD_MS,
   type Outcome,
@@ -82,7 +83,7 @@ export function backoffAfter(
  */
 export function roundedDueTime(nowMs: number, delayMs: number): number {
   const granularity = 2 ** Math.floor(Math.log2(Math.min(1_024, Math.max(1, delayMs / 8))));
-  return Math.ceil((nowMs + delayMs) / granularity) * granularity;
+  return Math.min(Math.ceil((nowMs + delayMs) / granularity) * granularity, MAX_JOB_TIME_MS);
 }
 
 /**

@@ -1,0 +1,76 @@
+/** These mutants affect the checks that keep job ids and the ticks of schedules from repeating. */
+
+import type { Mutant } from "./mutant.ts";
+
+const TABLE = "lib/queue/partition/id_table.ts";
+const SCHEDULES = "lib/queue/coordinator/schedules";
+const TABLE_TEST = "tests/queue/job_ids/id_table_test.ts";
+const ENQUEUE_TEST = "tests/queue/job_ids/enqueue_test.ts";
+const SCHEDULER_TEST = "tests/queue/schedules/scheduler_test.ts";
+
+export const jobIdMutants: readonly Mutant[] = [
+  {
+    name: "expired-id-counts",
+    file: TABLE,
+    find: "id !== undefined && timeMs < id.expiresAtMs",
+    put: "id !== undefined",
+    breaks: "On a quiet topic, a job that reuses an expired id is dropped as a duplicate.",
+    killers: [TABLE_TEST],
+  },
+  {
+    name: "forget-hits-later-job",
+    file: TABLE,
+    find: "id === undefined || id.offset >= beforeOffset",
+    put: "id === undefined",
+    breaks: "A retried cancellation or purge frees the id of a newer job.",
+    killers: [TABLE_TEST],
+  },
+  {
+    name: "own-retry-is-duplicate",
+    file: "lib/queue/partition/machine.ts",
+    find: "if (original !== null) return { ...original, duplicate: false };",
+    put: "",
+    breaks: "After a lost response, the only sender of an id is told that it is a duplicate.",
+    killers: [TABLE_TEST],
+  },
+  {
+    name: "idle-client-keeps-partition-count",
+    file: "lib/queue/client/metadata_cache.ts",
+    find: "if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;",
+    put: "return topic;",
+    breaks: "An idle client sends an id to the wrong partition long after partitions were added.",
+    killers: [ENQUEUE_TEST],
+  },
+  {
+    name: "tick-repeats",
+    file: TABLE,
+    find: "return tickMs <= (this.ticks",
+    put: "return tickMs < (this.ticks",
+    breaks: "A crash between sending a tick and recording it adds the job twice.",
+    killers: [SCHEDULER_TEST],
+  },
+  {
+    name: "stale-advance-applies",
+    file: `${SCHEDULES}/schedule_table.ts`,
+    find: "if (schedule?.version !== version) return false;",
+    put: "if (schedule === undefined) return false;",
+    breaks: "A changed schedule ticks once more by its former cron expression.",
+    killers: [SCHEDULER_TEST],
+  },
+  {
+    name: "ticks-trust-any-clock",
+    file: `${SCHEDULES}/scheduler.ts`,
+    find: "return this.waitMs === 0;",
+    put: "return true;",
+    breaks: "A clock that is a year ahead for a moment silences a schedule for a year.",
+    killers: [SCHEDULER_TEST],
+  },
+  {
+    name: "idle-coordinator-records-no-time",
+    file: `${SCHEDULES}/schedule_clock.ts`,
+    find: "return isDue || jumpedToMs",
+    put: "return jumpedToMs",
+    breaks: "A failover of an idle coordinator delays its ticks by an hour.",
+    killers: [SCHEDULER_TEST],
+  },
+];
