@@ -1,6 +1,8 @@
 /** This module sends the requests about a topic's schedules to their coordinator. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { isValidName, NAME_RULE } from "../../base/limits.ts";
+import { visible } from "../../base/visible.ts";
 import {
   deleteScheduleMethod,
   listSchedulesMethod,
@@ -47,14 +49,14 @@ export class TopicSchedules implements Schedules {
   ) {}
 
   async set(name: string, options: ScheduleOptions): Promise<Schedule> {
-    const definition = definitionOf(nameOption("name", name), options);
+    const definition = definitionOf(validName(name), options);
     return this.scheduleOf(
       await this.call(setScheduleMethod, { name, definition, isRestore: false }),
     );
   }
 
   async get(name: string): Promise<Schedule | null> {
-    const request = { from: nameOption("name", name), limit: 1 };
+    const request = { from: validName(name), limit: 1 };
     const { schedules: [first] } = await this.call(listSchedulesMethod, request);
     return first?.name === name ? this.scheduleOf(first) : null;
   }
@@ -71,7 +73,7 @@ export class TopicSchedules implements Schedules {
   }
 
   async delete(name: string): Promise<boolean> {
-    const request = { name: nameOption("name", name), requestId: this.access.newRequestId() };
+    const request = { name: validName(name), requestId: this.access.newRequestId() };
     return (await this.call(deleteScheduleMethod, request)).existed;
   }
 
@@ -89,6 +91,12 @@ export class TopicSchedules implements Schedules {
   private scheduleOf({ name, definition, ...status }: ScheduleStatus): Schedule {
     return { topic: this.topic, name, ...definition, ...status };
   }
+}
+
+function validName(name: string): string {
+  if (isValidName(name)) return name;
+  const message = `Cannot use schedule name ${visible(String(name))}: ${NAME_RULE}`;
+  throw new TrilogError("invalid_argument", message);
 }
 
 /** Validates the options. Only the coordinator checks the cron expression and the zone. */
