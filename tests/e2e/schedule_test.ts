@@ -16,7 +16,9 @@ processes.test("ids and schedules survive when all brokers are killed (-9)", asy
   await cluster.runOk(["schedule", "set", "t", "n", "--cron", "* * * * * *", "--missed", "all"]);
   const consumer = cluster.start("consume", "t", "--json", "--follow");
   const ticks = () =>
-    [...consumer.text("stdout").matchAll(/"trilog-tick","value":"(\d+)"/g)].map(([, ms]) => Number(ms));
+    [...consumer.text("stdout").matchAll(/"trilog-tick","value":"(\d+)"/g)].map(([, ms]) =>
+      Number(ms)
+    );
   await eventually("a tick", () => ticks().length > 0);
   for (const broker of cluster.brokers) await broker.process.kill();
   const before = ticks().length;

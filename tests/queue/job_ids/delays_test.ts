@@ -5,7 +5,7 @@ import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { jsonReader, withSchedule } from "../../../lib/cli/produce/message_readers.ts";
 import { MAX_DELAY_MS } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
-import { ask, filled, resultOf, TAKE } from "../work_groups/work_world.ts";
+import { ask, filled, resultOf, TAKE, WorkWorld } from "../work_groups/work_world.ts";
 import { coordinatorOf } from "./job_world.ts";
 
 const DAY_MS = 86_400_000;
@@ -35,6 +35,14 @@ Deno.test("delays: an extreme delay from an old client does not break other outc
   world.machine.restore(snapshot);
   assertEquals([world.table().count("waiting"), world.table().count("taken")], [1, 0]);
   assert(Number.isSafeInteger(world.table().at(0)!.mark));
+});
+
+Deno.test("delays: a fractional or huge time in a header does not make a job run at once", async () => {
+  const world = new WorkWorld();
+  for (const time of ["50000.5", "1700000000000000000", "0"]) {
+    world.produce(0, null, { "trilog-not-before": time });
+  }
+  assertEquals((await ask(world, "w", TAKE)).map(({ offset }) => offset), [2]);
 });
 
 Deno.test("delays: --delay replaces the due time that a copied message already has", () => {

@@ -2,15 +2,13 @@
 
 import { displayText } from "../../../base/bytes.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
+import { timeOfHeader } from "../../protocol/delays.ts";
 import {
   EXPIRES_HEADER,
   type JobPriority,
   PRIORITIES,
   PRIORITY_HEADER,
 } from "../../protocol/work.ts";
-
-/** The latest supported time. Later ones would not be safe integers after rounding and encoding. */
-const MAX_TIME_MS = 2 ** 50;
 
 function headerText({ headers }: BatchRecord, name: string): string | null {
   if (headers.length === 0) return null;
@@ -20,8 +18,7 @@ function headerText({ headers }: BatchRecord, name: string): string | null {
 
 /** Returns the time in a header, or 0 if there is none. */
 export function timeIn(record: BatchRecord, name: string): number {
-  const timeMs = Number(headerText(record, name));
-  return Number.isSafeInteger(timeMs) && timeMs > 0 ? Math.min(timeMs, MAX_TIME_MS) : 0;
+  return timeOfHeader(headerText(record, name) ?? "");
 }
 
 export function hasExpired(record: BatchRecord, nowMs: number): boolean {
