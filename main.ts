@@ -27,6 +27,7 @@ const commands: CommandTable = {
   grant: () => import("./cmd/grant.ts"),
   group: () => import("./cmd/group.ts"),
   inspect: () => import("./cmd/inspect.ts"),
+  job: () => import("./cmd/job.ts"),
   kv: () => import("./cmd/kv.ts"),
   lab: () => import("./cmd/lab.ts"),
   licences: () => import("./cmd/licences.ts"),

@@ -12,6 +12,7 @@ import {
   resetFlags,
   resetOffsets,
 } from "../lib/cli/group/groups.ts";
+import { changePause, setFlags, setGroup } from "../lib/cli/group/group_settings.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
 
@@ -29,11 +30,46 @@ const describe = defineCommand({
   name: "describe",
   summary: "show a group's members, and its committed offset and lag in each partition",
   details: "The lag is the number of messages in a partition after the group's committed\n" +
-    "offset.",
+    "offset. For a work group, it shows the settings, the workers, and the number of\n" +
+    "jobs in each state.",
   examples: ["trilog group describe billing", "trilog group describe billing --json"],
   positionals: groupName,
   flags: queueFlags,
   run: describeGroup,
+});
+
+const set = defineCommand({
+  name: "set",
+  summary: "create a work group, or change its settings and limits",
+  details: "Settings that are not given keep their values. The limits apply to all workers\n" +
+    "of the group together.",
+  examples: [
+    "trilog group set senders --topic mail --timeout 5m --rate 100/1s --concurrency 20",
+    "trilog group set senders --rate unlimited --dead-letters dead --keep-dead 7d",
+  ],
+  positionals: groupName,
+  flags: setFlags,
+  run: setGroup,
+});
+
+const pause = defineCommand({
+  name: "pause",
+  summary: "stop delivering the jobs of a work group",
+  details: "Running jobs continue, and new jobs can still be enqueued.",
+  examples: ["trilog group pause senders", "trilog group pause senders --json"],
+  positionals: groupName,
+  flags: queueFlags,
+  run: changePause("pause"),
+});
+
+const resume = defineCommand({
+  name: "resume",
+  summary: "deliver the jobs of a paused work group again",
+  details: "The group gets back the concurrency limit that it had before the pause.",
+  examples: ["trilog group resume senders", "trilog group resume senders --json"],
+  positionals: groupName,
+  flags: queueFlags,
+  run: changePause("resume"),
 });
 
 const reset = defineCommand({
@@ -69,8 +105,8 @@ const dead = defineCommand({
   name: "dead",
   summary: "list, retry or discard the dead jobs of a work group",
   details: "A job is dead when its last retry has failed or a worker has rejected it. If the\n" +
-    "group has a dead-letter topic, dead jobs are copied to that topic and then\n" +
-    "finished automatically.",
+    "group has a dead-letter topic, dead jobs are copied to that topic, and this\n" +
+    "command then leaves them out. trilog job also shows those, and their errors.",
   examples: [
     "trilog group dead mail",
     "trilog group dead mail --revive",
@@ -85,5 +121,5 @@ export const command = defineCommand({
   name: "group",
   summary: "manage consumer groups and work groups",
   examples: ["trilog group list", "trilog group describe billing"],
-  subcommands: [list, describe, reset, remove, dead],
+  subcommands: [list, describe, set, pause, resume, reset, remove, dead],
 });

@@ -15,6 +15,7 @@ import {
   restoredTopicsMethod,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
+import { workSettings } from "../../queue/protocol/work.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -219,7 +220,10 @@ function writeGroups(
     warn("the metadata of committed offsets is omitted because it needs feature level 3");
   }
   for (const { group, settings, sharePartitions } of workGroupStates) {
-    writer.add({ kind: "work_group", group, settings });
+    const packedSettings = workSettings.encode(settings, formatLevel, (name) => {
+      warn(`the setting ${name} of group ${group} is omitted because it needs feature level 3`);
+    });
+    writer.add({ kind: "work_group", group, settings: workSettings.decode(packedSettings, group) });
     for (const sharePartition of sharePartitions.filter(isCopied)) {
       const [first, ...others] = pagesOf(
         sharePartition,
@@ -227,6 +231,13 @@ function writeGroups(
       );
       writer.add({ kind: "work_lane", group, ...first });
       for (const page of others) writer.add({ kind: "work_page", group, ...page });
+      const { topic, partition, failures = [] } = sharePartition;
+      for (const page of isCurrentFormat ? failures : []) {
+        writer.add({ kind: "work_failures", group, topic, partition, page });
+      }
+    }
+    if (!isCurrentFormat && sharePartitions.some(({ failures }) => failures?.length)) {
+      warn(`the errors of group ${group} are omitted because they need feature level 3`);
     }
   }
 }

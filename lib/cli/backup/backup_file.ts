@@ -16,7 +16,8 @@
  *   stored record batches and a `partition` part that holds the offset range (data).
  * - One `position` part per committed offset of a consumer group (data).
  * - One `work_group` part per work group. The group's job states in each partition follow in a
- *   `work_lane` part. States that do not fit continue in `work_page` parts (data).
+ *   `work_lane` part. States that do not fit continue in `work_page` parts, and the errors of
+ *   the jobs follow in `work_failures` parts (data).
  * - One `user` part per user, with the password verifiers.
  * - One `schedule` part per schedule.
  * - One `end` part with the counts of topics and messages.
@@ -33,6 +34,7 @@ import { FIRST_LEVEL, HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
+import { failurePage } from "../../queue/protocol/jobs.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { userRecord } from "../../queue/protocol/users.ts";
 import { COORDINATOR_LEVEL, savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
@@ -84,6 +86,7 @@ const partCodecs = {
   work_group: t.record({ group: t.name, settings: workSettings }),
   work_lane: t.prefixed({ group: t.name }, savedSharePartition),
   work_page: t.prefixed({ group: t.name }, savedSharePartition),
+  work_failures: t.record({ group: t.name, topic: t.name, partition: t.whole, page: failurePage }),
   user: t.record({ user: userRecord }),
   schedule: t.record({ topic: t.name, name: t.name, definition: scheduleDefinition }),
   end: t.record({ topics: t.whole, messages: t.whole }),
@@ -94,8 +97,14 @@ type Kind = keyof typeof partCodecs;
 /** Returns the feature level that a cluster needs to restore a part. */
 function levelFor(part: Part): number {
   if (part.kind === "schedule") return THIRD_LEVEL;
+  if (part.kind === "work_failures") return THIRD_LEVEL;
+  if (part.kind === "work_group") {
+    let level = COORDINATOR_LEVEL;
+    workSettings.encode(part.settings, level, () => level = THIRD_LEVEL);
+    return level;
+  }
   if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) return THIRD_LEVEL;
-  if (part.kind === "work_group" || part.kind === "work_lane") return COORDINATOR_LEVEL;
+  if (part.kind === "work_lane") return COORDINATOR_LEVEL;
   return part.kind === "topic" && part.options !== null ? 2 : FIRST_LEVEL;
 }
 

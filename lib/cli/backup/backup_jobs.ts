@@ -9,7 +9,8 @@ import { type SavedWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   describeWorkMethod,
   endOfSavedSharePartition,
-  type SavedSharePartition,
+  type FailurePage,
+  saveFailuresMethod,
   saveJobsMethod,
 } from "../../queue/protocol/mod.ts";
 import { type BackupContext, unlessDeleted } from "./backup_source.ts";
@@ -28,7 +29,8 @@ export interface PagedWork extends SavedWork {
    * The state in each partition. `partitionId` distinguishes a partition from one in a recreated
    * topic of the same name.
    */
-  readonly sharePartitions: readonly (SavedSharePartition & { readonly partitionId: string })[];
+  readonly sharePartitions:
+    readonly (SavedWork["sharePartitions"][number] & { readonly partitionId: string })[];
 }
 
 /** Reads all work groups. Groups and partitions that are deleted concurrently are omitted. */
@@ -90,10 +92,28 @@ async function readPages(
       for (const span of page.jobs) jobs.push(span);
       end = endOfSavedSharePartition(page);
     }
-    if (end >= next) return { ...firstPage, jobs, partitionId };
+    if (end >= next) {
+      return { ...firstPage, jobs, partitionId, failures: await readFailures(client, name) };
+    }
   }
   const reason =
     "the group was reset several times while the backup was reading its jobs. Run the backup " +
     "again";
   throw new TrilogError("unavailable", `Cannot back up work group ${name.group}: ${reason}`);
+}
+
+/** Reads the errors of a group's jobs in one partition. */
+async function readFailures(
+  client: BackupContext["client"],
+  name: { readonly group: string; readonly topic: string; readonly partition: number },
+): Promise<FailurePage[]> {
+  const read = (from: number) =>
+    callCoordinatorOf(client, name.group, saveFailuresMethod, { ...name, from }, REQUEST_MS);
+  const pages: FailurePage[] = [];
+  for (let from: number | null = 0; from !== null;) {
+    const { page, next } = await read(from);
+    if (page.records.length > 0) pages.push(page);
+    from = next;
+  }
+  return pages;
 }

@@ -64,6 +64,7 @@ export type Step =
   | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
   | BatchesStep
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
+  | { readonly kind: "failures"; readonly request: Routed<typeof protocol.restoreFailuresMethod> }
   | { readonly kind: "positions"; readonly committedOffsets: readonly SavedOffset[] }
   | { readonly kind: "schedule"; readonly request: Routed<typeof protocol.setScheduleMethod> }
   | { readonly kind: "users"; readonly request: RequestOf<typeof protocol.stageUsersMethod> }
@@ -128,12 +129,14 @@ export function* planRestore(
   const groups = new Map<string, WorkSettings>();
   const groupsWithJobs = new Set<string>();
   const schedules: Step[] = [];
+  const failureSteps: Step[] = [];
   for (const part of restorableParts(summary, warn)) {
     yield* packer.addPart(part);
     if (part.kind === "position") committedOffsets.push(part);
     if (part.kind === "schedule") {
       schedules.push({ kind: "schedule", request: { ...part, isRestore: true } });
     }
+    if (part.kind === "work_failures") failureSteps.push({ kind: "failures", request: part });
     if (part.kind === "work_group") groups.set(part.group, part.settings);
     if (part.kind !== "work_lane" && part.kind !== "work_page") continue;
     const { group } = part;
@@ -147,6 +150,7 @@ export function* planRestore(
       yield { kind: "jobs", request: { group, settings, page: null } };
     }
   }
+  yield* failureSteps;
   for (
     const offsetsOfGroup of Map.groupBy(committedOffsets, ({ group, topic }) => `${group} ${topic}`)
       .values()
@@ -172,7 +176,7 @@ export function* restorableParts(
 ): Generator<Part, void, undefined> {
   const nextOffsets = new Map<string, number>();
   for (const part of readBackup(file)) {
-    if (!("partition" in part) || part.kind === "partition") {
+    if (!("partition" in part) || part.kind === "partition" || part.kind === "work_failures") {
       yield part;
       continue;
     }
@@ -294,6 +298,8 @@ function whyRejected(step: Step): string | null {
     }
     case "jobs":
       return whyOversized(protocol.restoreJobsMethod, { ...route, ...step.request });
+    case "failures":
+      return whyOversized(protocol.restoreFailuresMethod, { ...route, ...step.request });
     case "positions": {
       const oversized = step.committedOffsets
         .find(({ metadata }) => utf8(metadata ?? "").length > limits.offsetMetadataBytes);

@@ -144,6 +144,11 @@ export class ResumableRestore {
           LONG_TIMEOUT_MS,
         );
       }
+      case "failures": {
+        const { request } = step;
+        const method = protocol.restoreFailuresMethod;
+        return callCoordinatorOf(client, request.group, method, request, LONG_TIMEOUT_MS);
+      }
       case "positions":
         return this.sendCommittedOffsets(step.committedOffsets);
       case "schedule": {
@@ -262,8 +267,8 @@ function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
 /** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
 function keyOf(step: Step): string {
   if (step.kind === "batches") return partitionLabel(step);
-  if (step.kind === "jobs") return step.request.group;
   if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
+  if (step.kind === "jobs" || step.kind === "failures") return step.request.group;
   return step.kind === "positions" ? step.committedOffsets[0].group : step.kind;
 }
 

@@ -15,6 +15,7 @@ import {
 import {
   deleteWork,
   describeWork,
+  jobCountsOf,
   oldestAtMs,
   resetWorkTo,
   resolveDead,
@@ -40,7 +41,7 @@ import { lossText } from "../shared/reading_progress.ts";
 import { newRequestId } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { ago } from "../shared/cluster_view.ts";
-import { deadLines, workLines } from "./work_view.ts";
+import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 
 export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promise<number> {
   return withClient(flags, async (client) => {
@@ -70,11 +71,18 @@ export function describeGroup(
   { flags, args, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
+    // The counts come first, because the coordinator scans new messages before it returns them.
+    const counts = await jobCountsOf(client, args.group);
     const workGroup = await describeWork(client, args.group);
     if (workGroup !== null) {
       const oldest = await oldestAtMs(client, workGroup);
       const ageMs = oldest === null ? null : Math.max(0, systemClock.wallMs() - oldest);
-      await printResult(output, { ...workGroup, oldestAtMs: oldest }, workLines(workGroup, ageMs));
+      const object = {
+        ...workGroup,
+        oldestAtMs: oldest,
+        ...counts && jobCountFields(workGroup, counts),
+      };
+      await printResult(output, object, workLines(workGroup, ageMs, counts));
       return 0;
     }
     const request = { group: storedName(args.group) };

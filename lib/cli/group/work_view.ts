@@ -4,31 +4,66 @@
  */
 
 import type { DescribedWork, SavedWork } from "../../queue/client/work_groups.ts";
-import { FULL_TABLE_REASON } from "../../queue/protocol/mod.ts";
+import { publicSettingsOf } from "../../queue/client/job_group_options.ts";
+import type { JobGroupSettings } from "../../queue/client/job_types.ts";
+import {
+  DEFAULT_KEEP_DEAD_MS,
+  FULL_TABLE_REASON,
+  type GroupJobCounts,
+  type JobCounts,
+} from "../../queue/protocol/mod.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
 
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is
  * the age of the oldest open job, or null if no job is open. In a `DescribedWork`, `lanes` lists
- * the group's state in each partition, and `taken` counts the running jobs.
+ * the group's state in each partition, and `taken` counts the running jobs. `counts` is null below
+ * feature level 3.
  */
 export function workLines(
   { group, settings, lanes: sharePartitions, workers }: DescribedWork,
   ageMs: number | null,
+  counts: GroupJobCounts | null = null,
 ): string[] {
   const sum = (count: (sharePartition: DescribedWork["lanes"][number]) => number) =>
     sharePartitions.reduce((total, sharePartition) => total + count(sharePartition), 0);
-  const dead = sum((sharePartition) => sharePartition.dead);
+  const dead = counts?.counts.dead ?? sum((sharePartition) => sharePartition.dead);
+  const deadCommand = counts ? `job list ${group} --state dead` : `group dead ${group}`;
   const lost = sum((sharePartition) => sharePartition.lost);
   const state = [
     `${counted(workers.length, "worker")}`,
     `${counted(sum((sharePartition) => sharePartition.open), "job")} open`,
     ...ageMs === null ? [] : [`the oldest for ${roundedDuration(ageMs)}`],
-    ...dead > 0 ? [`${groupedNumber(dead)} dead (trilog group dead ${group})`] : [],
+    ...dead > 0 ? [`${groupedNumber(dead)} dead (trilog ${deadCommand})`] : [],
     ...lost > 0 ? [`${groupedNumber(lost)} lost to retention`] : [],
   ].join(", ");
+  return [
+    `work group ${group}: ${state}`,
+    ...settingsLines(group, publicSettingsOf(settings)),
+    ...counts === null ? [] : countLines(counts.counts),
+    ...sharePartitions.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
+      `no new jobs of ${topic}/${partition}: ${FULL_TABLE_REASON}`
+    ),
+    ...workers.length > 0 ? ["", ...workerLines(workers)] : [],
+    "",
+    ...partitionLines(sharePartitions, counts),
+  ];
+}
+
+/** Returns the fields that `trilog group describe --json` has from feature level 3 on. */
+export function jobCountFields(
+  { settings }: DescribedWork,
+  { counts, partitions }: GroupJobCounts,
+) {
+  return { isPaused: settings.concurrency === 0, counts, partitionCounts: partitions };
+}
+
+/** Describes the settings of a group, and its limits if it has any. */
+export function settingsLines(group: string, settings: JobGroupSettings): string[] {
   const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;
+  const { timeoutMs, rate, concurrency, keepDeadMs } = settings;
   const settingsText = [
     `retries: ${retries}, after ${roundedDuration(backoffMs)} to ` +
     roundedDuration(longestBackoffMs),
@@ -36,16 +71,36 @@ export function workLines(
     `dead letters: ${deadLetters ?? "none"}`,
     ...ordered ? ["in order by key"] : [],
   ].join(", ");
-  return [
-    `work group ${group}: ${state}`,
-    settingsText,
-    ...sharePartitions.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
-      `no new jobs of ${topic}/${partition}: ${FULL_TABLE_REASON}`
-    ),
-    ...workers.length > 0 ? ["", ...workerLines(workers)] : [],
-    "",
-    ...partitionLines(sharePartitions),
+  const limits = [
+    ...timeoutMs > 0 ? [`timeout ${formatDuration(timeoutMs)}`] : [],
+    ...rate === null ? [] : [`rate ${rate.limit}/${formatDuration(rate.periodMs)}`],
+    ...concurrency ? [`concurrency ${concurrency}`] : [],
+    ...deadLetters === null || keepDeadMs === DEFAULT_KEEP_DEAD_MS
+      ? []
+      : [`dead-lettered jobs stay listed for ${formatDuration(keepDeadMs)}`],
   ];
+  return [
+    settingsText,
+    ...limits.length > 0 ? [`limits: ${limits.join(", ")}`] : [],
+    ...concurrency === 0 ? [`the group is paused (trilog group resume ${group})`] : [],
+  ];
+}
+
+function countLines(counts: JobCounts): string[] {
+  const { blocked, unscanned, oldestReadyAgeMs: ageMs } = counts;
+  const text = (...names: Exclude<keyof JobCounts, "oldestReadyAgeMs">[]) =>
+    names.map((name) => `${groupedNumber(counts[name])} ${name}`);
+  const states = [
+    text("ready") + (ageMs === null ? "" : ` (the oldest for ${roundedDuration(ageMs)})`),
+    ...text("delayed", ...blocked > 0 ? ["blocked" as const] : [], "running", "dead"),
+    ...unscanned > 0 ? text("unscanned") : [],
+  ];
+  const totals = [
+    ...text("completed"),
+    counted(counts.failedAttempts, "failed attempt"),
+    ...text("cancelled", "expired"),
+  ];
+  return [`jobs: ${states.join(", ")}`, `so far: ${totals.join(", ")}`];
 }
 
 /**
@@ -98,14 +153,18 @@ function workerLines(workers: DescribedWork["workers"]): string[] {
   );
 }
 
-function partitionLines(sharePartitions: DescribedWork["lanes"]): string[] {
+function partitionLines(
+  sharePartitions: DescribedWork["lanes"],
+  counts: GroupJobCounts | null,
+): string[] {
+  const countsByName = new Map(counts?.partitions.map((one) => [partitionLabel(one), one.counts]));
   const titles = ["PARTITION", "OPEN", "RUNNING", "DELAYED", "DEAD", "FINISHED", "END"];
   return tableLines(
     ["TOPIC", ...titles.map(right)],
-    sharePartitions.map(({ topic, partition, open, taken, delayed, dead, finished, end }) => [
-      topic,
-      partition,
-      ...[open, taken, delayed, dead, finished, end].map(groupedNumber),
-    ]),
+    sharePartitions.map((progress) => {
+      const { topic, partition, open, taken, finished, end } = progress;
+      const { delayed, dead } = countsByName.get(partitionLabel(progress)) ?? progress;
+      return [topic, partition, ...[open, taken, delayed, dead, finished, end].map(groupedNumber)];
+    }),
   );
 }

@@ -81,9 +81,16 @@ function* committedOffsetsOf(machine: GroupMachine): Generator<StatePart> {
     yield { name: `schedule ${name} of ${target.topic}/${target.partition}`, value };
   }
   for (const { name, sharePartitions } of machine.list()) {
-    for (const { topic, partition, table } of sharePartitions.values()) {
+    for (const sharePartition of sharePartitions.values()) {
+      const { topic, partition, table } = sharePartition;
       const value = `open from ${table.first}, next ${table.next}`;
       yield { name: `work group ${name} in ${topic}/${partition}`, value };
+      for (const offset of machine.failures.offsetsOf(sharePartition)) {
+        const errors = machine.failures.of(sharePartition, offset)
+          .map(({ attempt, message }) => `attempt ${attempt}: ${message}`);
+        const job = `${topic}/${partition}/${offset}`;
+        yield { name: `errors of job ${job} in work group ${name}`, value: errors.join("; ") };
+      }
     }
   }
 }

@@ -13,7 +13,8 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { counted, parseDuration } from "../../base/units.ts";
+import { counted } from "../../base/units.ts";
+import { backoffOf } from "../shared/backoff_flag.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { DenoLauncher } from "./deno_launcher.ts";
 import { type JobHandlerOptions, type JobOutcome, runJobs } from "./job_command.ts";
@@ -136,15 +137,6 @@ function workOptions(flags: WorkFlags): WorkOptions {
   const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);
   const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
   return { group, name: "trilog-work", prefetch, ...Object.fromEntries(definedSettings) };
-}
-
-function backoffOf(text: string): [first: number, longest: number] {
-  const [first, longest = first, ...extraParts] = text.split("..").map(parseDuration);
-  if (first == null || longest == null || extraParts.length > 0 || longest < first) {
-    const expected = "expected a first and a maximum delay, such as 1s..10m";
-    throw new TrilogError("usage", `Cannot use --backoff ${JSON.stringify(text)}: ${expected}`);
-  }
-  return [first, longest];
 }
 
 type Counts = Record<JobOutcome, number>;

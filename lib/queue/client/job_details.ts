@@ -6,6 +6,7 @@
 import { displayText } from "../../base/bytes.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { type BatchRecord, endOffsetOf, recordsOf } from "../batch/batch_reader.ts";
+import { ID_HEADER } from "../protocol/job_ids.ts";
 import type { ListedJob } from "../protocol/jobs.ts";
 import type { PartitionRequests } from "./access.ts";
 import { formatJobAddress } from "./job_address.ts";
@@ -96,7 +97,7 @@ function sizeOf({ key, value, headers }: BatchRecord): number {
 function detailsOf(job: ListedJob, record: BatchRecord | null): JobDetails {
   const { state, priority, attempts, readyAtMs, diedAtMs, isDeadLettered, errors } = job;
   const headers = record?.headers ?? [];
-  const id = headers.find(({ key }) => key === "trilog-id")?.value ?? null;
+  const id = headers.find(({ key }) => key === ID_HEADER)?.value ?? null;
   return {
     address: formatJobAddress(job),
     id: id === null ? null : displayText(id),

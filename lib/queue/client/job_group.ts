@@ -6,6 +6,7 @@ import {
   configureWorkMethod,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
+  deleteWorkMethod,
   describeWorkMethod,
   getJobMethod,
   jobCountsMethod,
@@ -21,17 +22,17 @@ import {
   selectJobsMethod,
 } from "../protocol/mod.ts";
 import type { PartitionRequest } from "./access.ts";
-import type { Client } from "./client.ts";
 import {
   callCoordinatorOf,
   callCoordinatorPartition,
+  type CoordinatorAccess,
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "./coordinators.ts";
 import { formatJobAddress, parseJobAddress } from "./job_address.ts";
 import { readDetails } from "./job_details.ts";
 import { publicSettingsOf, queryOf, settingsRequestOf } from "./job_group_options.ts";
-import { findJobId, forgetJobId } from "./job_ids.ts";
+import { findJobId, forgetJobId, type JobIdAccess } from "./job_ids.ts";
 import type {
   JobCounts,
   JobDetails,
@@ -44,7 +45,6 @@ import type {
   JobReference,
 } from "./job_types.ts";
 import { integerOption, nameOption } from "./options.ts";
-import { deleteWork } from "./work_groups.ts";
 
 type Action = "retry" | "cancel";
 
@@ -58,7 +58,7 @@ const DEFAULT_PAGE_JOBS = 100;
  */
 export class JobGroup {
   /** @internal */
-  constructor(private readonly client: Client, readonly group: string) {
+  constructor(private readonly client: CoordinatorAccess & JobIdAccess, readonly group: string) {
     nameOption("group", group);
   }
 
@@ -153,8 +153,13 @@ export class JobGroup {
    * Deletes the group with its progress, and returns whether it existed. Rejects with
    * `group_not_empty` while it has workers.
    */
-  delete(): Promise<boolean> {
-    return deleteWork(this.client, this.group);
+  async delete(): Promise<boolean> {
+    try {
+      return (await this.call(deleteWorkMethod, {})).existed;
+    } catch (thrown) {
+      if (thrown instanceof TrilogError && thrown.code === "no_such_group") return false;
+      throw thrown;
+    }
   }
 
   private async changeOne(action: Action, reference: JobReference): Promise<number> {
@@ -243,7 +248,7 @@ export class JobGroup {
 
 /** Returns the work groups that the caller may see, with their counts, sorted by name. */
 export async function listJobGroups(
-  client: Pick<Client, "partitionRequest">,
+  client: Pick<CoordinatorAccess, "partitionRequest">,
 ): Promise<JobGroupSummary[]> {
   const options = { deadlineMs: REQUEST_TIMEOUT_MS };
   const lists = await Promise.all(

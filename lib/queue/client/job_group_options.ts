@@ -1,4 +1,4 @@
-/** PURE. This module validates the settings and filters that applications pass to `client.jobs`. */
+/** This module validates the settings and filters that applications pass to `client.jobs`. */
 
 import { TrilogError } from "../../base/errors.ts";
 import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../protocol/jobs.ts";

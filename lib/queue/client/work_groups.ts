@@ -4,6 +4,7 @@
  */
 
 import { toTrilogError } from "../../base/errors.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
   byTopicPartition,
@@ -13,6 +14,9 @@ import {
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
+  type FailurePage,
+  type GroupJobCounts,
+  jobCountsMethod,
   listWorkMethod,
   type Method,
   type RequestOf,
@@ -95,6 +99,23 @@ export async function describeWork(
     }),
   );
   return { ...description, group, lanes: sharePartitions.sort(byTopicPartition) };
+}
+
+/**
+ * Returns the counts of a work group, or null if it does not exist or the cluster is below feature
+ * level 3.
+ */
+export async function jobCountsOf(
+  client: PartitionClient,
+  group: string,
+): Promise<GroupJobCounts | null> {
+  if (!isValidName(group)) return null;
+  try {
+    return await nullIfMissing(callGroupCoordinator(client, jobCountsMethod, { group }));
+  } catch (thrown) {
+    if (isUnsupportedVersion(thrown)) return null;
+    throw thrown;
+  }
 }
 
 /** Returns the settings of a work group, or null if it does not exist. */
@@ -221,7 +242,9 @@ export async function resetWorkTo(
 export interface SavedWork {
   readonly group: string;
   readonly settings: WorkSettings;
-  readonly sharePartitions: readonly SavedSharePartition[];
+  /** `failures` holds the errors of the jobs, if they were read. */
+  readonly sharePartitions:
+    readonly (SavedSharePartition & { readonly failures?: readonly FailurePage[] })[];
 }
 
 /**

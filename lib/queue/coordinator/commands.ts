@@ -13,9 +13,11 @@ import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
+import { failurePage } from "../protocol/jobs.ts";
 import { scheduleDefinition } from "../protocol/schedules.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
+import { entryFailures } from "./work_groups/failure_batch.ts";
 
 const startedPartition = t.record({
   topic: t.name,
@@ -54,7 +56,12 @@ const commandTypes = {
    * Applies the job changes that the coordinator made in one pass over the workers' requests, for
    * all groups.
    */
-  work: defineCommand(3, { sharePartitions: t.list(sharePartitionChanges) }),
+  work: defineCommand(3, {
+    sharePartitions: t.list(sharePartitionChanges),
+    failures: t.since(THIRD_LEVEL, t.nullable(entryFailures), null),
+  }),
+  /** Restores the errors of jobs from a backup. It requires feature level 3. */
+  restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),
   /**
    * Records the number of partitions over which the dead letters of a share partition are spread.
    * The command is written before the first dead job (a job that will not be retried) is copied to

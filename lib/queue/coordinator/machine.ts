@@ -12,6 +12,8 @@ import { mixOf } from "../../base/mix.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { decodeChanges } from "./work_groups/changes.ts";
+import { FailureLog } from "./work_groups/failure_log.ts";
+import { forgetFinished, recordFailures, restoreFailures } from "./work_groups/failure_records.ts";
 import { type WorkSettings, workSettings } from "../protocol/work.ts";
 import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
@@ -77,6 +79,7 @@ export class GroupMachine implements StateMachine {
   transactions = new TransactionTable();
   pendingOffsets = new PendingOffsets();
   schedules = new ScheduleTable();
+  failures = new FailureLog();
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
 
@@ -179,6 +182,7 @@ export class GroupMachine implements StateMachine {
       members,
       transactions,
       schedules: this.schedules.store(),
+      failures: this.failures.store(),
     };
     return packFast([SNAPSHOT_VERSION, storedState.encode(state)]);
   }
@@ -214,6 +218,7 @@ export class GroupMachine implements StateMachine {
     this.storedOffsets = OffsetStore.restore(committedOffsets);
     this.members = MembershipState.restore(members);
     this.schedules = ScheduleTable.restore(stored.schedules);
+    this.failures = FailureLog.restore(stored.failures);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -242,7 +247,8 @@ export class GroupMachine implements StateMachine {
       storedOffsets.checksum(),
       members.checksum(),
     );
-    sum = (sum + transactions.checksum() + pendingOffsets.checksum()) >>> 0;
+    sum = (sum + transactions.checksum() + pendingOffsets.checksum() + this.failures.checksum()) >>>
+      0;
     for (const { number, table } of this.sharePartitions.values()) {
       sum = (sum + mixOf(number, ...table.checkedValues())) >>> 0;
     }
@@ -286,6 +292,14 @@ export class GroupMachine implements StateMachine {
         return catchRefusal(() =>
           scheduleResponse.encode(this.schedules.apply(command, context.index))
         );
+      case "restore_failures":
+        if (levelOf(context) < THIRD_LEVEL) return false;
+        restoreFailures(
+          this.failures,
+          this.sharePartitions.get(command.sharePartition),
+          command.page,
+        );
+        return true;
       case "hold_offsets":
         return catchRefusal(() => this.holdOffsets(command, context));
       default:
@@ -338,20 +352,14 @@ export class GroupMachine implements StateMachine {
       case "reset":
         return this.resetGroup(command);
       case "work":
-        for (const { sharePartition, changes } of command.sharePartitions) {
-          const table = this.sharePartitions.get(sharePartition)?.table;
-          for (const change of decodeChanges(changes, levelOf(context))) {
-            table?.apply(change, context);
-          }
-        }
-        return;
+        return this.applyWork(command, context);
       case "spread_letters":
         return this.sharePartitions.get(command.sharePartition)?.table.setDeadLetterPartitions(
           command.partitions,
         );
       case "delete_group":
-        for (const { number } of this.sharePartitionsOf(command.group)) {
-          this.sharePartitions.delete(number);
+        for (const sharePartition of this.sharePartitionsOf(command.group)) {
+          this.removeSharePartition(sharePartition);
         }
         this.groups.delete(command.group);
         return;
@@ -379,6 +387,20 @@ export class GroupMachine implements StateMachine {
         return this.transactions.close(command, timeMs);
       case "close_transactions":
         return this.closeTransactions(command, context);
+    }
+  }
+
+  private applyWork({ sharePartitions, failures }: CommandOf<"work">, context: ApplyContext): void {
+    if (failures !== null) {
+      recordFailures(this.failures, this.sharePartitions, failures, context.timeMs);
+    }
+    for (const { sharePartition: number, changes } of sharePartitions) {
+      const sharePartition = this.sharePartitions.get(number);
+      for (const change of decodeChanges(changes, levelOf(context))) {
+        if (sharePartition === undefined) continue;
+        sharePartition.table.apply(change, context);
+        forgetFinished(this.failures, sharePartition, change);
+      }
     }
   }
 
@@ -509,6 +531,7 @@ export class GroupMachine implements StateMachine {
   }
 
   private removeSharePartition({ number, group, raftGroupId }: SharePartition): void {
+    this.failures.forget({ group, number });
     this.sharePartitions.delete(number);
     (this.groups.get(group)!.sharePartitions as Map<string, SharePartition>).delete(raftGroupId);
   }
@@ -543,5 +566,6 @@ const state = t.record({
   /** This field is null in snapshots that were written before transactions existed. */
   transactions: t.packed,
   schedules: t.since(THIRD_LEVEL, t.packed, null),
+  failures: t.since(THIRD_LEVEL, t.packed, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

@@ -160,3 +160,42 @@ export const pauseWorkMethod = method(
   {},
   MANAGE,
 );
+
+/** The texts of a failed attempt, as indexes into a list of texts. */
+export const textIndexFields = {
+  worker: t.whole,
+  message: t.whole,
+  stack: t.nullable(t.whole),
+} as const;
+
+/** The failed attempts of some jobs of a share partition, as they are stored in a backup. */
+export const failurePage = t.record({
+  texts: t.list(t.text),
+  records: t.list(
+    t.record({ offset: t.whole, attempt: t.whole, atMs: t.whole, ...textIndexFields }),
+  ),
+});
+export type FailurePage = t.Decoded<typeof failurePage>;
+
+const sharePartitionFields = {
+  ...partitionFields,
+  group: t.name,
+  topic: t.name,
+  partition: t.whole,
+} as const;
+
+/** Returns the errors of the jobs from an offset on. `next` is null on the last page. */
+export const saveFailuresMethod = readMethod(
+  "groups.save_failures",
+  { ...sharePartitionFields, from: t.whole },
+  { page: failurePage, next: t.nullable(t.whole) },
+  MANAGE,
+);
+
+/** Restores the errors of unfinished jobs that have none, so a repeated request changes nothing. */
+export const restoreFailuresMethod = method(
+  "groups.restore_failures",
+  { ...sharePartitionFields, page: failurePage },
+  {},
+  MANAGE,
+);

@@ -35,7 +35,10 @@ Deno.test("a leader that is cut off renews no lease, and its decisions are ignor
   world.newLeader();
   const lapse = { kind: "retry", from: 0, to: 1, delivery: job.delivery, untilMs: 0 } as const;
   const sharePartitions = [{ sharePartition: job.sharePartition, changes: encodeChanges([lapse]) }];
-  assertEquals(world.apply({ kind: "work", sharePartitions }, world.term - 1), false);
+  assertEquals(
+    world.apply({ kind: "work", sharePartitions, failures: null }, world.term - 1),
+    false,
+  );
   assertEquals(world.table().count("taken"), 1);
 });
 
@@ -193,7 +196,7 @@ Deno.test("a full table takes no new job and says why, until some are finished",
     "Cannot deliver new jobs: the group tracks a million ranges",
   ]);
   const changes = encodeChanges([{ kind: "finish", from: 0, to: 9, delivery: 0, untilMs: 0 }]);
-  world.apply({ kind: "work", sharePartitions: [{ sharePartition, changes }] });
+  world.apply({ kind: "work", sharePartitions: [{ sharePartition, changes }], failures: null });
   assertEquals((await ask(world, "a", { ...TAKE, sequence: 3 })).length, 1);
 });
 

@@ -58,6 +58,8 @@ export class WorkWorld extends VirtualTime {
   readonly deadLetterOffsets: number[] = [];
   /** The partitions of the dead letters. */
   readonly deadLetterPartitions: number[] = [];
+  /** The time until a dead letter is acknowledged. */
+  deadLetterMs = 0;
   /** Returns whether a dead letter is refused. */
   refuses: (group: string, offset: number) => boolean = () => false;
   /** The number of reads so far that found messages. */
@@ -135,7 +137,7 @@ export class WorkWorld extends VirtualTime {
           }
           this.deadLetterOffsets.push(offset);
           this.deadLetterPartitions.push(partition);
-          return Promise.resolve();
+          return this.deadLetterMs === 0 ? Promise.resolve() : sleep(clock, this.deadLetterMs);
         },
       },
     });

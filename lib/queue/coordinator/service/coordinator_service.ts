@@ -64,6 +64,7 @@ import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
 import { verifyPartition } from "./transaction_status.ts";
 import type { StoredOffsetTables } from "./offset_cleaning.ts";
 import { jobsPage, serveCoordinatorBackups } from "./backup_service.ts";
+import { serveJobs } from "./job_service.ts";
 import { serveTransactions } from "./transaction_service.ts";
 import {
   describeWorkGroup,
@@ -144,6 +145,11 @@ export class CoordinatorService {
       handle: this.handle.bind(this),
       schedulerOf: async (coordinatorPartition) =>
         (await this.leadership(coordinatorPartition)).scheduler,
+    });
+    serveJobs({
+      ...this.options,
+      handle: this.handle.bind(this),
+      coordinatorOf: (coordinatorPartition) => this.coordinator(coordinatorPartition),
     });
     serveTransactions({
       access,

@@ -3,14 +3,13 @@
  * of the cluster, because the partitions may be on other brokers.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { mixOf } from "../../../base/mix.ts";
 import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
 import type { Client } from "../../client/client.ts";
 import { sendOneMessage } from "../../client/one_message.ts";
 import { PartitionReads, recordsFrom } from "../../client/partition_reads.ts";
 import type { PartitionRef } from "../../protocol/mod.ts";
+import { deadLetterOf, type Death } from "../work_groups/dead_letter_message.ts";
 import type { FetchedRecords, MessageSource } from "../work_groups/ready_jobs.ts";
 import type { SharePartition } from "../machine.ts";
 
@@ -66,21 +65,9 @@ export class QueueMessages implements MessageSource {
     topicPartition: PartitionRef,
     sharePartition: SharePartition,
     record: BatchRecord,
-    attempts: number,
+    death: Death,
   ): Promise<void> {
-    const source = {
-      "trilog-dead-topic": sharePartition.topic,
-      "trilog-dead-partition": String(sharePartition.partition),
-      "trilog-dead-offset": String(record.offset),
-      "trilog-dead-group": sharePartition.group,
-      "trilog-dead-tries": String(attempts),
-    };
-    const headers = Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) }));
-    const message = { ...record, headers: [...record.headers, ...headers] };
-    const names = [sharePartition.raftGroupId, sharePartition.group].flatMap((
-      name,
-    ) => [...utf8(name)]);
-    const identity = mixOf(...names, record.offset) * 2 ** 20 + record.offset % 2 ** 20;
+    const { message, identity } = deadLetterOf(sharePartition, record, death);
     await sendOneMessage(
       this.queue,
       topicPartition.topic,

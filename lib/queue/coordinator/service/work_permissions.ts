@@ -7,7 +7,7 @@ import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import type { WorkGroup } from "../machine.ts";
 import { mayChangeSettings } from "../work_groups/work_rules.ts";
-import type { WorkRequest } from "../../protocol/mod.ts";
+import type { ConfigureRequest, WorkRequest } from "../../protocol/mod.ts";
 
 /**
  * Checks the permissions of one caller for one group. Each method throws the same errors as
@@ -68,6 +68,14 @@ export class WorkPermissions {
     const changesSettings = mayChangeSettings(request) &&
       Object.values(settings).some((value) => value !== null);
     if (changesSettings) this.requireConsume(this.topics);
+    this.requireDeadLetters(settings.deadLetters);
+    this.requireToAdd(topics);
+  }
+
+  /** Checks the permissions for changing the group's settings and adding topics to it. */
+  requireToConfigure({ topics, settings }: ConfigureRequest): void {
+    if (topics.length === 0) this.requireOwnership();
+    this.requireConsume([...topics, ...this.topics]);
     this.requireDeadLetters(settings.deadLetters);
     this.requireToAdd(topics);
   }

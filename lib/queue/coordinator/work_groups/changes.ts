@@ -8,6 +8,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { VarintReader, writeVarlong } from "../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../protocol/work.ts";
+import { FailureBatch } from "./failure_batch.ts";
 
 /** These codes are stored in logs, so a code must never be reused. */
 const codes = {
@@ -88,6 +89,8 @@ export interface Change {
  */
 export class JobChanges {
   readonly sharePartitions = new Map<number, (Change & { to: number })[]>();
+  /** The errors of the attempts that these changes end. */
+  readonly failures = new FailureBatch();
   /** The number of changes after merging. */
   size = 0;
 

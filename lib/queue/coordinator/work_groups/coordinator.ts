@@ -27,6 +27,9 @@ import { type Change, type ChangeKind, JobChanges } from "./changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { resolveAbandoned } from "./abandoned_jobs.ts";
 import { DeadLetters } from "./dead_letters.ts";
+import { countFitting, countFittingResults } from "./failure_batch.ts";
+import { GroupLimits, mayPrefetch } from "./group_limits.ts";
+import { JobTimeouts } from "./job_timeouts.ts";
 import { GroupRegistration } from "./group_registration.ts";
 import { RecentDeliveries } from "./recent_deliveries.ts";
 import { LeaseExpiry } from "./lease_expiry.ts";
@@ -86,6 +89,7 @@ const SUSPECTS = classesOfQueues("suspect");
 
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
+  readonly registration: GroupRegistration;
   private readonly workers = new Workers();
   private readonly secondLevelSupply: SecondLevelSupply;
   private readonly thirdLevelSupply: JobSupply;
@@ -106,7 +110,8 @@ export class WorkGroupCoordinator {
   /** Whether the last round had many requests. */
   private wasBusyRound = false;
   private readonly leaseExpiry: LeaseExpiry;
-  private readonly registration: GroupRegistration;
+  private readonly limits: GroupLimits;
+  private readonly timeouts: JobTimeouts;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
@@ -119,6 +124,8 @@ export class WorkGroupCoordinator {
       workers,
       checkIntervalMs: CHECK_INTERVAL_MS,
     });
+    this.timeouts = new JobTimeouts({ ...options, workers });
+    this.limits = new GroupLimits({ ...options, onAvailable: () => this.schedule() });
     this.registration = new GroupRegistration({
       ...options,
       run,
@@ -132,7 +139,11 @@ export class WorkGroupCoordinator {
     };
     this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
     this.thirdLevelSupply = new JobSupply(supplyOptions);
-    this.deadLetters = new DeadLetters({ ...options, run, changeJobs: this.changeJobs.bind(this) });
+    this.deadLetters = new DeadLetters({
+      ...options,
+      run,
+      changeInRound: this.changeInRound.bind(this),
+    });
     const isBusy = () => machine.hasWork || this.waitingRequests.length > 0;
     this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, isBusy), () => this.check());
   }
@@ -144,6 +155,7 @@ export class WorkGroupCoordinator {
     if (this.stopped) return;
     this.stopped = true;
     this.checkTimer.cancel();
+    this.limits.stop();
     for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
       for (const { reject } of queue.splice(0)) reject(notLeaderError());
     }
@@ -232,6 +244,7 @@ export class WorkGroupCoordinator {
     this.requireIdle("delete", group);
     if (existed) await this.run({ kind: "delete_group", group });
     this.registration.forget(group);
+    this.limits.forget(group);
     return existed;
   }
 
@@ -290,6 +303,19 @@ export class WorkGroupCoordinator {
     worker: Worker,
     isCancelled: () => boolean,
   ): Promise<WorkResponse> {
+    const count = countFittingResults(request.results);
+    if (count < request.results.length) {
+      // The errors do not fit into one entry, so the first outcomes are reported separately.
+      const first = {
+        results: request.results.slice(0, count),
+        sequence: 0,
+        maxJobs: 0,
+        held: null,
+      };
+      await this.enqueueRequest({ ...request, ...first }, worker, isCancelled);
+      const remainder = { ...request, results: request.results.slice(count) };
+      return await this.enqueueRequest(remainder, worker, isCancelled);
+    }
     await this.registration.prepare(request);
     this.wake();
     if (this.stopped) throw notLeaderError();
@@ -332,26 +358,28 @@ export class WorkGroupCoordinator {
   private async runRound(): Promise<void> {
     if (this.busy || this.stopped) return;
     this.busy = true;
-    this.isRequested = false;
-    const requests = this.newRequests.splice(0);
+    const requests = this.newRequests.splice(0, countFitting(this.newRequests));
+    this.isRequested = this.newRequests.length > 0;
     this.wasBusyRound = requests.length >= BUSY_ROUND_REQUESTS;
     const queuedChanges = this.queuedChanges.splice(0);
     this.followLevel();
     const changes = new JobChanges();
     for (const { record } of queuedChanges) record(changes);
     for (const pending of requests) {
-      this.collectOutcomes(pending.request, changes);
+      this.collectOutcomes(pending, changes);
       this.releaseUndelivered(pending, changes);
     }
     this.leaseExpiry.collect(changes);
+    this.timeouts.collect(changes);
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     const round = { changes, nowMs: this.options.logTimeMs() };
     this.serveWaitingRequests(round);
     this.supply.endRound(round);
     try {
+      const failures = this.options.level() >= THIRD_LEVEL ? changes.failures.encode() : null;
       const index = changes.isEmpty
         ? 0
-        : await this.run({ kind: "work", sharePartitions: changes.encode() });
+        : await this.run({ kind: "work", sharePartitions: changes.encode(), failures });
       // Only the leader may renew leases. A round that writes no entry has not confirmed the
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
@@ -372,7 +400,8 @@ export class WorkGroupCoordinator {
    * Turns the outcomes that a worker reports into changes, but only for the topics that its request
    * names.
    */
-  private collectOutcomes({ group, topics, results }: WorkRequest, changes: JobChanges): void {
+  private collectOutcomes({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { group, topics, results } = request;
     const existing = this.options.machine.group(group);
     if (existing === undefined || results.length === 0) return;
     const subscribed = [...existing.sharePartitions.values()].filter(({ topic }) =>
@@ -394,7 +423,9 @@ export class WorkGroupCoordinator {
         nowMs,
         delayMs,
       });
-      if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
+      if (change === null) continue;
+      changes.add(number, change.kind, offset, offset + 1, change);
+      changes.failures.addResult(result, worker);
     }
   }
 
@@ -420,6 +451,7 @@ export class WorkGroupCoordinator {
     // Hundreds of workers may wait for one message. If a request finds no job, the other requests
     // with the same `matchKey` are therefore skipped.
     const exhaustedMatchKeys = new Set<string>();
+    this.limits.beginRound();
     for (const pending of this.waitingRequests) {
       const { matchKey, worker, request, jobs } = pending;
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
@@ -432,9 +464,15 @@ export class WorkGroupCoordinator {
 
   /** Returns whether a job was withheld that another worker could get. */
   private assignJobs(pending: PendingRequest, round: Round): boolean {
-    const { group: name, maxJobs } = pending.request;
+    const { group: name, maxJobs, immediate } = pending.request;
     const group = this.options.machine.group(name);
-    return group !== undefined && this.supply.assign(group, pending, maxJobs, round);
+    if (group === undefined) return false;
+    const wanted = mayPrefetch(group.settings) ? maxJobs : Math.min(maxJobs, immediate ?? maxJobs);
+    if (wanted === 0) return true;
+    const allowed = Math.min(wanted, this.limits.allowance(group));
+    const isJobWithheld = allowed > 0 && this.supply.assign(group, pending, allowed, round);
+    this.limits.recordDeliveries(group, pending.jobs.length);
+    return isJobWithheld;
   }
 
   /** Switches to the supply of feature level 3 once the log has that level. */
@@ -453,7 +491,7 @@ export class WorkGroupCoordinator {
     if (level() >= THIRD_LEVEL || clusterLevel() < THIRD_LEVEL) return;
     this.isRaisingLevel = true;
     // If the entry is lost, the next check writes it again.
-    await this.run({ kind: "work", sharePartitions: [] }).catch(() => {});
+    await this.run({ kind: "work", sharePartitions: [], failures: null }).catch(() => {});
     this.isRaisingLevel = false;
   }
 
@@ -466,6 +504,7 @@ export class WorkGroupCoordinator {
 
   /** Updates the in-memory state after the changes have been committed. */
   private onCommitted(changes: JobChanges): void {
+    if (!changes.isEmpty) this.limits.onCommitted();
     for (const [sharePartition, list] of changes.sharePartitions) {
       for (const { kind, from, to } of list) {
         if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);
@@ -527,10 +566,16 @@ export class WorkGroupCoordinator {
     const leaseMs = this.announceLease(worker, sequence === 0 ? held ?? [] : []);
     // Suspects go only to workers that start them at once.
     const logTimeMs = this.options.logTimeMs();
-    worker.mayPrefetch = sharePartitions.every(({ table }) =>
-      table.lowestMark(SUSPECTS) > logTimeMs
-    );
-    resolve({ jobs, leaseMs, lost, timeoutMs: 0, mayPrefetch: worker.mayPrefetch });
+    const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
+    worker.mayPrefetch = mayPrefetch(settings) &&
+      sharePartitions.every(({ table }) => table.lowestMark(SUSPECTS) > logTimeMs);
+    resolve({
+      jobs,
+      leaseMs,
+      lost,
+      timeoutMs: settings.timeoutMs,
+      mayPrefetch: worker.mayPrefetch,
+    });
   }
 
   /** Returns the lease length for a response, and records that the worker has received it. */
@@ -562,7 +607,7 @@ export class WorkGroupCoordinator {
     this.supply.check();
     const nowMs = this.options.clock.monotonicMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
-    if (this.leaseExpiry.check() || hasTimedOutRequest) this.schedule();
+    if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();
   }
 }
 

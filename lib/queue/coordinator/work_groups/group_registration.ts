@@ -5,11 +5,13 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { KeyedMutex } from "../../../base/keyed_mutex.ts";
-import type { WorkRequest, WorkSettings } from "../../protocol/work.ts";
+import type { ConfigureRequest } from "../../protocol/jobs.ts";
+import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { MessageSource } from "./ready_jobs.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
+import { configuredSettings, withPause } from "./group_settings.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
 
 export interface GroupRegistrationOptions extends CoordinatorLeadership {
@@ -37,11 +39,65 @@ export class GroupRegistration {
   /** Creates the group if necessary, and adds the partitions that it does not have yet. */
   async prepare(request: WorkRequest): Promise<void> {
     const { group: name, topics, fromEnd } = request;
-    const { machine, messages, clock, run } = this.options;
+    const { machine } = this.options;
     const current = mayChangeSettings(request) ? undefined : machine.group(name)?.settings;
     const settings = current ??
       await this.settingsLock.run(name, () => this.applySettings(request));
     const initialPosition = settings.begins ?? (fromEnd ? "latest" : "earliest");
+    await this.begin(name, topics, initialPosition);
+  }
+
+  /** Changes the settings of a group and adds topics. It creates the group if necessary. */
+  async configure(request: ConfigureRequest): Promise<void> {
+    const { group: name, topics } = request;
+    const { machine, messages } = this.options;
+    const { begins } = await this.settingsLock.run(name, async () => {
+      const namedTopics = [...topics, request.settings.deadLetters ?? ""].filter((topic) => topic);
+      await Promise.all(namedTopics.map((topic) => messages.partitions(topic)));
+      const current = machine.group(name)?.settings;
+      if (current === undefined && machine.members.groups.has(name)) {
+        const message = `Cannot configure group ${name}: it is a consumer group, not a work group`;
+        throw new TrilogError("invalid_argument", message);
+      }
+      const allTopics = [...topics, ...machine.sharePartitionsOf(name).map(({ topic }) => topic)];
+      const settings = configuredSettings(current ?? DEFAULT_WORK_SETTINGS, request, allTopics);
+      await this.store(name, settings);
+      return settings;
+    });
+    this.forget(name);
+    await this.begin(name, topics, begins ?? "earliest");
+  }
+
+  /** Pauses or resumes an existing group. */
+  setPaused(name: string, isPaused: boolean): Promise<void> {
+    return this.settingsLock.run(name, async () => {
+      const current = this.options.machine.group(name)?.settings;
+      if (current === undefined) throw noSuchWorkGroup(name);
+      await this.store(name, withPause(current, isPaused));
+    });
+  }
+
+  /** Adds the partitions that a topic of the group has gained, without waiting for the next check. */
+  addPartitions(name: string, topic: string): Promise<void> {
+    this.checkedMs.get(name)?.delete(topic);
+    return this.begin(name, [topic], "earliest");
+  }
+
+  /**
+   * Writes the settings even if they seem unchanged. The entry proves that this broker is still the
+   * leader, and follows any earlier change whose outcome is unknown.
+   */
+  private async store(name: string, settings: WorkSettings): Promise<void> {
+    await this.options.run({ kind: "set_group", group: name, settings });
+    this.options.onConfigured(name);
+  }
+
+  private async begin(
+    name: string,
+    topics: readonly string[],
+    initialPosition: "earliest" | "latest",
+  ): Promise<void> {
+    const { machine, messages, clock, run } = this.options;
     for (const topic of topics) {
       const nowMs = clock.monotonicMs();
       if (nowMs - (this.checkedMs.get(name)?.get(topic) ?? -Infinity) < TOPIC_CHECK_INTERVAL_MS) {

@@ -13,6 +13,7 @@
 
 import { THIRD_LEVEL } from "../../../base/levels.ts";
 import type { JobChanges } from "./changes.ts";
+import { LEASE_EXPIRED } from "./failure_batch.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import { longestLeaseMs, type WorkGroup } from "../machine.ts";
@@ -111,7 +112,7 @@ export class LeaseExpiry {
         jobs: expiredJobs.length,
       });
       for (const { sharePartition, offset } of expiredJobs) {
-        this.requeue(group, sharePartition, offset, changes);
+        this.requeue(group, sharePartition, offset, changes, worker);
       }
     }
     for (const group of machine.list()) this.collectOrphans(group, nowMs, changes);
@@ -168,7 +169,13 @@ export class LeaseExpiry {
     }
   }
 
-  private requeue(group: WorkGroup, number: number, offset: number, changes: JobChanges): void {
+  private requeue(
+    group: WorkGroup,
+    number: number,
+    offset: number,
+    changes: JobChanges,
+    worker: Worker | null = null,
+  ): void {
     const sharePartition = [...group.sharePartitions.values()].find((sharePartition) =>
       sharePartition.number === number
     );
@@ -180,5 +187,11 @@ export class LeaseExpiry {
     const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs: 0 };
     const change = changeForOutcome(job.isPrefetched ? "release" : "retry", job, job.mark, context);
     if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
+    if (job.isPrefetched) return;
+    changes.failures.add(
+      { sharePartition: number, offset, delivery: job.mark },
+      worker,
+      LEASE_EXPIRED,
+    );
   }
 }

@@ -14,6 +14,7 @@ import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { Change, ChangeKind } from "./changes.ts";
+import type { Death } from "./dead_letter_message.ts";
 import { timeIn } from "./job_headers.ts";
 import { KeyOrder } from "./key_order.ts";
 import type { SharePartition } from "../machine.ts";
@@ -41,7 +42,7 @@ export interface MessageSource {
     topicPartition: PartitionRef,
     sharePartition: SharePartition,
     record: BatchRecord,
-    attempts: number,
+    death: Death,
   ): Promise<void>;
 }
 

@@ -273,6 +273,34 @@ const workGroupRows: readonly Row[] = [
   }),
 ];
 
+const jobRequest = async (user: UserSession) => ({
+  ...await workGroup(user),
+  ...{ state: null, error: null, after: null, limit: 1, from: 0, isPaused: false },
+  ...{ action: "retry" as const, jobs: [], page: { texts: [], records: [] } },
+});
+const unchangedGroup = { settings: protocol.UNCHANGED_SETTINGS, limits: protocol.UNCHANGED_LIMITS };
+
+const jobRows: readonly Row[] = [
+  row(CONSUME, protocol.listJobsMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.getJobMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.selectJobsMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.changeJobsMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.pauseWorkMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.saveFailuresMethod, jobRequest, { note: OWN_TOPICS }),
+  row(ADMIN, protocol.restoreFailuresMethod, jobRequest),
+  row(CONSUME, protocol.configureWorkMethod, async (user) => {
+    return { ...await workGroup(user), ...unchangedGroup, topics: [] };
+  }, { note: `${OWN_TOPICS}, and \`produce\` for its dead letters` }),
+  row(
+    "consume *",
+    protocol.configureWorkMethod,
+    { ...unchangedGroup, group: "unused", topics: [] },
+    {
+      note: "a group without topics",
+    },
+  ),
+];
+
 const producer = { producerId: 1, producerEpoch: 0 };
 const position = { offset: 0, metadata: null, leaderEpoch: null };
 const OWNER = "and ownership of the id";
@@ -438,6 +466,7 @@ export const nativeRows: readonly Row[] = [
   ...clusterRows,
   ...consumerGroupRows,
   ...workGroupRows,
+  ...jobRows,
   ...transactionRows,
   ...partitionRows,
   ...jobIdAndScheduleRows,

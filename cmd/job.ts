@@ -1,0 +1,75 @@
+/** This module declares `trilog job` and its subcommands, which manage the jobs of a work group. */
+
+import {
+  cancelJobs,
+  changeFlags,
+  listFlags,
+  listJobs,
+  retryJobs,
+  showFlags,
+  showJob,
+} from "../lib/cli/job/jobs.ts";
+import { defineCommand } from "../lib/terminal/command.ts";
+
+const group = { help: "name of the work group", completion: "group" } as const;
+const address = { help: "address of one job, as TOPIC/PARTITION/OFFSET", optional: true } as const;
+
+const list = defineCommand({
+  name: "list",
+  summary: "list the unfinished jobs of a work group, ordered by address",
+  details: "A job is ready, delayed (scheduled for later or waiting for a retry), blocked\n" +
+    "(waiting for its key), running, or dead (it will not be retried).",
+  examples: [
+    "trilog job list senders",
+    "trilog job list senders --state dead --error timeout --after mail/0/900",
+  ],
+  positionals: { group },
+  flags: listFlags,
+  run: listJobs,
+});
+
+const show = defineCommand({
+  name: "show",
+  summary: "show a job's message and the errors of its attempts",
+  examples: ["trilog job show senders mail/0/1234", "trilog job show senders --id welcome-42"],
+  positionals: { group, address },
+  flags: showFlags,
+  run: showJob,
+});
+
+const retry = defineCommand({
+  name: "retry",
+  summary: "make dead or delayed jobs ready now",
+  details: "A dead job gets all its retries again, even if it was copied to the dead-letter\n" +
+    "topic. Other groups do not run it again. A filter without --state selects only\n" +
+    "dead jobs. If the command is interrupted, run it again.",
+  examples: [
+    "trilog job retry senders mail/0/1234",
+    "trilog job retry senders --state dead --error timeout",
+  ],
+  positionals: { group, address },
+  flags: changeFlags,
+  run: retryJobs,
+});
+
+const cancel = defineCommand({
+  name: "cancel",
+  summary: "finish jobs without running them",
+  details: "A running job is aborted when its worker next renews the lease. An ordered group\n" +
+    "does not cancel running jobs. With --id, the id can be enqueued again afterwards.\n" +
+    "If the command is interrupted, run it again.",
+  examples: [
+    "trilog job cancel senders --id welcome-42",
+    "trilog job cancel senders --state delayed --topic mail",
+  ],
+  positionals: { group, address },
+  flags: changeFlags,
+  run: cancelJobs,
+});
+
+export const command = defineCommand({
+  name: "job",
+  summary: "list, show, retry and cancel the jobs of a work group",
+  examples: ["trilog job list senders --state dead", "trilog job retry senders mail/0/1234"],
+  subcommands: [list, show, retry, cancel],
+});

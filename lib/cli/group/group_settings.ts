@@ -1,0 +1,129 @@
+/** This module implements `trilog group set`, `pause` and `resume`, which configure work groups. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { parseDuration, withoutSeparators } from "../../base/units.ts";
+import type { JobGroupOptions, JobRate } from "../../queue/client/job_types.ts";
+import { settingsOfWork } from "../../queue/client/work_groups.ts";
+import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
+import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { printResult } from "../../terminal/terminal.ts";
+import { backoffOf } from "../shared/backoff_flag.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { settingsLines } from "./work_view.ts";
+
+export const setFlags = {
+  topic: { type: "names", help: "topics to add to the group", completion: "topic" },
+  timeout: { type: "duration", help: "fail an attempt that runs longer than this; 0 for no limit" },
+  rate: {
+    type: "string",
+    placeholder: "N/TIME",
+    help: 'start at most N jobs within this time, such as 100/1s, or "unlimited"',
+  },
+  concurrency: {
+    type: "string",
+    placeholder: "N",
+    help: 'run at most N jobs at a time, or "unlimited"; 0 pauses the group',
+  },
+  retries: { type: "integer", min: 0, help: "number of retries after the first attempt" },
+  backoff: {
+    type: "string",
+    placeholder: "TIME..TIME",
+    help: "delay before the first retry, and the maximum delay",
+  },
+  lease: {
+    type: "duration",
+    help: "how long a worker may miss heartbeats before its jobs go to others",
+  },
+  deadLetters: {
+    type: "name",
+    help: "existing topic to which dead jobs are copied",
+    completion: "topic",
+  },
+  noDeadLetters: { type: "boolean", help: "stop copying dead jobs to a topic" },
+  keepDead: { type: "duration", help: "how long a job stays listed after it was dead-lettered" },
+  ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
+  unordered: { type: "boolean", help: "run jobs regardless of their keys" },
+  ...queueFlags,
+} as const;
+
+type SetFlags = FlagValues<typeof setFlags>;
+
+export function setGroup(
+  { flags, args: { group }, ...output }: Invocation<SetFlags, RequiredArgs<"group">>,
+): Promise<number> {
+  const options = optionsOf(flags);
+  return withClient(flags, async (client) => {
+    const created = await settingsOfWork(client, group) === null;
+    await client.jobs(group).configure(options);
+    const { topics, settings, isPaused } = await client.jobs(group).describe();
+    const title = `${created ? "created" : "changed"} work group ${group}, ` +
+      (topics.length === 0 ? "which has no topics yet" : `which consumes ${topics.join(", ")}`);
+    const object = { group, created, topics, settings, isPaused };
+    await printResult(output, object, [title, ...settingsLines(group, settings)]);
+    return 0;
+  });
+}
+
+/** Returns the implementation of `trilog group pause` or `trilog group resume`. */
+export function changePause(action: "pause" | "resume") {
+  return ({ flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>) =>
+    withClient(flags, async (client) => {
+      await client.jobs(group)[action]();
+      const object = { group, isPaused: action === "pause" };
+      await printResult(output, object, `${action}d work group ${group}`);
+      return 0;
+    });
+}
+
+function optionsOf(flags: SetFlags): JobGroupOptions {
+  const { rate, concurrency, backoff, ordered, unordered, deadLetters, noDeadLetters } = flags;
+  if (ordered && unordered) throw conflict("--ordered", "--unordered");
+  if (deadLetters !== undefined && noDeadLetters) {
+    throw conflict("--dead-letters", "--no-dead-letters");
+  }
+  const [backoffMs, longestBackoffMs] = backoff === undefined ? [] : backoffOf(backoff);
+  return {
+    topics: flags.topic,
+    retries: flags.retries,
+    backoffMs,
+    longestBackoffMs,
+    leaseMs: flags.lease,
+    deadLetters: noDeadLetters ? null : deadLetters,
+    ordered: ordered || unordered ? ordered : undefined,
+    timeoutMs: flags.timeout,
+    rate: rate === undefined ? undefined : rateOf(rate),
+    concurrency: concurrency === undefined ? undefined : concurrencyOf(concurrency),
+    keepDeadMs: flags.keepDead,
+  };
+}
+
+function rateOf(text: string): JobRate | null {
+  if (text === "unlimited") return null;
+  const [count, period = "", ...extraParts] = text.split("/");
+  const limit = wholeNumberOf(count);
+  // A unit without a number, as in 100/s, means one of that unit.
+  const periodMs = parseDuration(/^\d/.test(period) ? period : `1${period}`);
+  if (limit && periodMs && extraParts.length === 0) return { limit, periodMs };
+  throw unusable("--rate", text, 'a number of jobs and a time, such as 100/1s, or "unlimited"');
+}
+
+function concurrencyOf(text: string): number | null {
+  const limit = wholeNumberOf(text);
+  if (limit !== null || text === "unlimited") return limit;
+  throw unusable("--concurrency", text, 'a whole number or "unlimited"');
+}
+
+function wholeNumberOf(text: string): number | null {
+  const digits = withoutSeparators(text);
+  return /^\d{1,15}$/.test(digits) ? Number(digits) : null;
+}
+
+function unusable(flag: string, text: string, expected: string): TrilogError {
+  const message = `Cannot use ${flag} ${JSON.stringify(text)}: expected ${expected}`;
+  return new TrilogError("usage", message);
+}
+
+function conflict(flag: string, other: string): TrilogError {
+  return new TrilogError("usage", `Cannot configure group: give either ${flag} or ${other}`);
+}

@@ -1,0 +1,93 @@
+/** This module formats jobs for `trilog job`. Control characters never reach the terminal. */
+
+import { displayText, textOf } from "../../base/bytes.ts";
+import { counted, roundedDuration } from "../../base/units.ts";
+import { printable } from "../../base/visible.ts";
+import type { JobAttempt, JobDetails } from "../../queue/client/job_types.ts";
+import { right, tableLines } from "../../terminal/table.ts";
+
+/** The number of characters of a value or an error that a row of a list shows. */
+const CELL_CHARACTERS = 60;
+
+/**
+ * Returns a job for `--json`. If its key, its value or any header value is not UTF-8, all of them
+ * are encoded in base64 and `encoding` is set, as in `trilog consume`.
+ */
+export function jobObject(job: JobDetails): object {
+  const toObject = (text: (bytes: Uint8Array) => string) => ({
+    ...job,
+    key: job.key && text(job.key),
+    value: job.value && text(job.value),
+    headers: job.headers.map(({ key, value }) => ({ key, value: value && text(value) })),
+  });
+  try {
+    return toObject(textOf);
+  } catch (thrown) {
+    if (!(thrown instanceof TypeError)) throw thrown;
+    return { ...toObject((bytes) => bytes.toBase64()), encoding: "base64" };
+  }
+}
+
+export function jobRow(job: JobDetails, nowMs: number): (string | number)[] {
+  const { address, id, state, attempts, readyAtMs, diedAtMs, value, errors } = job;
+  const atMs = diedAtMs ?? readyAtMs;
+  const when = atMs === null
+    ? "-"
+    : state === "delayed"
+    ? `in ${roundedDuration(Math.max(0, atMs - nowMs))}`
+    : `${roundedDuration(Math.max(0, nowMs - atMs))} ago`;
+  const start = value === null ? "" : displayText(value.subarray(0, 4 * CELL_CHARACTERS + 1));
+  return [address, state, attempts, when, id ?? "-", cell(start), cell(errors.at(-1)?.message)];
+}
+
+export function jobTable(rows: readonly (string | number)[][], maxWidth: number): string[] {
+  const columns = ["JOB", "STATE", right("ATTEMPTS"), right("WHEN"), "ID", "VALUE", "LAST ERROR"];
+  return tableLines(columns, rows, maxWidth);
+}
+
+/** Returns the description of one job, with its value and its failed attempts. */
+export function jobLines(job: JobDetails): string[] {
+  const { address, state, attempts, key, value, timestampMs, errors } = job;
+  const fields: [string, string | null][] = [
+    ["id", job.id],
+    ["priority", job.priority],
+    ["enqueued", timeText(timestampMs)],
+    [state === "delayed" ? "due" : "ready", timeText(job.readyAtMs)],
+    ["died", timeText(job.diedAtMs)],
+    ["key", key && displayText(key)],
+    ...job.headers.map(({ key, value }): [string, string] => {
+      return ["header", `${key}: ${value === null ? "" : displayText(value)}`];
+    }),
+  ];
+  const copyText = job.isDeadLettered ? ", copied to the dead-letter topic" : "";
+  const noValue = timestampMs === null ? "the message has been deleted" : "the value is null";
+  return [
+    `job ${address} is ${state}: ${counted(attempts, "attempt")}${copyText}`,
+    ...fields.flatMap(([name, text]) => text === null ? [] : printable(name.padEnd(10) + text)),
+    "",
+    ...value === null ? [noValue] : ["value:", ...indented(displayText(value))],
+    ...errors.flatMap(attemptLines),
+  ];
+}
+
+function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): string[] {
+  const title = `attempt ${attempt} failed at ${timeText(atMs)}${worker && ` on ${worker}`}:`;
+  // A JavaScript stack begins with the message.
+  const texts = stack?.split("\n", 1)[0].endsWith(message) ? [stack] : [message, stack ?? ""];
+  return ["", printable(title), ...texts.filter((text) => text !== "").flatMap(indented)];
+}
+
+function indented(text: string): string[] {
+  return text.trimEnd().split(/\r?\n/).map((line) => `  ${printable(line, "\t")}`);
+}
+
+function cell(text = ""): string {
+  const characters = [...text.replace(/\s+/g, " ").trim()];
+  const ellipsis = characters.length > CELL_CHARACTERS ? "…" : "";
+  return characters.slice(0, CELL_CHARACTERS).join("") + ellipsis || "-";
+}
+
+/** Formats a time as RFC 3339, or as milliseconds since 1970 if it is outside the range of `Date`. */
+function timeText(timeMs: number | null): string | null {
+  return timeMs === null ? null : new Date(timeMs).toJSON() ?? String(timeMs);
+}

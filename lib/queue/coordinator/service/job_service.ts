@@ -1,0 +1,190 @@
+/**
+ * This module serves the methods that list, retry and cancel the jobs of a work group, change its
+ * settings, and back up the errors of its jobs.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { PartitionRequest } from "../../client/access.ts";
+import { formatJobAddress } from "../../client/job_address.ts";
+import {
+  changeJobsMethod,
+  configureWorkMethod,
+  getJobMethod,
+  type JobPosition,
+  type JobQuery,
+  listJobsMethod,
+  MAX_CHANGED_JOBS,
+  MAX_LISTED_JOBS,
+  type Method,
+  noSuchWorkGroup,
+  pauseWorkMethod,
+  type RequestOf,
+  restoreFailuresMethod,
+  saveFailuresMethod,
+  selectJobsMethod,
+} from "../../protocol/mod.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import type { SharePartition } from "../machine.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import { failurePage, requireValidPage } from "../work_groups/failure_pages.ts";
+import { applyAction } from "../work_groups/job_actions.ts";
+import {
+  currentSharePartitions,
+  describeJob,
+  listJobs,
+  type SearchContext,
+  selectJobs,
+} from "../work_groups/job_search.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import type { TransactionOptions } from "./transaction_service.ts";
+import { WorkPermissions } from "./work_permissions.ts";
+import { noSuchPartition } from "./work_service.ts";
+
+export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+  readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
+}
+
+/** One request about a work group. */
+class GroupCall {
+  constructor(
+    private readonly options: JobServiceOptions,
+    readonly partition: CoordinatorPartition,
+    readonly coordinator: WorkGroupCoordinator,
+    readonly name: string,
+    readonly call: Call,
+  ) {}
+
+  get permissions(): WorkPermissions {
+    const group = this.partition.machine.group(this.name);
+    return new WorkPermissions(this.options.access, this.call.principal, group);
+  }
+
+  /**
+   * Returns the group as it is now. Throws unless it exists and the caller may consume all of its
+   * topics. It must be called again after a wait, because the group may have gained a topic.
+   */
+  current(): SearchContext {
+    const { machine, replica } = this.partition;
+    const group = machine.group(this.name);
+    if (group === undefined) throw noSuchWorkGroup(this.name);
+    this.permissions.requireAllTopics();
+    return { group, failures: machine.failures, nowMs: replica.logTimeMs() };
+  }
+
+  sharePartition({ topic, partition }: Omit<JobPosition, "offset">): SharePartition | undefined {
+    return currentSharePartitions(this.current().group).find((one) =>
+      one.topic === topic && one.partition === partition
+    );
+  }
+
+  /** Returns the group once it includes the new jobs that the first page of a query could match. */
+  async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
+    this.current();
+    const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
+    if (mayMatchNewJobs && after === null) await this.coordinator.catchUp(this.name);
+    return this.current();
+  }
+}
+
+export function serveJobs(options: JobServiceOptions): void {
+  const handle = <Request extends PartitionRequest & { readonly group: string }, Reply>(
+    method: Method<Request, Reply>,
+    run: (group: GroupCall, request: Request) => Reply | Promise<Reply>,
+  ) =>
+    options.handle(method, async (partition, request, call) => {
+      const coordinator = await options.coordinatorOf(partition);
+      requireClusterLevel(partition, options.clusterLevel(), THIRD_LEVEL, method.later!.act);
+      return await run(
+        new GroupCall(options, partition, coordinator, request.group, call),
+        request,
+      );
+    });
+  handle(listJobsMethod, async (group, request) => {
+    const limit = Math.max(1, Math.min(request.limit, MAX_LISTED_JOBS));
+    return listJobs(await group.scanned(request), request, limit);
+  });
+  handle(selectJobsMethod, async (group, query) => selectJobs(await group.scanned(query), query));
+  handle(
+    getJobMethod,
+    async (group, position) => ({ job: await getJob(options, group, position) }),
+  );
+  handle(changeJobsMethod, changeJobs);
+  handle(configureWorkMethod, async ({ permissions, coordinator }, request) => {
+    permissions.requireToConfigure(request);
+    await coordinator.registration.configure(request);
+    coordinator.wake();
+    return {};
+  });
+  handle(pauseWorkMethod, async (group, { isPaused }) => {
+    group.current();
+    group.permissions.requireOwnership();
+    await group.coordinator.registration.setPaused(group.name, isPaused);
+    return {};
+  });
+  handle(saveFailuresMethod, (group, request) => {
+    const sharePartition = group.sharePartition(request);
+    if (!sharePartition) throw noSuchPartition(`save the errors of ${group.name}`, request);
+    return failurePage(group.current().failures, sharePartition, request.from);
+  });
+  handle(restoreFailuresMethod, async (group, request) => {
+    options.access.authorize(group.call.principal, "admin", request.topic);
+    requireValidPage(request.page);
+    const sharePartition = group.partition.machine.sharePartitionsOf(group.name).findLast((one) =>
+      one.topic === request.topic && one.partition === request.partition
+    );
+    if (!sharePartition) throw noSuchPartition(`restore the errors of ${group.name}`, request);
+    const command = { sharePartition: sharePartition.number, page: request.page };
+    await group.partition.changeGroup({ kind: "restore_failures", ...command });
+    return {};
+  });
+}
+
+/** Returns a job. It never reports a job as missing only because the scan has not reached it. */
+async function getJob({ queue }: JobServiceOptions, group: GroupCall, position: JobPosition) {
+  const { topic, partition, offset } = position;
+  const { sharePartitions } = group.current().group;
+  if (!sharePartitions.values().some((one) => one.topic === topic)) return null;
+  if (group.sharePartition(position) === undefined) {
+    await group.coordinator.registration.addPartitions(group.name, topic);
+  }
+  const sharePartition = group.sharePartition(position);
+  if (sharePartition === undefined) return null;
+  const isScanned = () => offset < sharePartition.table.next;
+  if (!isScanned()) {
+    if (offset >= await queue.offset(topic, partition, "latest")) return null;
+    await group.coordinator.catchUp(group.name, { sharePartition, offset });
+  }
+  if (isScanned()) return describeJob(group.current(), sharePartition, offset);
+  const reason = `group ${group.name} has not scanned the partition this far. Try again later`;
+  throw new TrilogError("unavailable", `Cannot find job ${formatJobAddress(position)}: ${reason}`);
+}
+
+async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobsMethod>) {
+  const { partition: { machine, replica }, coordinator, name } = group;
+  const refusal = (code: "invalid_argument" | "unavailable", reason: string) =>
+    new TrilogError(code, `Cannot ${request.action} jobs: ${reason}`);
+  group.current();
+  let count = 0;
+  for (const [at, { sharePartition, from, to }] of request.jobs.entries()) {
+    const previous = request.jobs[at - 1];
+    if (to <= from || (previous?.sharePartition === sharePartition && from < previous.to)) {
+      throw refusal("invalid_argument", "the ranges of offsets must ascend without overlapping");
+    }
+    count += to - from;
+  }
+  if (count > MAX_CHANGED_JOBS) {
+    throw refusal("invalid_argument", `one request changes at most ${MAX_CHANGED_JOBS} jobs`);
+  }
+  // The coordinator raises the level of its partition within moments of the cluster's.
+  if (replica.level < THIRD_LEVEL) throw refusal("unavailable", "the group is being upgraded");
+  let counts = { changed: 0, refused: 0 };
+  await coordinator.changeInRound((changes) => {
+    const current = machine.group(name);
+    if (current) counts = applyAction(current, request, replica.logTimeMs(), changes);
+  });
+  return counts;
+}

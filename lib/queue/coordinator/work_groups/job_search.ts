@@ -1,0 +1,159 @@
+/** PURE. This module finds the jobs of a group that match a query, in the order of their addresses. */
+
+import {
+  type ExpectedJobs,
+  type FailedAttempt,
+  type JOB_STATES,
+  type JobPosition,
+  type JobQuery,
+  type ListedJob,
+  MAX_CHANGED_JOBS,
+} from "../../protocol/jobs.ts";
+import type { SharePartition, WorkGroup } from "../machine.ts";
+import { type FailureLog, RECORD_BYTES } from "./failure_log.ts";
+import type { JobRange, JobState } from "./job_states.ts";
+
+export type VisibleState = typeof JOB_STATES[number];
+
+export interface SearchContext {
+  readonly group: WorkGroup;
+  readonly failures: FailureLog;
+  /** The log append time. */
+  readonly nowMs: number;
+}
+
+/** The stored states of the jobs that users may see in each state. */
+const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>> = {
+  ready: ["waiting", "lent"],
+  delayed: ["waiting"],
+  blocked: ["blocked"],
+  running: ["taken", "lent"],
+  dead: ["dead", "copied"],
+  any: ["waiting", "lent", "blocked", "taken", "dead", "copied"],
+};
+/** A page ends once its errors have this size, so that the response fits into a frame. */
+const PAGE_ERROR_BYTES = 512 * 1024;
+
+/** Returns the state that users see, or null for a finished job. It agrees with `jobCounts`. */
+export function visibleStateOf({ state, mark }: JobRange, nowMs: number): VisibleState | null {
+  if (state === "waiting") return mark <= nowMs ? "ready" : "delayed";
+  if (state === "lent") return mark <= nowMs ? "ready" : "running";
+  if (state === "taken") return "running";
+  if (state === "copied") return "dead";
+  return state === "finished" ? null : state;
+}
+
+/**
+ * Returns the share partitions of a group, ordered by topic and partition. If a topic was created
+ * again and the group still has state for the deleted one, only the new state is included.
+ */
+export function currentSharePartitions({ sharePartitions }: WorkGroup): SharePartition[] {
+  return [...sharePartitions.values()]
+    .sort((left, right) => compare(left, right) || right.number - left.number)
+    .filter((one, at, sorted) => at === 0 || compare(sorted[at - 1], one) !== 0);
+}
+
+/** Returns a page of at most `limit` jobs. */
+export function listJobs(context: SearchContext, query: JobQuery, limit: number) {
+  const listed: ListedJob[] = [];
+  let bytes = 0;
+  for (const { sharePartition, jobs } of matches(context, query)) {
+    for (let offset = jobs.from; offset < jobs.to; offset += 1) {
+      if (listed.length >= limit || bytes >= PAGE_ERROR_BYTES) {
+        return { jobs: listed, hasMore: true };
+      }
+      const job = describeJob(context, sharePartition, offset)!;
+      listed.push(job);
+      // A UTF-16 code unit takes at most three bytes.
+      for (const { worker, message, stack } of job.errors) {
+        bytes += RECORD_BYTES + 3 * (worker.length + message.length + (stack?.length ?? 0));
+      }
+    }
+  }
+  return { jobs: listed, hasMore: false };
+}
+
+/** Returns the next jobs for a bulk action, and the position after which the next page starts. */
+export function selectJobs(context: SearchContext, query: JobQuery) {
+  const selected: ExpectedJobs[] = [];
+  let room = MAX_CHANGED_JOBS;
+  for (const { sharePartition: { number, topic, partition }, jobs } of matches(context, query)) {
+    const { from, mark: stamp } = jobs;
+    const to = Math.min(jobs.to, from + room);
+    // Without a state in the query, a job still matches after it has started or failed.
+    selected.push({ sharePartition: number, from, to, state: query.state, stamp });
+    room -= to - from;
+    if (room === 0) return { jobs: selected, next: { topic, partition, offset: to - 1 } };
+  }
+  return { jobs: selected, next: null };
+}
+
+/** Returns one job, or null if it is finished or the table does not cover it. */
+export function describeJob(
+  { failures, nowMs }: SearchContext,
+  sharePartition: SharePartition,
+  offset: number,
+): ListedJob | null {
+  const { number, topic, partition, raftGroupId, table } = sharePartition;
+  const job = table.at(offset);
+  const state = job && visibleStateOf(job, nowMs);
+  if (job === null || state === null) return null;
+  const { mark, priority, attempts } = job;
+  return {
+    ...{ topic, partition, offset, raftGroupId, sharePartition: number },
+    ...{ state, stamp: mark, priority, attempts },
+    readyAtMs: (state === "ready" || state === "delayed") && mark > 0 ? mark : null,
+    diedAtMs: state === "dead" ? mark : null,
+    isDeadLettered: job.state === "copied",
+    errors: failures.of(sharePartition, offset),
+  };
+}
+
+function* matches(
+  { group, failures, nowMs }: SearchContext,
+  { state, topic, error, after }: JobQuery,
+): Generator<{ sharePartition: SharePartition; jobs: JobRange }, void, void> {
+  const hasText = error === null ? null : textMatcher(error);
+  for (const sharePartition of currentSharePartitions(group)) {
+    const order = after === null ? 1 : compare(sharePartition, after);
+    if (order < 0 || (topic !== null && sharePartition.topic !== topic)) continue;
+    const from = order === 0 ? after!.offset + 1 : 0;
+    const maxMark = state === "ready" ? nowMs : Infinity;
+    const candidates = hasText === null
+      ? sharePartition.table.listIn(STORED_STATES[state ?? "any"], from, Infinity, maxMark)
+      : jobsWithError(failures, sharePartition, from, hasText);
+    for (const jobs of candidates) {
+      const visible = visibleStateOf(jobs, nowMs);
+      if (visible !== null && visible === (state ?? visible)) yield { sharePartition, jobs };
+    }
+  }
+}
+
+function* jobsWithError(
+  failures: FailureLog,
+  sharePartition: SharePartition,
+  from: number,
+  hasText: (error: FailedAttempt) => boolean,
+): Generator<JobRange, void, void> {
+  for (const offset of failures.offsetsOf(sharePartition, from)) {
+    if (failures.of(sharePartition, offset).some(hasText)) yield sharePartition.table.at(offset)!;
+  }
+}
+
+/** Returns a test for errors that contain a text in any case. Many jobs share the same texts. */
+function textMatcher(text: string): (error: FailedAttempt) => boolean {
+  const wanted = text.toLowerCase();
+  const results = new Map<string, boolean>();
+  const contains = (stored: string) => {
+    if (!results.has(stored)) results.set(stored, stored.toLowerCase().includes(wanted));
+    return results.get(stored)!;
+  };
+  return ({ message, stack }) => contains(message) || (stack !== null && contains(stack));
+}
+
+type Partition = Omit<JobPosition, "offset">;
+
+function compare(left: Partition, right: Partition): number {
+  if (left.topic === right.topic) return left.partition - right.partition;
+  return left.topic < right.topic ? -1 : 1;
+}
