@@ -4,6 +4,7 @@ import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { jobIdMutants } from "./job_ids.ts";
+import { jobSupplyMutants } from "./job_supply.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...addressMutants,
   ...operationsMutants,
   ...jobOperationMutants,
+  ...jobSupplyMutants,
   ...ticketMutants,
   ...workerMutants,
   ...queueMutants,

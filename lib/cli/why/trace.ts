@@ -7,7 +7,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { coordinatorPartitionOf } from "../../queue/client/coordinators.ts";
+import { callCoordinatorOf, coordinatorPartitionOf } from "../../queue/client/coordinators.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
@@ -19,6 +19,7 @@ import {
   type Receiver,
   type ResponseOf,
   type SavedSharePartition,
+  saveJobsMethod,
   traceJobMethod,
   traceMethod,
 } from "../../queue/protocol/mod.ts";
@@ -198,9 +199,7 @@ async function consumerGroups(client: Client, location: MessageLocation): Promis
 async function workGroupTraces(client: Client, location: MessageLocation): Promise<GroupTrace[]> {
   const groups = (await workGroups(client)).filter(({ topics }) => topics.includes(location.topic));
   return await Promise.all(groups.map(async ({ group }): Promise<GroupTrace> => {
-    const sharePartition = (await saveWork(client, group))?.sharePartitions.find((
-      { topic, partition },
-    ) => topic === location.topic && partition === location.partition);
+    const sharePartition = await savedJobsAround(client, group, location);
     const { receivers: workers } = await client.partitionRequest(
       COORDINATOR_TOPIC,
       coordinatorPartitionOf(group),
@@ -212,16 +211,38 @@ async function workGroupTraces(client: Client, location: MessageLocation): Promi
       group,
       kind: "work",
       position: null,
-      ...jobStateAt(sharePartition, location.offset),
+      ...jobStateAt(sharePartition, location.offset, client.clock.wallMs()),
       workers,
     };
   }));
+}
+
+/**
+ * Reads the part of a group's state that contains a job, if the group has state for it. Released
+ * servers can only send the whole state, which may not fit into a response.
+ */
+async function savedJobsAround(
+  client: Client,
+  group: string,
+  { topic, partition, offset }: MessageLocation,
+): Promise<SavedSharePartition | undefined> {
+  const request = { group, topic, partition, from: offset, limit: 1 };
+  try {
+    return (await callCoordinatorOf(client, group, saveJobsMethod, request, REQUEST_TIMEOUT_MS)).page;
+  } catch (thrown) {
+    const { code } = toTrilogError(thrown);
+    if (code === "no_such_group" || code === "no_such_partition") return undefined;
+    if (code !== "unsupported_version") throw thrown;
+  }
+  const saved = await saveWork(client, group);
+  return saved?.sharePartitions.find((one) => one.topic === topic && one.partition === partition);
 }
 
 /** Returns the state of the job at `offset` in a work group. */
 function jobStateAt(
   sharePartition: SavedSharePartition | undefined,
   offset: number,
+  nowMs: number,
 ): Pick<GroupTrace, "state" | "tries" | "atMs"> {
   const { first = 0, jobs = [] } = sharePartition ?? {};
   if (offset < first) return { state: "finished", tries: null, atMs: null };
@@ -229,9 +250,11 @@ function jobStateAt(
   for (const { count, state, attempts, timestampMs } of jobs) {
     next += count;
     if (offset >= next) continue;
+    // A job that was never attempted has a due time even if it was not delayed.
+    const hasNoTime = timestampMs === 0 || (attempts === 0 && timestampMs <= nowMs);
     return state === "finished"
       ? { state, tries: null, atMs: null }
-      : { state, tries: attempts, atMs: timestampMs === 0 ? null : timestampMs };
+      : { state, tries: attempts, atMs: hasNoTime ? null : timestampMs };
   }
   return { state: "open", tries: 0, atMs: null };
 }

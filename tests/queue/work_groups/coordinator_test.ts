@@ -6,10 +6,11 @@
 import { assert, assertEquals } from "@std/assert";
 import { equalBytes } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import type { WorkJob, WorkResult } from "../../../lib/queue/protocol/work.ts";
+import { PRIORITIES, type WorkJob, type WorkResult } from "../../../lib/queue/protocol/work.ts";
 import { ask, filled, resultOf, WorkWorld } from "./work_world.ts";
 
 Deno.test("each job goes to one worker; a failed job is retried after its delay and finally becomes dead", async () => {
@@ -125,8 +126,11 @@ interface Delivered {
   readonly job: WorkJob;
 }
 
-/** Runs workers that fail, stall and die while leaders change, and checks every delivery. */
-async function runWithFailures(seed: number, ordered: boolean): Promise<void> {
+/**
+ * Runs workers that fail, stall and die while leaders change, and checks every delivery. The
+ * feature level rises from 2 to 3 at the step `raiseAt`.
+ */
+async function runWithFailures(seed: number, ordered: boolean, raiseAt = 0): Promise<void> {
   const random = new Prng(seed);
   const leaseMs = 1_000;
   const settings = { leaseMs, ordered, retries: 50, backoffMs: 10, longestBackoffMs: 100 };
@@ -167,6 +171,7 @@ async function runWithFailures(seed: number, ordered: boolean): Promise<void> {
             held: [],
             sequence,
             maxJobs,
+            immediate: 1,
             results,
             maxWaitMs: 200,
           });
@@ -193,10 +198,13 @@ async function runWithFailures(seed: number, ordered: boolean): Promise<void> {
   };
   const total = 150;
   for (let at = 0; at < total; at += 1) {
-    world.clock.after(random.below(5_000), () => world.produce(at % 2, keys[random.below(4)]));
+    world.clock.after(random.below(5_000), () => {
+      world.produce(at % 2, keys[random.below(4)], { "trilog-priority": random.pick(PRIORITIES) });
+    });
   }
   for (let step = 0; step < 400; step += 1) {
     calm = step >= 100;
+    world.level = step < raiseAt ? SECOND_LEVEL : THIRD_LEVEL;
     while (workers.size < 4) hire();
     await world.run(100);
     if (!calm && random.chance(0.05)) world.newLeader();
@@ -219,4 +227,10 @@ Deno.test("every job is finished, none has two workers, whoever dies", async () 
 
 Deno.test("jobs of a key are done in order, whoever dies", async () => {
   for (let seed = 1; seed <= 6; seed += 1) await runWithFailures(seed, true);
+});
+
+Deno.test("the same holds at feature level 2, and while the level rises", async () => {
+  for (const raiseAt of [10, 25, 40, Infinity]) {
+    for (const ordered of [false, true]) await runWithFailures(7, ordered, raiseAt);
+  }
 });

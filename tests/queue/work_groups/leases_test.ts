@@ -4,9 +4,9 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/queue/protocol/work.ts";
-import { ask, filled, resultOf, TAKE, WorkWorld } from "./work_world.ts";
+import { ask, filled, offsetsOf, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 const LONG_MS = 20_000;
 const SHORT_MS = 2_000;
@@ -19,10 +19,6 @@ function setLease(world: WorkWorld, leaseMs: number): Promise<unknown> {
 
 function statesOf(world: WorkWorld, jobs: readonly WorkJob[]) {
   return jobs.map(({ offset }) => world.table().at(offset)?.state ?? "finished");
-}
-
-function offsetsOf(jobs: readonly WorkJob[]): number[] {
-  return jobs.map(({ offset }) => offset);
 }
 
 Deno.test("a lease keeps the length that its worker received, and new deliveries get the new one", async () => {
@@ -109,8 +105,9 @@ Deno.test("below level 3 a group stores no former lease length", async () => {
 });
 
 /** Returns an ordered group with two jobs of one key. */
-function twoOfOneKey(): WorkWorld {
+function twoOfOneKey(level: number = THIRD_LEVEL): WorkWorld {
   const world = new WorkWorld({ ordered: true, leaseMs: 10_000, backoffMs: 0 });
+  world.level = level;
   for (const _ of [1, 2]) world.produce(0, "k");
   return world;
 }
@@ -148,7 +145,8 @@ Deno.test("a late done finishes a job of an ordered group that no worker runs", 
 });
 
 Deno.test("after failover a running job keeps its key against an earlier job that was revived", async () => {
-  const world = twoOfOneKey();
+for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
+  const world = twoOfOneKey(level);
   const [dead] = await ask(world, "a", TAKE);
   const [running] = await ask(world, "a", {
     ...TAKE,
@@ -160,10 +158,12 @@ Deno.test("after failover a running job keeps its key against an earlier job tha
   assertEquals(await ask(world, "b", TAKE), []);
   await ask(world, "a", { results: [resultOf(running, "done")] });
   assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
+}
 });
 
 Deno.test("after failover a running job keeps its key although its message was removed", async () => {
-  const world = twoOfOneKey();
+for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
+  const world = twoOfOneKey(level);
   const [running] = await ask(world, "a", TAKE);
   world.startOffset = 1;
   world.newLeader();
@@ -174,4 +174,5 @@ Deno.test("after failover a running job keeps its key although its message was r
     results: [resultOf(running, "done")],
   });
   assertEquals(offsetsOf(next), [1]);
+}
 });

@@ -65,3 +65,46 @@ Deno.test("a million offsets that differ from their neighbours are changed one b
   map.dropBefore(2_000_000);
   assertEquals([map.from, map.to, map.size], [2_000_000, 2_000_000, 0]);
 });
+
+/** The classes of the tags 0 to 2 are the tags themselves. */
+const CLASS_OF_TAG = Uint8Array.from({ length: 256 }, (_, tag) => tag % 3);
+
+Deno.test("searches by class and mark match the model while chunks split and merge", () => {
+  const random = new Prng(11);
+  const map = new SpanMap(0, CLASS_OF_TAG);
+  const plain = new Plain();
+  const values = () => ({ tag: random.below(3), mark: random.below(50) });
+  for (let step = 0; step < 150; step += 1) {
+    for (let left = random.below(80); left > 0; left -= 1) {
+      const { tag, mark } = values();
+      map.append(plain.values.push({ tag, mark }), tag, mark);
+    }
+    const from = random.below(plain.values.length);
+    const to = Math.min(plain.values.length, from + 1 + random.below(step % 10 === 0 ? 900 : 3));
+    const { tag, mark } = values();
+    map.set(from, to, tag, mark);
+    plain.values.fill({ tag, mark }, from, to);
+    const filter = { classes: random.between(1, 7), maxMark: random.below(50) };
+    const matching = plain.values.map((value, offset) => ({ ...value, offset }))
+      .filter(({ tag, mark }) => (filter.classes >> tag & 1) === 1 && mark <= filter.maxMark);
+    assertEquals(map.measure(filter).count, matching.length);
+    const next = matching.find(({ offset }) => offset >= from);
+    assertEquals(map.find(filter, from, Infinity)?.from, next?.offset);
+    const limit = random.pick([2, 20]);
+    const oldest = map.lowest(filter, limit).flatMap(({ from, to }) =>
+      Array.from({ length: to - from }, (_, at) => from + at)
+    );
+    matching.sort((left, right) => left.mark - right.mark);
+    const expected = matching.slice(0, Math.max(limit, oldest.length));
+    assertEquals(oldest, expected.map(({ offset }) => offset));
+  }
+  assertEquals([...map.spans()], plain.spans());
+});
+
+Deno.test("one unfinished offset does not keep the memory of the spans after it", () => {
+  const map = new SpanMap();
+  for (let offset = 0; offset < 50_000; offset += 1) map.append(offset + 1, 1 + offset % 2, 0);
+  const fullBytes = map.allocatedBytes;
+  for (let offset = 1; offset < 50_000; offset += 1) map.set(offset, offset + 1, 0, 0);
+  assertEquals([map.size, Math.round(fullBytes / map.allocatedBytes)], [2, 98]);
+});

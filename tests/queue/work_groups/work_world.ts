@@ -17,6 +17,7 @@ import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_group
 import { ScanBudget } from "../../../lib/queue/coordinator/work_groups/scan_budget.ts";
 import type { WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
 import type {
+  JobCounts,
   Outcome,
   WorkJob,
   WorkRequest,
@@ -64,6 +65,10 @@ export class WorkWorld extends VirtualTime {
   refuses: (group: string, offset: number) => boolean = () => false;
   /** The number of reads so far that found messages. */
   reads = 0;
+  /** The maximum number of messages that one read returns. */
+  pageRecords = 7;
+  /** A partition whose reads fail. */
+  unreadablePartition: number | null = null;
   readonly warnings: string[] = [];
   /** The number of next reads that fail. */
   failingReads = 0;
@@ -146,15 +151,18 @@ export class WorkWorld extends VirtualTime {
   private async read(partition: number, offset: number): Promise<FetchedRecords> {
     const records = this.topic[partition];
     if (offset < records.length) this.reads += 1;
-    if (this.failingReads > 0) {
-      this.failingReads -= 1;
+    if (this.failingReads > 0 || partition === this.unreadablePartition) {
+      this.failingReads = Math.max(0, this.failingReads - 1);
       throw new TrilogError("unavailable", "Cannot read: test");
     }
-    const kept = () => records.slice(Math.max(offset, this.startOffset));
+    const kept = () => {
+      const from = Math.max(offset, this.startOffset);
+      return records.slice(from, from + this.pageRecords);
+    };
     await sleep(this.clock, 1);
     for (let left = 10; left > 0 && kept().length === 0; left -= 1) await sleep(this.clock, 10);
     return {
-      records: kept().slice(0, 7),
+      records: kept(),
       startOffset: this.startOffset,
       endOffset: records.length,
     };
@@ -213,6 +221,23 @@ export class WorkWorld extends VirtualTime {
     return this.machine.group(group)!.sharePartitions.get("p/1/0")!.table;
   }
 
+  /** Creates the group `g` without a worker. */
+  createGroup(): void {
+    const settings = { ...DEFAULT_WORK_SETTINGS, ...this.settings };
+    this.apply({ kind: "set_group", group: "g", settings });
+    const partitions = this.topic.map((_, partition) => (
+      { topic: "jobs", partition, raftGroupId: `p/${this.topicNumber}/${partition}`, offset: 0 }
+    ));
+    this.apply({ kind: "begin", group: "g", partitions });
+    this.leader.wake();
+  }
+
+  /** Returns the counts of the group `g`, as a view gets them. */
+  async counts(): Promise<JobCounts> {
+    await this.settle(this.leader.catchUp("g"));
+    return this.leader.countsOf("g").counts;
+  }
+
   override runTo(atMs: number, isDone?: () => boolean): Promise<boolean> {
     // Schedule an event for work that a test has just started. Otherwise time would advance before
     // that work runs.
@@ -238,4 +263,35 @@ export function filled(jobs: number, settings: Partial<WorkSettings> = {}, parti
   const world = new WorkWorld(settings, partitions);
   for (let at = 0; at < jobs; at += 1) world.produce(0);
   return world;
+}
+
+/** A worker that reports the outcomes of its jobs before it asks for more. */
+export class TestWorker {
+  private sequence = 0;
+
+  constructor(private readonly world: WorkWorld, private readonly id: string) {}
+
+  take(maxJobs = 1, more: Partial<WorkRequest> = {}): Promise<readonly WorkJob[]> {
+    return ask(this.world, this.id, { ...TAKE, sequence: this.sequence += 1, maxJobs, ...more });
+  }
+
+  async report(jobs: readonly WorkJob[], outcome: Outcome): Promise<void> {
+    await ask(this.world, this.id, { results: jobs.map((job) => resultOf(job, outcome)) });
+  }
+
+  /** Runs at most `count` jobs one at a time, and returns them. */
+  async run(count: number, outcomeOf = (_: WorkJob): Outcome => "done"): Promise<WorkJob[]> {
+    const jobs: WorkJob[] = [];
+    while (jobs.length < count) {
+      const [job] = await this.take();
+      if (job === undefined) break;
+      jobs.push(job);
+      await this.report([job], outcomeOf(job));
+    }
+    return jobs;
+  }
+}
+
+export function offsetsOf(jobs: readonly WorkJob[]): number[] {
+  return jobs.map(({ offset }) => offset);
 }

@@ -258,8 +258,8 @@ export class SpanMap {
     }
     candidates.sort((left, right) => left.mark - right.mark);
     const found: Span[] = [];
-    // Once enough spans are found, only spans that precede this one can improve the result.
-    let last = { mark: maxMark, from: Infinity };
+    // Only spans that precede this one can be in the result. Each candidate has at least one span.
+    let last = { mark: candidates[limit - 1]?.mark ?? maxMark, from: Infinity };
     const follows = (mark: number, from: number) =>
       mark > last.mark || (mark === last.mark && from > last.from);
     for (const { index, mark: lowestMark } of candidates) {

@@ -24,7 +24,7 @@ import { BrokenInvariant } from "../oracle.ts";
 
 /** One request of a worker to the group coordinator. */
 export interface Call {
-  readonly request: Pick<WorkRequest, "worker" | "results" | "maxJobs" | "held">;
+  readonly request: Pick<WorkRequest, "worker" | "results" | "maxJobs" | "held"> & Partial<Pick<WorkRequest, "immediate">>;
   readonly sentMs: number;
   /** The Raft term of the group coordinator, or null if its partition had no leader. */
   readonly term: number | null;
@@ -38,6 +38,8 @@ interface Delivery {
    */
   readonly requestedMs: number;
   readonly atMs: number;
+  /** Whether the job was not to start at once, in which case an expired lease costs no attempt. */
+  readonly isPrefetched: boolean;
   /**
    * The worker's result and the time at which it was first sent. Until then, they are null and
    * Infinity.
@@ -148,10 +150,11 @@ export class WorkChecker {
       delivery.renewedBy = call;
     }
     this.leases.set(worker, Math.max(this.leaseEndMs(worker), sentMs + this.leaseMs));
-    for (const job of jobs) this.deliver(job, call, nowMs);
+    const immediate = call.request.immediate ?? Infinity;
+    jobs.forEach((job, at) => this.deliver(job, call, nowMs, at >= immediate));
   }
 
-  private deliver(job: WorkJob, call: Call, nowMs: number): void {
+  private deliver(job: WorkJob, call: Call, nowMs: number, isPrefetched: boolean): void {
     const { request: { worker }, sentMs } = call;
     const jobId = jobIdOf(job);
     const history = this.histories.get(jobId) ?? { deliveries: [], doneMs: Infinity };
@@ -184,6 +187,7 @@ export class WorkChecker {
       worker,
       requestedMs: sentMs,
       atMs: nowMs,
+      isPrefetched,
       outcome: null,
       reportedMs: Infinity,
       wasInTime: false,
@@ -311,14 +315,15 @@ export class WorkChecker {
 
   /**
    * Checks that each delivery raises the attempt number by one, unless the previous delivery was
-   * released.
+   * released, or was prefetched and may have expired.
    */
   private auditAttempts(jobId: string, deliveries: readonly Delivery[]): void {
     const inOrder = deliveries.toSorted((left, right) => left.job.delivery - right.job.delivery);
     inOrder.forEach(({ job: { attempt }, atMs }, at) => {
       const before = at === 0 ? null : inOrder[at - 1];
       const wasReleased = before?.outcome === "release";
-      const minAttempt = (before?.job.attempt ?? 0) + (wasReleased ? 0 : 1);
+      const mayBeFree = wasReleased || (before?.isPrefetched === true && !before.wasInTime);
+      const minAttempt = (before?.job.attempt ?? 0) + (mayBeFree ? 0 : 1);
       // Deliveries whose responses were lost also count.
       const lost = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;
       const maxAttempt = (before?.job.attempt ?? 0) + (wasReleased && before!.wasInTime ? 0 : 1) +

@@ -135,5 +135,6 @@ function deadLetterText({ value, headers }: BatchRecord): string {
 function stateOf(table: WorkTable, offset: number): "finished" | "dead" | "open" {
   if (offset < table.first) return "finished";
   const state = table.at(offset)?.state;
+  if (state === "copied") return "finished";
   return state === "finished" || state === "dead" ? state : "open";
 }
