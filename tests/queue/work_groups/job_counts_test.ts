@@ -5,7 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/coordinators.ts";
 import { describeWork } from "../../../lib/queue/client/work_groups.ts";
-import { jobCountsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { jobCountsMethod, levelMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 /** Sends ten jobs to two partitions, of which a worker completes one and then leaves. */
@@ -57,6 +57,10 @@ Deno.test("counts are refused at feature level 2, and need no worker once the le
   const cluster = await withBacklog(SECOND_LEVEL);
   const refusal = await assertRejects(() => readyJobs(cluster), TrilogError, "count jobs");
   assertEquals(refusal.code, "unsupported_version");
-  RAISE
+  restartAll(cluster);
+  await cluster.run(5_000);
+  const raise = { raise: true, deadlineMs: 10_000 };
+  await cluster.settle(cluster.program.client.managers.request(levelMethod, raise, 10_000));
+  await cluster.run(5_000);
   assertEquals(await readyJobs(cluster), [9, 4, 5]);
 });
