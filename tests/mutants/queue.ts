@@ -541,7 +541,8 @@ export const queueMutants: readonly Mutant[] = [
     file: "lib/queue/coordinator/work_groups/ready_jobs.ts",
     find: "this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;",
     put: "this.keysRecoveredTo = this.keyRecoveryEnd;",
-    breaks: "At feature level 2, after a change of leader a job overtakes an earlier one of its key.",
+    breaks:
+      "At feature level 2, after a change of leader a job overtakes an earlier one of its key.",
     killers: ["tests/queue/work_groups/coordinator_test.ts"],
   },
   {

@@ -228,7 +228,8 @@ async function savedJobsAround(
 ): Promise<SavedSharePartition | undefined> {
   const request = { group, topic, partition, from: offset, limit: 1 };
   try {
-    return (await callCoordinatorOf(client, group, saveJobsMethod, request, REQUEST_TIMEOUT_MS)).page;
+    return (await callCoordinatorOf(client, group, saveJobsMethod, request, REQUEST_TIMEOUT_MS))
+      .page;
   } catch (thrown) {
     const { code } = toTrilogError(thrown);
     if (code === "no_such_group" || code === "no_such_partition") return undefined;

@@ -41,7 +41,9 @@ Deno.test("busy priorities share deliveries 16:4:1 across partitions, and a high
 
 Deno.test("an unknown priority is normal, and a failed job keeps its priority", async () => {
   const world = new WorkWorld({ backoffMs: 0 });
-  for (const priority of ["urgent", "high"]) world.produce(0, null, { "trilog-priority": priority });
+  for (const priority of ["urgent", "high"]) {
+    world.produce(0, null, { "trilog-priority": priority });
+  }
   const jobs = await new TestWorker(world, "a").run(3, () => "retry");
   assertEquals(offsetsOf(jobs), [1, 1, 0]);
   assertEquals([world.table().at(0)!.priority, world.table().at(1)!.priority], ["normal", "high"]);
@@ -64,7 +66,10 @@ Deno.test("jobs that are put back starve neither fresh jobs nor each other", asy
 
 Deno.test("a job that is always put back does not starve a retry", async () => {
   const world = filled(2, { backoffMs: 10 });
-  const jobs = await new TestWorker(world, "a").run(40, ({ offset }) => offset ? "retry" : "release");
+  const jobs = await new TestWorker(world, "a").run(
+    40,
+    ({ offset }) => offset ? "retry" : "release",
+  );
   assert(jobs.some(({ offset, attempt }) => offset === 1 && attempt === 2));
 });
 
@@ -90,7 +95,9 @@ Deno.test("no partition starves while retries and fresh jobs alternate", async (
   const jobs = await new TestWorker(world, "a").run(80, () => "retry");
   for (const partition of [0, 1]) {
     for (const isFresh of [false, true]) {
-      const served = jobs.filter((job) => job.partition === partition && job.attempt === 1 === isFresh);
+      const served = jobs.filter((job) =>
+        job.partition === partition && job.attempt === 1 === isFresh
+      );
       assert(served.length >= 15, `${partition} ${isFresh}: ${served.length}`);
     }
   }
@@ -99,7 +106,9 @@ Deno.test("no partition starves while retries and fresh jobs alternate", async (
 Deno.test("jobs whose messages cannot be read hold up the other priorities only briefly", async () => {
   const world = new WorkWorld({}, 2);
   for (const [partition, priority] of ["high", "low"].entries()) {
-    for (let at = 0; at < 5; at += 1) world.produce(partition, null, { "trilog-priority": priority });
+    for (let at = 0; at < 5; at += 1) {
+      world.produce(partition, null, { "trilog-priority": priority });
+    }
   }
   world.createGroup();
   await world.run(1_000);

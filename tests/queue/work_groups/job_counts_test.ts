@@ -5,7 +5,8 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/coordinators.ts";
 import { describeWork } from "../../../lib/queue/client/work_groups.ts";
-import { jobCountsMethod, levelMethod } from "../../../lib/queue/protocol/mod.ts";
+import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
+import { jobCountsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 /** Sends ten jobs to two partitions, of which a worker completes one and then leaves. */

@@ -145,34 +145,34 @@ Deno.test("a late done finishes a job of an ordered group that no worker runs", 
 });
 
 Deno.test("after failover a running job keeps its key against an earlier job that was revived", async () => {
-for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-  const world = twoOfOneKey(level);
-  const [dead] = await ask(world, "a", TAKE);
-  const [running] = await ask(world, "a", {
-    ...TAKE,
-    sequence: 2,
-    results: [resultOf(dead, "reject")],
-  });
-  await world.settle(world.leader.resolveDead("g", "revive"));
-  world.newLeader();
-  assertEquals(await ask(world, "b", TAKE), []);
-  await ask(world, "a", { results: [resultOf(running, "done")] });
-  assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
-}
+  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
+    const world = twoOfOneKey(level);
+    const [dead] = await ask(world, "a", TAKE);
+    const [running] = await ask(world, "a", {
+      ...TAKE,
+      sequence: 2,
+      results: [resultOf(dead, "reject")],
+    });
+    await world.settle(world.leader.resolveDead("g", "revive"));
+    world.newLeader();
+    assertEquals(await ask(world, "b", TAKE), []);
+    await ask(world, "a", { results: [resultOf(running, "done")] });
+    assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
+  }
 });
 
 Deno.test("after failover a running job keeps its key although its message was removed", async () => {
-for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-  const world = twoOfOneKey(level);
-  const [running] = await ask(world, "a", TAKE);
-  world.startOffset = 1;
-  world.newLeader();
-  assertEquals(await ask(world, "b", TAKE), []);
-  const next = await ask(world, "a", {
-    ...TAKE,
-    sequence: 2,
-    results: [resultOf(running, "done")],
-  });
-  assertEquals(offsetsOf(next), [1]);
-}
+  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
+    const world = twoOfOneKey(level);
+    const [running] = await ask(world, "a", TAKE);
+    world.startOffset = 1;
+    world.newLeader();
+    assertEquals(await ask(world, "b", TAKE), []);
+    const next = await ask(world, "a", {
+      ...TAKE,
+      sequence: 2,
+      results: [resultOf(running, "done")],
+    });
+    assertEquals(offsetsOf(next), [1]);
+  }
 });

@@ -49,13 +49,19 @@ class Log {
 
 Deno.test("a lent job is hidden until its deadline, and only its current receiver changes it", () => {
   const log = new Log().at(1, "admit", 0, 1, { untilMs: 1 }).at(2, "lend", 0, 1, { untilMs: 100 });
-  assertEquals([log.job(0), log.counts(99).running, log.counts(100).ready], [["lent", 1, 100], 1, 1]);
+  assertEquals([log.job(0), log.counts(99).running, log.counts(100).ready], [
+    ["lent", 1, 100],
+    1,
+    1,
+  ]);
   log.at(50, "lend", 0, 1, { delivery: 1, untilMs: 300 }).at(51, "take", 0, 1);
   log.at(52, "give_up", 0, 1, { delivery: 1 }).at(53, "extend", 0, 1, { untilMs: 900 });
   assertEquals(log.job(0), ["lent", 1, 100]);
   log.at(60, "extend", 0, 1, { delivery: 1, untilMs: 200 }).at(200, "lend", 0, 1, { untilMs: 300 });
   assertEquals(log.job(0), ["lent", 1, 200]);
-  log.at(201, "lend", 0, 1, { delivery: 1, untilMs: 300 }).at(300, "give_up", 0, 1, { delivery: 1 });
+  log.at(201, "lend", 0, 1, { delivery: 1, untilMs: 300 }).at(300, "give_up", 0, 1, {
+    delivery: 1,
+  });
   assertEquals(log.job(0), ["lent", 2, 300]);
   assertEquals(log.at(301, "give_up", 0, 1, { delivery: 2 }).job(0), ["dead", 2, 301]);
 });
@@ -91,7 +97,10 @@ Deno.test("feature level 2 refuses the new changes, and stores the same bytes as
   log.at(4, "retry", 3, 4, { delivery: 1 }).at(5, "release", 4, 5, { delivery: 1 });
   log.at(6, "reject", 5, 7, { delivery: 1 }).at(7, "revive", 6, 7);
   log.at(8, "defer", 8, 9, { untilMs: 500 }).at(9, "pass", 9, 11);
-  assertEquals(hexOf(packFast(log.table.store())), "95000101c41d020c02040001020a00020200020e0c02020b020c020202e6070400e70700");
+  assertEquals(
+    hexOf(packFast(log.table.store())),
+    "95000101c41d020c02040001020a00020200020e0c02020b020c020202e6070400e70700",
+  );
   assertEquals(log.table.checkedValues(), [0, 11, 1, 4, 2, 1]);
 });
 
@@ -121,8 +130,12 @@ Deno.test("after any changes, counts match the jobs, and snapshots and backups k
     const page = { topic: "t", partition: 0, ...table.save() };
     const copy = WorkTable.of(savedSharePartition.decode(savedSharePartition.encode(page), "page"));
     assertEquals([copy.totals, copy.count("copied")], [table.totals, table.count("copied")]);
-    const kept = ({ priority, isSuspect } = { priority: "", isSuspect: false }) => [priority, isSuspect];
-    for (const job of table.list(0, table.touchedTo)) assertEquals(kept(copy.at(job.from)!), kept(job));
+    const kept = (
+      { priority, isSuspect } = { priority: "", isSuspect: false },
+    ) => [priority, isSuspect];
+    for (const job of table.list(0, table.touchedTo)) {
+      assertEquals(kept(copy.at(job.from)!), kept(job));
+    }
   }
   assertEquals(seen.size, STATES.length - 1);
   assertNotEquals(Math.min(...Object.values(table.totals)), 0);

@@ -24,7 +24,9 @@ import { BrokenInvariant } from "../oracle.ts";
 
 /** One request of a worker to the group coordinator. */
 export interface Call {
-  readonly request: Pick<WorkRequest, "worker" | "results" | "maxJobs" | "held"> & Partial<Pick<WorkRequest, "immediate">>;
+  readonly request:
+    & Pick<WorkRequest, "worker" | "results" | "maxJobs" | "held">
+    & Partial<Pick<WorkRequest, "immediate">>;
   readonly sentMs: number;
   /** The Raft term of the group coordinator, or null if its partition had no leader. */
   readonly term: number | null;
