@@ -125,6 +125,16 @@ Deno.test("a command is killed when all jobs of its batch are cancelled, and not
   assertEquals(await world.settle(ended, 1_000), 0);
 });
 
+Deno.test("a worker holds only the jobs whose commands it runs", async () => {
+  const world = new HandlerWorld(200);
+  const { ended, state } = startWork(world, "--parallel 2 --batch 3 --max 200", () => ({}));
+  await world.settle(ended);
+  const fetches = world.requests.filter(({ maxJobs }) => maxJobs > 0);
+  assert(fetches.every(({ maxJobs, immediate }) => maxJobs <= 6 && immediate === null));
+  assert(world.results.every(({ outcome }) => outcome === "done") && state.starts < 100);
+  assertEquals(world.table().first, 200);
+});
+
 Deno.test("a command that cannot start costs its job no attempt", async () => {
   const world = new HandlerWorld(1);
   const { ended } = startWork(world, "", () => {

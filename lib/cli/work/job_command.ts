@@ -46,41 +46,44 @@ const ERROR_LINE_CHARACTERS = 240;
 
 const NEWLINE = utf8("\n");
 
+/** The outcome of a command's jobs, which has been reported but may not be durable yet. */
+export interface Verdict {
+  readonly outcome: JobOutcome;
+  readonly confirmations: readonly Promise<void>[];
+}
+
 /** Runs the command once for all of `jobs`. Its exit status applies to each of them. */
 export async function runJobs(
   jobs: readonly Job[],
   handlerOptions: JobHandlerOptions,
-): Promise<JobOutcome> {
+): Promise<Verdict> {
   const { rejectStatus, reportFailure } = handlerOptions;
+  const verdict = (outcome: JobOutcome, report: (job: Job) => Promise<void>) => ({
+    outcome,
+    confirmations: jobs.map(report),
+  });
   const command = await start(jobs, handlerOptions);
-  const abort = killOnAbort(jobs, command);
+  const abortReason = killOnAbort(jobs, command);
   const { status, signal } = await command.exited;
+  const reason = abortReason();
   // A command may have succeeded just before it was killed. After a timeout that is too late.
-  if (status === 0 && abort.timeoutReports.length === 0) {
-    await Promise.all(jobs.map((job) => job.done()));
-    return "done";
-  }
+  if (status === 0 && !isTimeout(reason)) return verdict("done", (job) => job.done());
   const [{ topic, partition, offset, attempt }] = jobs;
   const otherJobsText = jobs.length > 1 ? ` and ${jobs.length - 1} more` : "";
   const subject = `${topic}/${partition} offset ${offset}${otherJobsText}: attempt ${attempt}`;
-  if (abort.reason !== null) {
-    reportFailure(`${subject} was killed: ${errorReason(abort.reason)}`);
-    await Promise.all([...abort.timeoutReports, ...jobs.map((job) => job.release())]);
-    return "failed";
+  if (reason !== null) {
+    reportFailure(`${subject} was killed: ${errorReason(reason)}`);
+    // After a timeout, this only returns the confirmation of the failure, which came first.
+    return verdict("failed", (job) => job.release());
   }
   reportFailure(`${subject} ended with status ${status}`);
   const ending = signal === null ? `ended with status ${status}` : `was killed by ${signal}`;
   const error = errorOf(`The command ${ending}`, command);
-  if (status === rejectStatus) {
-    await Promise.all(jobs.map((job) => job.reject({ error })));
-    return "given up";
-  }
+  if (status === rejectStatus) return verdict("given up", (job) => job.reject({ error }));
   if (status === TEMPORARY_FAILURE) {
-    await Promise.all(jobs.map((job) => job.release({ in: RELEASE_DELAY_MS })));
-    return "put back";
+    return verdict("put back", (job) => job.release({ in: RELEASE_DELAY_MS }));
   }
-  await Promise.all(jobs.map((job) => job.retry({ error })));
-  return "failed";
+  return verdict("failed", (job) => job.retry({ error }));
 }
 
 /** Starts the command. If that fails, the jobs are released, because they are not at fault. */
@@ -98,37 +101,32 @@ async function start(
   }
 }
 
-interface Abort {
-  /** Why the command was killed, or null if it was not. */
-  reason: TrilogError | null;
-  /** The reports of the failed attempts, if the command has timed out. */
-  timeoutReports: Promise<void>[];
+function isTimeout(reason: TrilogError | null): boolean {
+  return reason?.code === "deadline_exceeded";
 }
 
 /**
  * Kills the command at the timeout, or when all its jobs were cancelled or have lost their leases.
- * One cancelled job must not interrupt the rest of its batch.
+ * One cancelled job must not interrupt the rest of its batch. The returned function tells why the
+ * command was killed, if it was.
  */
-function killOnAbort(jobs: readonly Job[], command: LaunchedCommand): Abort {
-  const abort: Abort = { reason: null, timeoutReports: [] };
+function killOnAbort(jobs: readonly Job[], command: LaunchedCommand): () => TrilogError | null {
+  let killReason: TrilogError | null = null;
   let abortedCount = 0;
   const onAbort = (reason: TrilogError) => {
     abortedCount += 1;
-    const isTimeout = reason.code === "deadline_exceeded";
-    if (abort.reason !== null || (!isTimeout && abortedCount < jobs.length)) return;
-    abort.reason = reason;
+    if (killReason !== null || (!isTimeout(reason) && abortedCount < jobs.length)) return;
+    killReason = reason;
     command.kill();
-    if (!isTimeout) return;
+    if (!isTimeout(reason)) return;
     const error = errorOf(reason.message, command);
-    abort.timeoutReports = jobs.map((job) => job.retry({ error }));
-    // These are awaited only when the command has exited.
-    for (const report of abort.timeoutReports) report.catch(() => {});
+    for (const job of jobs) job.retry({ error }).catch(() => {});
   };
   for (const { signal } of jobs) {
     if (signal.aborted) onAbort(signal.reason);
     else signal.addEventListener("abort", () => onAbort(signal.reason));
   }
-  return abort;
+  return () => killReason;
 }
 
 /**

@@ -124,7 +124,7 @@ export async function runWork(
 }
 
 function workOptions(flags: WorkFlags): WorkOptions {
-  const { group, retries, backoff, deadLetters, lease, ordered, parallel, batch, max } = flags;
+  const { group, retries, backoff, deadLetters, lease, ordered } = flags;
   const [first, longest] = backoff === undefined ? [] : backoffOf(backoff);
   const settings = {
     retries,
@@ -135,8 +135,7 @@ function workOptions(flags: WorkFlags): WorkOptions {
     ordered: ordered || undefined,
   };
   const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);
-  const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
-  return { group, name: "trilog-work", prefetch, ...Object.fromEntries(definedSettings) };
+  return { group, name: "trilog-work", prefetch: 0, ...Object.fromEntries(definedSettings) };
 }
 
 type Counts = Record<JobOutcome, number>;
@@ -144,7 +143,7 @@ type Counts = Record<JobOutcome, number>;
 async function workAll(
   client: Client,
   worker: Worker,
-  { parallel, batch, max = Infinity, idle }: WorkFlags,
+  { parallel, batch, max = Infinity, idle = Infinity }: WorkFlags,
   handlerOptions: JobHandlerOptions,
   signal: AbortSignal,
 ): Promise<Counts> {
@@ -155,17 +154,22 @@ async function workAll(
   let reservedJobCount = 0;
   let inFlight = 0;
   let failure: unknown = null;
+  const fail = (thrown: unknown) => {
+    failure ??= thrown;
+    // The other loops finish the jobs that they have started.
+    return worker.stop();
+  };
   // Time during which this process was paused or the coordinator was unavailable does not count as
   // idle, because jobs may be waiting.
   const runningTime = new RunningTime(client.clock);
   let lastActiveMs = runningTime.nowMs();
-  const isIdle = () => {
+  const stopIfIdle = () => {
     const nowMs = runningTime.nowMs();
-    const isActive = !worker.isConnected || inFlight > 0 || client.trouble !== null;
-    if (isActive) lastActiveMs = nowMs;
-    return !isActive && nowMs - lastActiveMs >= (idle ?? Infinity);
+    if (!worker.isConnected || inFlight > 0 || client.trouble !== null) lastActiveMs = nowMs;
+    else if (nowMs - lastActiveMs >= idle) void worker.stop();
   };
   const work = async () => {
+    let confirmed: Promise<unknown> = Promise.resolve();
     while (reservedJobCount < max && failure === null) {
       // Jobs are counted towards `--max` before they arrive. Otherwise every parallel loop would
       // wait for the last job, although only one loop can receive it.
@@ -173,29 +177,26 @@ async function workAll(
       reservedJobCount += batchSize;
       const jobs = await worker.nextBatch(batchSize);
       reservedJobCount -= batchSize - jobs.length;
-      if (jobs.length === 0) return;
+      if (jobs.length === 0) break;
       inFlight += 1;
-      const outcome = await runJobs(jobs, handlerOptions).finally(() => {
+      const { outcome, confirmations } = await runJobs(jobs, handlerOptions);
+      counts[outcome] += jobs.length;
+      // The next jobs are requested while these outcomes are stored.
+      const earlier = confirmed;
+      confirmed = Promise.all(confirmations).catch(fail).finally(() => {
         inFlight -= 1;
         lastActiveMs = runningTime.nowMs();
       });
-      counts[outcome] += jobs.length;
+      await earlier;
     }
+    await confirmed;
   };
-  const idleTimer = idle === undefined
+  const idleTimer = idle === Infinity
     ? null
-    : every(client.clock, IDLE_CHECK_INTERVAL_MS, () => isIdle() && void worker.stop());
-  try {
-    await Promise.all(Array.from({ length: parallel }, () =>
-      work().catch((thrown) => {
-        failure ??= thrown;
-        // The other loops finish the jobs that they have started.
-        return worker.stop();
-      })));
-  } finally {
-    idleTimer?.cancel();
-    await worker.stop();
-  }
+    : every(client.clock, IDLE_CHECK_INTERVAL_MS, stopIfIdle);
+  await Promise.all(Array.from({ length: parallel }, () => work().catch(fail)));
+  idleTimer?.cancel();
+  await worker.stop();
   if (failure !== null) throw failure;
   return counts;
 }

@@ -119,7 +119,7 @@ export class JobPrefetcher {
     this.clock = access.clock;
     this.runningJobs = new RunningJobs(access.clock);
     this.id = access.newRequestId();
-    this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 1);
+    this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 0);
     if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
     const optionalInteger = (
       name: "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs",
@@ -224,8 +224,8 @@ export class JobPrefetcher {
 
   private fetchMore(): void {
     if (this.isFetching || this.isStopped || this.failure !== null) return;
+    if (!this.mayPrefetch || this.prefetch === 0) this.window = 1;
     // Prefetch when fewer than half a window of jobs remain.
-    if (!this.mayPrefetch) this.window = 1;
     const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
     if (this.waiters.length === 0 && !isLow) return;
     this.isFetching = true;
@@ -240,7 +240,7 @@ export class JobPrefetcher {
     // coordinator responds.
     this.sequence = this.isConnected ? this.sequence + 1 : 1;
     const requested = this.waiters.reduce((sum, { maxJobs }) => sum + maxJobs, 0);
-    const capacity = Math.min(this.prefetch, Math.max(this.window, requested));
+    const capacity = Math.min(this.prefetch || requested, Math.max(this.window, requested));
     // Outcomes are sent in separate requests, because this one is a long poll and callers wait for
     // their outcomes to be confirmed.
     const longWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;

@@ -33,7 +33,7 @@ export interface WorkOptions {
   readonly ordered?: boolean;
   /**
    * The maximum number of jobs to prefetch. Prefetched jobs are unavailable to other workers.
-   * Defaults to 1,000.
+   * With 0, the worker fetches only the jobs that it starts at once. Defaults to 1,000.
    */
   readonly prefetch?: number;
   /** The name of this application in `trilog group describe`. */
