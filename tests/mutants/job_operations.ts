@@ -4,6 +4,7 @@ import type { Mutant } from "./mutant.ts";
 
 const ROUNDS = "lib/queue/broker/open_job_compaction.ts";
 const ROUNDS_TEST = "tests/queue/broker/open_job_compaction_test.ts";
+const FINDINGS_TEST = "tests/monitor/explain/jobs_cluster_test.ts";
 
 export const jobOperationMutants: readonly Mutant[] = [
   {
@@ -49,5 +50,32 @@ export const jobOperationMutants: readonly Mutant[] = [
     breaks: "A partition never deletes a finished message again after its first round.",
     killers: [ROUNDS_TEST],
     filter: "deleted again",
+  },
+  {
+    name: "silent-coordinator-means-no-group",
+    file: "lib/queue/broker/job_gauges.ts",
+    find: " || !isComplete",
+    put: "",
+    breaks: "Every queue is reported to have no group while a coordinator is unavailable.",
+    killers: [FINDINGS_TEST],
+    filter: "not said to lack a group",
+  },
+  {
+    name: "blocked-jobs-watched-only-by-metrics",
+    file: "lib/queue/coordinator/work_groups/job_metrics.ts",
+    find: "if (settings.ordered)",
+    put: "if (false)",
+    breaks: "A single run of `trilog explain` never reports a stuck key.",
+    killers: [FINDINGS_TEST],
+    filter: "keeps failing",
+  },
+  {
+    name: "time-of-loss-not-stored",
+    file: "lib/queue/coordinator/work_groups/work_table.ts",
+    find: "totals.lastLossMs = context.timeMs",
+    put: "totals.lastLossMs = 0",
+    breaks: "Jobs that retention has deleted are not reported.",
+    killers: [FINDINGS_TEST],
+    filter: "the loss survives",
   },
 ];

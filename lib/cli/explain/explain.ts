@@ -12,6 +12,7 @@ import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResults } from "../../terminal/terminal.ts";
 import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
+import { allJobReports } from "../../monitor/explain/job_reports.ts";
 import { lagsByTopic, lagsOfActiveGroups } from "../../monitor/explain/lagging.ts";
 import { readRecentHistory, withTrends } from "../../monitor/explain/recent_history.ts";
 import {
@@ -54,7 +55,8 @@ export async function explain(
     systemClock.wallMs(),
   );
   const { directories, pages } = recentHistory;
-  const observations = { stale, contacts, progress, stuck, lags, directories, pages };
+  const jobs = allJobReports(contacts.values());
+  const observations = { stale, contacts, progress, stuck, lags, jobs, directories, pages };
   const evidence = evidenceOf(status, observations);
   const rawFindings = flags.ifDown === undefined || stale
     ? explainSubject(args.subject ?? "cluster", evidence)

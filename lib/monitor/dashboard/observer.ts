@@ -18,6 +18,7 @@ import {
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
 import { type Contact, type Evidence, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import { allJobReports, type JobReports, jobReportsIn } from "../explain/job_reports.ts";
 import { lagsIn, lagsOfActiveGroups } from "../explain/lagging.ts";
 import { readRecentHistory } from "../explain/recent_history.ts";
 import { groupsMissingMessagesOf } from "../explain/missed_messages.ts";
@@ -110,7 +111,8 @@ export class Observer {
     );
     const lags = this.lags.current(nowMs, this.partitionsWithLeader(status));
     const { directories, pages } = this;
-    const collected = { stale, contacts, stuck, directories, pages };
+    const jobs = allJobReports(contacts.values());
+    const collected = { stale, contacts, stuck, jobs, directories, pages };
     const evidence = evidenceOf(status, { ...collected, lags: lagsOfActiveGroups(lags, groups) });
     const serverMetrics = this.serverMetrics();
     return {
@@ -193,6 +195,7 @@ export class Observer {
     let failure: string | null = null;
     let freeBytes: number | null = null;
     let groups: Contact["groups"] = [];
+    let jobs: JobReports = jobReportsIn(id, []);
     try {
       const request = { asker: "dashboard" };
       const { families } = await client.askServer(
@@ -204,6 +207,7 @@ export class Observer {
       const now = { atMs: clock.monotonicMs(), counters: countersOf(families) };
       freeBytes = now.counters.freeBytes;
       groups = groupsMissingMessagesOf(families);
+      jobs = jobReportsIn(id, families);
       const [directory, http] = [directoryOf(families), httpOf(families)];
       if (directory !== null) this.directories.set(id, directory);
       if (http !== null) this.pages.set(id, http);
@@ -213,7 +217,14 @@ export class Observer {
       failure = contactFailure(thrown);
       this.samples.delete(id);
     }
-    this.contacts.set(id, { failure, freeBytes, groups, ageMs: 0, atMs: clock.monotonicMs() });
+    this.contacts.set(id, {
+      failure,
+      freeBytes,
+      groups,
+      jobs,
+      ageMs: 0,
+      atMs: clock.monotonicMs(),
+    });
     this.hasUpdate = true;
   }
 

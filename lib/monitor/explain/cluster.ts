@@ -31,6 +31,7 @@ import {
 } from "./commands.ts";
 import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
+import { explainJobs } from "./job_findings.ts";
 import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { explainGroups } from "./missed_messages.ts";
@@ -83,6 +84,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
     ...explainGroups(evidence),
     ...explainLags(evidence),
+    ...explainJobs(evidence),
   ];
   if (outage === null) {
     return findings.length > 0 ? bySeverity(findings) : [healthyFinding(evidence)];

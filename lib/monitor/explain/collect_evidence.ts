@@ -15,6 +15,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
 import { explainGroup, type NodeState } from "./group.ts";
+import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
 import { groupsMissingMessagesOf } from "./missed_messages.ts";
 
@@ -89,6 +90,7 @@ export async function readContacts(
         http: httpOf(families),
         groups: groupsMissingMessagesOf(families),
         lags: lagsIn(families),
+        jobs: jobReportsIn(id, families),
         replicaLags: replicaLagsOf(families),
       }),
       () => ({ freeBytes: null }),

@@ -5,6 +5,7 @@
  */
 
 import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { JobReports } from "./job_reports.ts";
 
 /** The result of contacting one server directly. */
 export interface Contact {
@@ -21,6 +22,8 @@ export interface Contact {
   readonly groups?: readonly GroupMissingMessages[];
   /** The lag of consumer groups in the partitions that the server leads. */
   readonly lags?: readonly PartitionLag[];
+  /** The state of the job queues that the server coordinates, or whose partitions it leads. */
+  readonly jobs?: JobReports;
   /** The followers that are far behind in the Raft groups that the server leads. */
   readonly replicaLags?: readonly ReplicaLag[];
 }
@@ -103,6 +106,8 @@ export interface Evidence {
   readonly stuck: ReadonlyMap<string, StuckPartition>;
   /** The lag of the consumer groups that have members. */
   readonly lags?: readonly GroupLag[];
+  /** The state of all job queues. */
+  readonly jobs?: JobReports;
   /** The data directories of the servers that have reported one, by server name. */
   readonly directories?: ReadonlyMap<string, string>;
   /** The HTTP addresses of the managers that have reported one, by name. */

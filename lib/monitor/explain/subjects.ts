@@ -20,6 +20,7 @@ import {
 import { lowReplicationOf, neededBrokers } from "./cluster_state.ts";
 import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
 import { serverOf } from "./growth.ts";
+import { describeQueues, explainJobs } from "./job_findings.ts";
 import { explainLags } from "./lagging.ts";
 import { explainGroups } from "./missed_messages.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
@@ -31,7 +32,7 @@ import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 const BEHIND_ENTRIES = 100;
 
 /**
- * Returns the findings about a subject, which is `cluster`, a server name, a topic or
+ * Returns the findings about a subject, which is `cluster`, a server name, a topic, a work group or
  * `TOPIC/PARTITION`. Throws `no_such_partition` or `invalid_argument` if the subject does not
  * exist.
  */
@@ -57,8 +58,14 @@ function explainPart(subject: string, evidence: Evidence): Finding[] {
   ];
   if (serverFindings.length > 0) return bySeverity(serverFindings);
   const partitions = status.partitions.filter(({ topic }) => topic === subject);
-  if (partitions.length > 0) return explainTopic(subject, partitions, evidence);
-  const reason = "no server, topic or TOPIC/PARTITION has this name";
+  if (partitions.length > 0) {
+    const queues = describeQueues(evidence, { topic: subject });
+    return [...explainTopic(subject, partitions, evidence), ...queues];
+  }
+  const scope = { group: subject };
+  const groupFindings = [...explainJobs(evidence, scope), ...describeQueues(evidence, scope)];
+  if (groupFindings.length > 0) return groupFindings;
+  const reason = "no server, topic, work group or TOPIC/PARTITION has this name";
   throw new TrilogError("invalid_argument", `Cannot explain ${subject}: ${reason}`);
 }
 
@@ -93,6 +100,7 @@ function explainTopic(
     ...explainPartitions(evidence, partitions),
     ...explainGroups(evidence, topic),
     ...explainLags(evidence, topic),
+    ...explainJobs(evidence, { topic }),
   ];
   if (findings.length > 0) return bySeverity(findings);
   const replicasText = lowReplicationOf(partitions)?.text;

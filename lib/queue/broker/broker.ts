@@ -679,9 +679,7 @@ export class Broker {
       const assigned = this.assignments.replica(partition.raftGroupId);
       if (assigned === undefined || assigned.isRestoring) continue;
       this.retention.maintain(partition, assigned.settings);
-      if (assigned.untilDone) {
-        this.finishedMessages.maintain(partition, assigned.settings.retentionMs);
-      }
+      if (assigned.untilDone) this.finishedMessages.maintain(partition);
       this.jobIds.maintain(partition);
       void partition.participant.resolveStale();
     }

@@ -25,6 +25,7 @@ import type { DequeueResponse } from "../registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./committed_offsets.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { batchAt } from "./fetching.ts";
+import { type AddGauge, addRetentionGauges, addUnclaimedGauges } from "./job_gauges.ts";
 
 /**
  * The maximum number of group lag series that one broker reports, because there may be very many
@@ -175,8 +176,10 @@ function partitionFamilies(
     if (!replica.isLeader) continue;
     const labels = ["topic", topic, "partition", String(partition.partition)];
     const { startOffset, endOffset } = machine;
-    const { groups, consumers, work } = offsets.get(partition.raftGroupId) ?? NO_OFFSETS;
+    const progress = offsets.get(partition.raftGroupId) ?? NO_OFFSETS;
+    const { groups, consumers, work } = progress;
     addLogGauges(add, partition, labels);
+    addUnclaimedGauges(add, partition, progress, labels, (at) => messageAges.ageMs(partition, at));
     const lags = consumers.map((offset) => machine.messagesFrom(offset));
     const lag = lags.reduce((sum, consumerLag) => sum + consumerLag, 0);
     add(
@@ -208,16 +211,14 @@ function partitionFamilies(
       const jobs = open + machine.messagesFrom(next);
       const groupLabels = ["group", group, ...labels];
       add("work_open_jobs", "Jobs that are neither finished nor dead.", groupLabels, jobs);
-      const ageMs = jobs === 0
-        ? 0
-        : messageAges.ageMs(partition, Math.max(oldestOpen, startOffset));
+      const offset = jobs === 0 ? endOffset : Math.max(oldestOpen, startOffset);
+      const ageMs = jobs === 0 ? 0 : messageAges.ageMs(partition, offset);
+      addRetentionGauges(add, partition, offset, groupLabels);
       if (ageMs !== null) add("work_oldest_seconds", OLDEST_JOB_HELP, groupLabels, ageMs / 1_000);
     }
   }
   return [...families].map(([name, family]) => ({ name: `trilog_${name}`, ...family }));
 }
-
-type AddGauge = (name: string, help: string, labels: readonly string[], value: number) => void;
 
 /** Adds the gauges that describe a partition's log. */
 function addLogGauges(

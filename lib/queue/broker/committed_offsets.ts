@@ -50,7 +50,10 @@ export type CommittedOffsetHandler<M> = (
 ) => Promise<ResponseOf<M>>;
 
 /** The committed offsets in one partition, as reported in metrics. */
-export type OffsetMetrics = Omit<PartitionProgress, "raftGroupId">;
+export interface OffsetMetrics extends Omit<PartitionProgress, "raftGroupId"> {
+  /** Whether all coordinators have responded, so that no group is missing. */
+  readonly isComplete?: boolean;
+}
 
 /** The offsets of a partition that all groups have finished. */
 export interface FinishedRanges {
@@ -268,14 +271,21 @@ export class CommittedOffsets {
         });
       }
     };
-    try {
-      await collectFrom(0);
-    } catch (thrown) {
-      if (isCoordinatorTopicMissing(thrown)) return metrics;
-    }
-    await Promise.allSettled(
+    const [first] = await Promise.allSettled([collectFrom(0)]);
+    if (first.status === "rejected" && isCoordinatorTopicMissing(first.reason)) return metrics;
+    const others = await Promise.allSettled(
       Array.from({ length: COORDINATOR_PARTITIONS - 1 }, (_, at) => collectFrom(at + 1)),
     );
+    if ([first, ...others].some(({ status }) => status === "rejected")) return metrics;
+    for (const id of raftGroupIds) {
+      metrics.set(id, {
+        groups: [],
+        consumers: [],
+        work: [],
+        ...metrics.get(id),
+        isComplete: true,
+      });
+    }
     return metrics;
   }
 

@@ -41,19 +41,18 @@ export class FinishedMessages {
 
   /**
    * Starts deleting the finished messages of a partition. Call it after retention has been applied.
-   * `retentionMs` is the topic's age limit, or 0.
    */
-  maintain(partition: ServedPartition, retentionMs: number): void {
+  maintain(partition: ServedPartition): void {
     const { replica, machine } = partition;
     replica.store.segmentSize.retainedBytes ||= RETAINED_BYTES;
     // Messages that were compacted by key represent the current state of a table, so they never
     // count as finished.
     const isTable = partition.compaction() !== null && !machine.compactedBatches.isEmpty;
     if (!replica.isLeader || isTable || trimCandidates(partition).length === 0) return;
-    this.deletions.start(() => this.drop(partition, retentionMs), partition);
+    this.deletions.start(() => this.drop(partition), partition);
   }
 
-  private async drop(partition: ServedPartition, retentionMs: number): Promise<void> {
+  private async drop(partition: ServedPartition): Promise<void> {
     const finished = await this.committedOffsets.finishedIn(partition);
     if (finished === null || isPinned(partition) || this.compaction.current === partition) return;
     const deletion = partition.machine.compactedBatches.isEmpty
@@ -64,7 +63,7 @@ export class FinishedMessages {
       this.logger.info("deleting finished messages", { partition: partition.label, before });
       await partition.replica.propose(encodeCommand(command));
     }
-    this.rounds.start(() => this.compaction.compactIfWorthwhile(partition, retentionMs), partition);
+    this.rounds.start(() => this.compaction.compactIfWorthwhile(partition), partition);
   }
 }
 

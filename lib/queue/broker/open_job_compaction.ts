@@ -80,11 +80,8 @@ export class OpenJobCompaction {
     private readonly logger: Logger,
   ) {}
 
-  /**
-   * Runs a round if that frees at least half of the segments that it rewrites. `retentionMs` is the
-   * topic's age limit, or 0.
-   */
-  async compactIfWorthwhile(partition: ServedPartition, retentionMs: number): Promise<void> {
+  /** Runs a round if that frees at least half of the segments that it rewrites. */
+  async compactIfWorthwhile(partition: ServedPartition): Promise<void> {
     const { pauseUntilMs, logBytes } = this.lastChecks.get(partition) ?? NO_CHECK;
     const hasGrown = partition.replica.store.bytes() >= GROWTH_FACTOR * logBytes;
     if (this.clock.monotonicMs() < pauseUntilMs && !hasGrown) return;
@@ -114,7 +111,7 @@ export class OpenJobCompaction {
     await this.turns.run("round", async () => {
       const best = await round.bestOf(boundaries);
       if (best === null) remember(situation, round.readBytes);
-      else await this.run(partition, round, best, retentionMs);
+      else await this.run(partition, round, best);
     });
   }
 
@@ -122,7 +119,6 @@ export class OpenJobCompaction {
     partition: ServedPartition,
     round: Round,
     { offset }: Boundary,
-    retentionMs: number,
   ): Promise<void> {
     await requireLevel(partition, COMPACTION_LEVEL, this.source, "compact");
     // A backup that pins the partition after this point sees the removed jobs as finished.
@@ -130,7 +126,7 @@ export class OpenJobCompaction {
     if (!mayCompact(partition)) return;
     this.current = partition;
     try {
-      const removed = await round.copyOpenJobs(offset, retentionMs);
+      const removed = await round.copyOpenJobs(offset);
       this.logger.info("removed finished messages between open jobs", {
         partition: partition.label,
         before: offset,
@@ -230,11 +226,11 @@ class Round {
   }
 
   /** Copies the open jobs before the offset `to`, and returns the number of removed messages. */
-  async copyOpenJobs(to: number, retentionMs: number): Promise<number> {
+  async copyOpenJobs(to: number): Promise<number> {
     const { partition, partition: { machine }, finished } = this;
     const live = new LiveBatches(
       ({ offset }) => offset >= machine.startOffset && !finished.has(offset),
-      mergeSpanMs(retentionMs),
+      mergeSpanMs(partition.retention().retentionMs),
     );
     for await (const source of this.reader.sources(machine.startOffset, to)) {
       await this.append(live.add({ ...source, isObsolete: this.isFinished(source.batch) }));

@@ -13,6 +13,7 @@ import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { Coordinators } from "./transaction_participant.ts";
+import { NO_RETENTION_LIMITS } from "../partition/retention_plan.ts";
 import { dropTrimmed } from "./retention.ts";
 import { ServedPartition } from "./served_partition.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
@@ -97,6 +98,8 @@ function startPartition(
     options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;
   partition.isUntilDone = () =>
     options.assignments.replica(manifest.raftGroupId)?.untilDone ?? false;
+  partition.retention = () =>
+    options.assignments.replica(manifest.raftGroupId)?.settings ?? NO_RETENTION_LIMITS;
   // The managers report whether a topic is being restored from a backup. Until their first report
   // arrives, a partition counts as being restored if all its messages came from a restore.
   partition.isRestoring = () =>

@@ -17,6 +17,7 @@ import { TurnBudget } from "../../base/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { LogId } from "../../consensus/raft/types.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
+import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retention_plan.ts";
 import type { ReplicaManifest } from "./replica_manifest.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import { TransactionParticipant } from "./transaction_participant.ts";
@@ -47,6 +48,8 @@ export class ServedPartition extends ServedReplica {
   compaction: () => CompactionSettings | null = () => null;
   /** Returns whether the topic has the option `--until-done`, according to the latest assignments. */
   isUntilDone: () => boolean = () => false;
+  /** Returns the topic's retention limits from the latest assignments. */
+  retention: () => RetentionSettings = () => NO_RETENTION_LIMITS;
   /** Returns whether a restore is writing to the topic, according to the latest assignments. */
   isRestoring: () => boolean = () => false;
   /**

@@ -25,6 +25,8 @@ export interface RetentionSettings {
   readonly retentionMs: number;
 }
 
+export const NO_RETENTION_LIMITS: RetentionSettings = { retentionBytes: 0, retentionMs: 0 };
+
 /**
  * A segment of the log. Lists of segments start with the oldest and end with the active segment.
  */

@@ -291,6 +291,8 @@ export const jobTotals = t.record({
   failedAttempts: t.whole,
   cancelled: t.whole,
   expired: t.whole,
+  /** The log append time at which a job was last lost, or 0 if none was. */
+  lastLossMs: t.whole,
 });
 export type JobTotals = t.Decoded<typeof jobTotals>;
 

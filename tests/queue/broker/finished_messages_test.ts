@@ -50,7 +50,7 @@ async function trimsWith(finished: () => Promise<number | null>): Promise<number
     finishedRangesIn: () => Promise.resolve(null),
     prepare: () => Promise.resolve(),
   };
-  new FinishedMessages(coordinators, systemClock, silentLogger).maintain(partition, 0);
+  new FinishedMessages(coordinators, systemClock, silentLogger).maintain(partition);
   await new Promise((resolve) => setTimeout(resolve));
   return trims;
 }

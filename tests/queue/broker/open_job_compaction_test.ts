@@ -128,6 +128,44 @@ Deno.test("whole segments are deleted again once the copied jobs are finished", 
   assert(leader(world).machine.compactedBatches.isEmpty);
 });
 
+Deno.test("jobs with ids and dead-lettered jobs can be found and retried after a round", async () => {
+  const world = await queue(14);
+  await world.createTopic("letters");
+  const jobs = world.client.jobs("g");
+  await world.settle(jobs.configure({ topics: ["jobs"], deadLetters: "letters" }));
+  for (const id of ["dead", "ok"]) await world.settle(world.client.enqueue("jobs", id, { id }));
+  await send(world, times(20));
+  await work(world, 22);
+  await untilSmall(world);
+  assertEquals((await world.settle(jobs.get({ id: "dead" })))?.isDeadLettered, true);
+  assertEquals(await world.settle(jobs.get({ id: "ok" })), null);
+  assertEquals(await world.settle(jobs.retry({ id: "dead" })), 1);
+  assertEquals(await work(world, 1, "g", ""), ["0:dead"]);
+});
+
+Deno.test("a round removes aborted messages, and a new group gets exactly what remains", async () => {
+  const world = await queue(15);
+  await send(world, ["dead"]);
+  const headers = [{ key: "padding", value: "x".repeat(66_000) }];
+  for (const value of ["aborted", "committed"]) {
+    const transaction = world.client.transaction(async (transaction) => {
+      for (const _ of [1, 2]) await transaction.produce("jobs", { key: "k", value, headers });
+      if (value === "aborted") throw new Error("abort");
+    });
+    await world.settle(transaction.catch(() => {}));
+  }
+  await send(world, times(20));
+  await work(world, 23);
+  await untilSmall(world);
+  await world.cluster.run(2_000);
+  assertEquals(await stored(world), ["0:dead"]);
+  const late = world.client.jobs("late");
+  await world.settle(late.configure({ topics: ["jobs"] }));
+  const { ready, lost, unscanned } = await world.settle(late.counts());
+  const remaining = (await world.values("jobs")).length;
+  assertEquals({ ready, lost, unscanned }, { ready: remaining, lost: 0, unscanned: 0 });
+});
+
 Deno.test("a message stays while any work group or consumer group needs it", async () => {
   const world = await queue(3);
   await world.commit("readers", "jobs", 0);

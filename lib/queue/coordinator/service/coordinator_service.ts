@@ -7,6 +7,7 @@
 
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { every } from "../../../base/periodic.ts";
@@ -23,6 +24,7 @@ import { serveSchedules } from "../schedules/schedule_service.ts";
 import { Scheduler } from "../schedules/scheduler.ts";
 import { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { AUDITED_METHODS } from "../consumer_groups/context.ts";
+import { JobMetrics } from "../work_groups/job_metrics.ts";
 import { ScanBudget } from "../work_groups/scan_budget.ts";
 import { workFamilies } from "../work_groups/work_metrics.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
@@ -117,9 +119,11 @@ export class CoordinatorService {
   private readonly leaderships = new Map<CoordinatorPartition, Leadership>();
   private readonly checkTimer: Timer;
   private readonly scanBudget: ScanBudget;
+  private readonly jobMetrics: JobMetrics;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock);
+    this.jobMetrics = new JobMetrics(options.clock);
     this.checkTimer = every(options.clock, CHECK_INTERVAL_MS, () => this.checkLeaderships());
   }
 
@@ -369,6 +373,7 @@ export class CoordinatorService {
       if (!coordinatorPartition.leadsIn(term)) this.stopCoordinators(coordinatorPartition);
       else scheduler.step();
     }
+    this.jobMetrics.observe(() => this.leaderships.keys().flatMap(({ machine }) => machine.list()));
     for (const coordinatorPartition of this.options.coordinatorPartitions()) {
       if (!coordinatorPartition.replica.isLeader || this.leaderships.has(coordinatorPartition)) {
         continue;
@@ -642,9 +647,13 @@ export class CoordinatorService {
           group,
           workers: work.workersOf(group.name).length,
           logTimeMs: coordinatorPartition.replica.logTimeMs(),
+          counts: work.countsOf(group.name),
+          // Without a scan, which requires feature level 3, the counts omit most ready jobs.
+          isScanned: coordinatorPartition.replica.level >= THIRD_LEVEL,
         }))
     );
-    return workFamilies(groups);
+    const scanned = groups.filter(({ isScanned }) => isScanned);
+    return [...workFamilies(groups), ...this.jobMetrics.families(scanned)];
   }
 }
 

@@ -47,7 +47,13 @@ export { type JobRange, type JobState, STATES } from "./job_states.ts";
 const MAX_SPANS = 1_000_000;
 
 const OPEN = classesOf("waiting", "taken", "blocked", "lent");
-const NO_TOTALS: JobTotals = { uncompleted: 0, failedAttempts: 0, cancelled: 0, expired: 0 };
+const NO_TOTALS: JobTotals = {
+  uncompleted: 0,
+  failedAttempts: 0,
+  cancelled: 0,
+  expired: 0,
+  lastLossMs: 0,
+};
 /** These kinds also apply to offsets that were not scanned, if those directly follow the table. */
 const EXTENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
   ["take", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"],
@@ -328,6 +334,7 @@ export class WorkTable {
     // A copied job was counted as finished when it was copied.
     if (state === "copied") return;
     if (kind === "lose") this.lostCount += count;
+    if (kind === "lose" && levelOf(context) >= THIRD_LEVEL) totals.lastLossMs = context.timeMs;
     const isUncompleted = kind === "cancel" || kind === "expire" || kind === "copy";
     if (isUncompleted) totals.uncompleted += count;
     if (isUncompleted || kind === "finish") this.finishedCount += count;

@@ -1,0 +1,208 @@
+/**
+ * PURE. This module diagnoses job queues from the reports of `job_reports.ts`. A queue is the jobs
+ * of one work group in one topic, and the subject of its findings is that topic.
+ */
+
+import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { clientCommand } from "./commands.ts";
+import type { Evidence, Finding } from "./evidence.ts";
+import type { QueueReport, RetentionReport, UnclaimedReport } from "./job_reports.ts";
+
+/** Jobs may wait this long without a worker, a group or their key before that is reported. */
+const MAX_WAIT_MS = 60_000;
+/** A group with workers is reported as behind when a ready job has waited this long. */
+const BACKLOG_MS = 300_000;
+/** A dead or lost job is reported for this long. */
+const RECENT_MS = 3_600_000;
+/** An open job is reported when it has used up this share of a retention limit. */
+const RETENTION_RATIO = 0.5;
+
+/** Restricts a diagnosis to one topic or one group. */
+export interface JobScope {
+  readonly topic?: string;
+  readonly group?: string;
+}
+
+type Statement = Pick<Finding, "level" | "text" | "advice" | "command">;
+/** Returns a complete `trilog` command for the given arguments. */
+type CommandLine = (args: string) => string;
+type QueueRule = (queue: QueueReport, command: CommandLine) => Statement | null;
+
+const QUEUE_RULES: readonly QueueRule[] = [waitingJobs, lostJobs, fullTable, deadJobs, stuckKey];
+
+/** Returns the problems of the job queues within a scope. */
+export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[] {
+  const { queues = [], unclaimed = [], retention = [] } = evidence.jobs ?? {};
+  const command: CommandLine = (args) => clientCommand(evidence.status, args);
+  const byTopic = Map.groupBy(unclaimed.filter(isIn(scope)), ({ topic }) => topic);
+  const atRisk = retention.filter(isIn(scope)).filter(({ ratio }) => ratio >= RETENTION_RATIO)
+    .sort((left, right) => right.ratio - left.ratio);
+  const byQueue = Map.groupBy(atRisk, ({ group, topic }) => `${group} ${topic}`);
+  return [
+    ...queues.filter(isIn(scope)).flatMap((queue) =>
+      QUEUE_RULES.flatMap((rule) => rule(queue, command) ?? [])
+        .map((statement) => queueFinding(statement, queue, evidence))
+    ),
+    ...[...byTopic.values()].flatMap((reports) => withoutGroup(reports, evidence, command)),
+    ...[...byQueue.values()].map(([worst]) => nearRetention(worst, evidence, command)),
+  ];
+}
+
+/** Returns a finding with the counts of each queue in a scope that has no finding about them. */
+export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
+  const command: CommandLine = (args) => clientCommand(evidence.status, args);
+  return (evidence.jobs?.queues ?? []).filter(isIn(scope))
+    .filter((queue) => QUEUE_RULES.every((rule) => rule(queue, command) === null))
+    .map((queue) => {
+      const { group, topic, workers, isPaused } = queue;
+      const text = `Group ${group} ${isPaused ? "is paused and " : ""}has ` +
+        `${counted(workers, "worker")}, and no job in ${topic} is overdue`;
+      return queueFinding({ level: "fine", text, advice: null, command: null }, queue, evidence);
+    });
+}
+
+function isIn(scope: JobScope): (report: JobScope) => boolean {
+  return ({ topic, group }) => (scope.topic ?? topic) === topic && (scope.group ?? group) === group;
+}
+
+function queueFinding(statement: Statement, queue: QueueReport, evidence: Evidence): Finding {
+  const { server, topic, ready, oldestReadyMs, failedAttempts } = queue;
+  const states = (["ready", "delayed", "blocked", "running", "dead", "unscanned"] as const)
+    .filter((state) => queue[state] > 0 || (state !== "blocked" && state !== "unscanned"))
+    .map((state) => `${groupedNumber(queue[state])} ${state}`);
+  const age = ready > 0
+    ? `; the oldest ready job has waited ${roundedDuration(oldestReadyMs)}`
+    : "";
+  const fact = `its coordinator, ${server}, counts ${states.join(", ")} and ` +
+    `${counted(failedAttempts, "failed attempt")}${age}`;
+  return { ...statement, subject: topic, fact, ageMs: ageOf(server, evidence) };
+}
+
+function ageOf(server: string, { contacts, ageMs }: Evidence): number {
+  return contacts.get(server)?.ageMs ?? ageMs;
+}
+
+function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, ready, unscanned, running, workers, isPaused, oldestReadyMs } = queue;
+  if (oldestReadyMs < MAX_WAIT_MS) return null;
+  const jobs = `${counted(ready + unscanned, "job")} ${ready + unscanned === 1 ? "waits" : "wait"}`;
+  if (isPaused) {
+    return {
+      level: "busy",
+      text: `Group ${group} is paused, and ${jobs} in ${topic}`,
+      advice: "To resume it",
+      command: command(`group resume ${group}`),
+    };
+  }
+  // A new coordinator learns of a busy worker only when that worker renews its leases.
+  if (workers === 0 && running === 0) {
+    return {
+      level: "trouble",
+      text: `Group ${group} has no worker, and ${jobs} in ${topic}`,
+      advice: "Start a worker",
+      command: `${command(`work ${topic} --group ${group}`)} -- COMMAND`,
+    };
+  }
+  if (oldestReadyMs < BACKLOG_MS) return null;
+  return {
+    level: "busy",
+    text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs} in ${topic}`,
+    advice: "Add workers for this topic, or check the group's rate and concurrency limits",
+    command: command(`group describe ${group}`),
+  };
+}
+
+function lostJobs(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, lost, sinceLossMs } = queue;
+  if (sinceLossMs >= RECENT_MS) return null;
+  return {
+    level: "trouble",
+    text: `Group ${group} has lost ${counted(lost, "job")} in ${topic}, most recently ` +
+      `${roundedDuration(sinceLossMs)} ago: the messages were deleted before the jobs finished`,
+    advice: "Raise or remove the topic's retention limits, which this command shows",
+    command: command(`topic describe ${topic}`),
+  };
+}
+
+function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, dead, sinceDeathMs } = queue;
+  if (sinceDeathMs >= RECENT_MS) return null;
+  return {
+    level: "suspect",
+    text: `Group ${group} has ${counted(dead, "dead job")} in ${topic}, and the newest died ` +
+      `${roundedDuration(sinceDeathMs)} ago`,
+    advice: "Read the errors, and then use `trilog job retry` or `trilog job cancel`",
+    command: command(`job list ${group} --state dead`),
+  };
+}
+
+function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, fullPartitions } = queue;
+  if (fullPartitions === 0) return null;
+  return {
+    level: "trouble",
+    text: `Group ${group} accepts no new jobs from ${counted(fullPartitions, "partition")} of ` +
+      `${topic}: it tracks a million ranges of unfinished jobs in each, which is the limit`,
+    advice: "New jobs are accepted as these finish. Cancel dead or delayed jobs that are no " +
+      "longer needed, or add partitions",
+    command: command(`group describe ${group}`),
+  };
+}
+
+function stuckKey(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, blocked, stuckKeyMs, oldestReadyMs } = queue;
+  // In a backlog, the job that holds the key may merely be waiting for its turn.
+  if (stuckKeyMs < MAX_WAIT_MS || oldestReadyMs >= MAX_WAIT_MS || queue.isPaused) return null;
+  return {
+    level: "suspect",
+    text: `A key of group ${group} has been stuck for ${roundedDuration(stuckKeyMs)} in ` +
+      `${topic}, and ${counted(blocked, "job")} ${blocked === 1 ? "is" : "are"} blocked`,
+    advice: "An earlier job with that key keeps failing or is still running. To find it",
+    command: command(`job list ${group} --topic ${topic}`),
+  };
+}
+
+/** `reports` holds the partitions of one topic. */
+function withoutGroup(
+  reports: readonly UnclaimedReport[],
+  evidence: Evidence,
+  command: CommandLine,
+): Finding[] {
+  const [{ server, topic, oldestMs }] = reports.toSorted((left, right) =>
+    right.oldestMs - left.oldestMs
+  );
+  if (oldestMs < MAX_WAIT_MS) return [];
+  const messages = reports.reduce((sum, report) => sum + report.messages, 0);
+  return [{
+    level: "trouble",
+    subject: topic,
+    text: `No group has started on ${counted(messages, "job")} in ${topic}, which keeps its ` +
+      "messages until they are done",
+    fact: `${server} reports that the oldest has waited ${roundedDuration(oldestMs)}`,
+    ageMs: ageOf(server, evidence),
+    advice: "Start a worker",
+    command: `${command(`work ${topic} --group GROUP`)} -- COMMAND`,
+  }];
+}
+
+function nearRetention(
+  { server, group, topic, limit, ratio }: RetentionReport,
+  evidence: Evidence,
+  command: CommandLine,
+): Finding {
+  const percent = Math.floor(100 * Math.min(1, ratio));
+  return {
+    level: "suspect",
+    subject: topic,
+    text: `Retention may delete jobs in ${topic} before group ${group} has finished them`,
+    fact: limit === "time"
+      ? `${server} reports that the oldest open job has reached ${percent}% of the retention time`
+      : `${server} reports that the messages from the oldest open job on fill ${percent}% of ` +
+        "the size limit",
+    ageMs: ageOf(server, evidence),
+    advice: "Run the jobs sooner, or raise the limit",
+    command: command(
+      `topic alter ${topic} --retention-${limit} ${limit === "time" ? "DURATION" : "SIZE"}`,
+    ),
+  };
+}

@@ -1,0 +1,129 @@
+/**
+ * PURE. This module reads the state of job queues from the metrics of servers. A queue is the jobs
+ * of one work group in one topic. `job_findings.ts` draws the conclusions.
+ */
+
+import { labelOf, type MetricFamily } from "../../base/metrics.ts";
+
+/** The state of a queue, as its group's coordinator reports it. */
+export interface QueueReport {
+  /** The name of the reporting server. */
+  readonly server: string;
+  readonly group: string;
+  readonly topic: string;
+  /** The number of workers of the whole group. */
+  readonly workers: number;
+  readonly isPaused: boolean;
+  readonly ready: number;
+  readonly delayed: number;
+  readonly blocked: number;
+  readonly running: number;
+  readonly dead: number;
+  readonly unscanned: number;
+  readonly failedAttempts: number;
+  readonly lost: number;
+  readonly fullPartitions: number;
+  /** The age of the oldest ready job, or 0 if no job is ready. */
+  readonly oldestReadyMs: number;
+  /** How long the first blocked job has been the first, or 0 if no job is blocked. */
+  readonly stuckKeyMs: number;
+  /** The time since the newest dead job died, or infinity if no job is dead. */
+  readonly sinceDeathMs: number;
+  /** The time since a job was last lost, or infinity if that is not known. */
+  readonly sinceLossMs: number;
+}
+
+/** The messages of an `--until-done` partition on which no group has started. */
+export interface UnclaimedReport {
+  readonly server: string;
+  readonly topic: string;
+  readonly messages: number;
+  /** The age of the oldest message, or 0 if it is not known. */
+  readonly oldestMs: number;
+}
+
+/** The share of a retention limit that a group's oldest open job in a partition has used up. */
+export interface RetentionReport {
+  readonly server: string;
+  readonly group: string;
+  readonly topic: string;
+  readonly limit: "time" | "bytes";
+  readonly ratio: number;
+}
+
+export interface JobReports {
+  readonly queues: readonly QueueReport[];
+  readonly unclaimed: readonly UnclaimedReport[];
+  readonly retention: readonly RetentionReport[];
+}
+
+/** Returns the reports in the metrics of one server. */
+export function jobReportsIn(server: string, families: readonly MetricFamily[]): JobReports {
+  const samples = (name: string) =>
+    families.find((family) => family.name === `trilog_jobs${name}`)?.samples ?? [];
+  const values = new Map<string, number>();
+  for (const { name, samples } of families) {
+    if (!name.startsWith("trilog_jobs")) continue;
+    for (const { labels, value } of samples) values.set(`${name} ${labels.join(" ")}`, value);
+  }
+  const valueOf = (name: string, labels: readonly string[]) =>
+    values.get(`trilog_jobs${name} ${labels.join(" ")}`);
+  return {
+    queues: samples("_workers").map(({ labels, value: workers }) => ({
+      server,
+      group: labelOf(labels, "group"),
+      topic: labelOf(labels, "topic"),
+      workers,
+      ...queueValues((name, ...more) => valueOf(name, [...labels, ...more])),
+    })),
+    unclaimed: samples("_without_group").map(({ labels, value: messages }) => ({
+      server,
+      topic: labelOf(labels, "topic"),
+      messages,
+      oldestMs: (valueOf("_without_group_seconds", labels) ?? 0) * 1_000,
+    })),
+    retention: samples("_retention_used_ratio").map(({ labels, value: ratio }) => ({
+      server,
+      group: labelOf(labels, "group"),
+      topic: labelOf(labels, "topic"),
+      limit: labelOf(labels, "limit") === "bytes" ? "bytes" : "time",
+      ratio,
+    })),
+  };
+}
+
+function queueValues(valueOf: (name: string, ...labels: string[]) => number | undefined) {
+  const inState = (state: string) => valueOf("", "state", state) ?? 0;
+  return {
+    isPaused: valueOf("_paused") === 1,
+    ready: inState("ready"),
+    delayed: inState("delayed"),
+    blocked: inState("blocked"),
+    running: inState("running"),
+    dead: inState("dead"),
+    unscanned: inState("unscanned"),
+    failedAttempts: valueOf("_failed_attempts_total") ?? 0,
+    lost: valueOf("_lost_total") ?? 0,
+    fullPartitions: valueOf("_full_partitions") ?? 0,
+    oldestReadyMs: (valueOf("_oldest_ready_seconds") ?? 0) * 1_000,
+    stuckKeyMs: (valueOf("_stuck_key_seconds") ?? 0) * 1_000,
+    sinceDeathMs: (valueOf("_since_death_seconds") ?? Infinity) * 1_000,
+    sinceLossMs: (valueOf("_since_loss_seconds") ?? Infinity) * 1_000,
+  };
+}
+
+/**
+ * Combines the reports of all servers. During a change of coordinators two servers may report the
+ * same queue, and the one to which more workers are connected is then used.
+ */
+export function allJobReports(contacts: Iterable<{ readonly jobs?: JobReports }>): JobReports {
+  const reports = [...contacts].flatMap(({ jobs }) => jobs ?? []);
+  const queues = reports.flatMap(({ queues }) => queues)
+    .sort((left, right) => left.workers - right.workers);
+  const byName = new Map(queues.map((queue) => [`${queue.group} ${queue.topic}`, queue]));
+  return {
+    queues: [...byName.keys()].sort().map((name) => byName.get(name)!),
+    unclaimed: reports.flatMap(({ unclaimed }) => unclaimed),
+    retention: reports.flatMap(({ retention }) => retention),
+  };
+}

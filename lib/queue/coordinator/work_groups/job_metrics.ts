@@ -1,0 +1,171 @@
+/**
+ * This module builds the `trilog_jobs*` metrics of the queues that a broker coordinates. A queue is
+ * the jobs of one work group in one topic. `trilog explain` bases its findings about jobs on these
+ * metrics, so that it agrees with the alert rules.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import type { MetricFamily, MetricType } from "../../../base/metrics.ts";
+import type { GroupJobCounts, JobCounts } from "../../protocol/work.ts";
+import type { WorkGroup } from "../machine.ts";
+import { classesOf } from "./job_states.ts";
+import type { WorkTable } from "./work_table.ts";
+
+/** The maximum number of queues for which one broker exports metrics. */
+const MAX_QUEUES = 1_000;
+/** Above that limit, a queue is preferred if it has had a problem for this long. */
+const NOTABLE_SECONDS = 60;
+/** It is also preferred if a job has died or was lost within this time. */
+const RECENT_SECONDS = 3_600;
+const OBSERVATION_INTERVAL_MS = 5_000;
+
+const STATES = ["ready", "delayed", "blocked", "running", "dead", "unscanned"] as const;
+const BLOCKED = { classes: classesOf("blocked"), maxMark: Infinity };
+const DEAD = classesOf("dead", "copied");
+
+export interface CoordinatedGroup {
+  readonly group: WorkGroup;
+  readonly workers: number;
+  /** The current log append time of the group's coordinator partition. */
+  readonly logTimeMs: number;
+  readonly counts: GroupJobCounts;
+}
+
+/** The values of one queue. Durations are in seconds, and null means that there is no sample. */
+interface Queue {
+  readonly labels: readonly string[];
+  readonly workers: number;
+  readonly isPaused: boolean;
+  /** Returns a count, summed over the partitions. */
+  readonly sum: (name: Exclude<keyof JobCounts, "oldestReadyAgeMs">) => number;
+  readonly fullPartitions: number;
+  readonly oldest: number;
+  readonly stuck: number;
+  readonly sinceDeath: number | null;
+  readonly sinceLoss: number | null;
+}
+
+const FAMILIES: readonly (readonly [string, string, (queue: Queue) => number | null])[] = [
+  [
+    "oldest_ready_seconds",
+    "Time for which the oldest ready job has been ready.",
+    (queue) => queue.oldest,
+  ],
+  ["completed_total", "Jobs that workers have completed.", (queue) => queue.sum("completed")],
+  ["failed_attempts_total", "Attempts that have failed.", (queue) => queue.sum("failedAttempts")],
+  ["cancelled_total", "Jobs that were cancelled.", (queue) => queue.sum("cancelled")],
+  ["expired_total", "Jobs that expired before they ran.", (queue) => queue.sum("expired")],
+  [
+    "lost_total",
+    "Jobs whose messages were deleted before they finished.",
+    (queue) => queue.sum("lost"),
+  ],
+  ["since_death_seconds", "Time since the newest dead job died.", (queue) => queue.sinceDeath],
+  ["since_loss_seconds", "Time since a job was last lost.", (queue) => queue.sinceLoss],
+  [
+    "stuck_key_seconds",
+    "Time for which the first blocked job has been the first.",
+    (queue) => queue.stuck,
+  ],
+  ["full_partitions", "Partitions whose table of jobs is full.", (queue) => queue.fullPartitions],
+  ["workers", "Workers of the whole group.", (queue) => queue.workers],
+  ["paused", "Whether the group is paused.", (queue) => Number(queue.isPaused)],
+];
+
+export class JobMetrics {
+  /**
+   * The first blocked job of each table, and the time since which it has been the first. The age of
+   * that job would not do, because a key with a long backlog has old jobs although it is not stuck.
+   */
+  private readonly firstBlocked = new WeakMap<WorkTable, { offset: number; sinceMs: number }>();
+  private observedMs = -Infinity;
+
+  constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
+
+  /** Follows the blocked jobs between two requests for metrics. Call it at least every second. */
+  observe(groups: () => Iterable<WorkGroup>): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.observedMs < OBSERVATION_INTERVAL_MS) return;
+    this.observedMs = nowMs;
+    for (const { settings, sharePartitions } of groups()) {
+      if (settings.ordered) sharePartitions.forEach(({ table }) => this.stuckMs(table));
+    }
+  }
+
+  families(groups: readonly CoordinatedGroup[], maxQueues = MAX_QUEUES): MetricFamily[] {
+    const queues = groups.flatMap((group) =>
+      [...Map.groupBy(group.counts.partitions, ({ topic }) => topic)]
+        .map(([topic, partitions]) => this.queueOf(group, topic, partitions))
+    );
+    if (queues.length > maxQueues) {
+      queues.sort((left, right) => Number(isNotable(right)) - Number(isNotable(left)));
+      queues.length = maxQueues;
+    }
+    const byState: MetricFamily = {
+      name: "trilog_jobs",
+      type: "gauge",
+      help: "Unfinished jobs, by state.",
+      samples: queues.flatMap(({ labels, sum }) =>
+        STATES.map((state) => ({
+          suffix: "",
+          labels: [...labels, "state", state],
+          value: sum(state),
+        }))
+      ),
+    };
+    const others = FAMILIES.map(([name, help, valueOf]) => {
+      const type: MetricType = name.endsWith("_total") ? "counter" : "gauge";
+      const samples = queues.flatMap((queue) => {
+        const value = valueOf(queue);
+        return value === null ? [] : [{ suffix: "", labels: queue.labels, value }];
+      });
+      return { name: `trilog_jobs_${name}`, type, help, samples };
+    });
+    return [byState, ...others].filter(({ samples }) => samples.length > 0);
+  }
+
+  private queueOf(
+    { group, workers, logTimeMs }: CoordinatedGroup,
+    topic: string,
+    partitions: GroupJobCounts["partitions"],
+  ): Queue {
+    const tables = [...group.sharePartitions.values()]
+      .filter((sharePartition) => sharePartition.topic === topic).map(({ table }) => table);
+    const secondsSince = (timeMs: number) =>
+      timeMs === 0 ? null : Math.max(0, logTimeMs - timeMs) / 1_000;
+    return {
+      labels: ["group", group.name, "topic", topic],
+      workers,
+      isPaused: group.settings.concurrency === 0,
+      sum: (name) => partitions.reduce((sum, { counts }) => sum + counts[name], 0),
+      fullPartitions: partitions.filter(({ isFull }) => isFull).length,
+      oldest: highest(partitions, ({ counts }) => counts.oldestReadyAgeMs ?? 0) / 1_000,
+      stuck: Math.round(highest(tables, (table) => this.stuckMs(table))) / 1_000,
+      sinceDeath: secondsSince(highest(tables, (table) => table.dueAt(DEAD, Infinity).highestMark)),
+      sinceLoss: secondsSince(highest(tables, ({ totals }) => totals.lastLossMs)),
+    };
+  }
+
+  /** Returns how long a table's first blocked job has been the first, or 0 if none is blocked. */
+  private stuckMs(table: WorkTable): number {
+    const offset = table.find(BLOCKED)?.from;
+    if (offset === undefined) {
+      this.firstBlocked.delete(table);
+      return 0;
+    }
+    const nowMs = this.clock.monotonicMs();
+    const known = this.firstBlocked.get(table);
+    if (known?.offset === offset) return nowMs - known.sinceMs;
+    this.firstBlocked.set(table, { offset, sinceMs: nowMs });
+    return 0;
+  }
+}
+
+function highest<Item>(items: readonly Item[], valueOf: (item: Item) => number): number {
+  return items.reduce((highest, item) => Math.max(highest, valueOf(item)), 0);
+}
+
+function isNotable({ oldest, stuck, fullPartitions, sinceDeath, sinceLoss }: Queue): boolean {
+  return Math.max(oldest, stuck) >= NOTABLE_SECONDS || fullPartitions > 0 ||
+    Math.min(sinceDeath ?? Infinity, sinceLoss ?? Infinity) < RECENT_SECONDS;
+}

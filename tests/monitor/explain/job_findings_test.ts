@@ -1,0 +1,123 @@
+/** These tests check the thresholds and the wording of the findings about job queues. */
+
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { type Evidence, evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
+import {
+  allJobReports,
+  type JobReports,
+  type QueueReport,
+} from "../../../lib/monitor/explain/job_reports.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { cluster, manager } from "../../queue/manager/status_fixture.ts";
+
+const HEALTHY: QueueReport = {
+  ...{ server: "b1", group: "g", topic: "logs", workers: 2, isPaused: false },
+  ...{ ready: 0, delayed: 0, blocked: 0, running: 0, dead: 0, unscanned: 0 },
+  ...{ failedAttempts: 0, lost: 0, fullPartitions: 0, oldestReadyMs: 0, stuckKeyMs: 0 },
+  ...{ sinceDeathMs: Infinity, sinceLossMs: Infinity },
+};
+
+function evidence(jobs: Partial<JobReports>): Evidence {
+  const managers = [manager("m1", { role: "leader" }), manager("m2"), manager("m3")];
+  return evidenceOf(cluster({ managers }), {
+    jobs: { queues: [], unclaimed: [], retention: [], ...jobs },
+  });
+}
+
+function problems(jobs: Partial<JobReports>): string[] {
+  return explainSubject("cluster", evidence(jobs)).filter(({ level }) => level !== "fine")
+    .map(({ level, text }) => `${level}: ${text}`);
+}
+
+function problemsOf(queue: Partial<QueueReport>): string[] {
+  return problems({ queues: [{ ...HEALTHY, ...queue }] });
+}
+
+Deno.test("waiting jobs are a problem only if nothing will run them", () => {
+  const waiting = { ready: 4_000, unscanned: 1_000, oldestReadyMs: 60_000, workers: 0 };
+  assertEquals(problemsOf(waiting), [
+    "trouble: Group g has no worker, and 5,000 jobs wait in logs",
+  ]);
+  assertEquals(problemsOf({ ...waiting, oldestReadyMs: 59_000 }), []);
+  assertEquals(problemsOf({ ...waiting, running: 1 }), [], "a worker that has not reconnected");
+  assertEquals(problemsOf({ ...waiting, workers: 1 }), []);
+  assertEquals(problemsOf({ workers: 0, delayed: 9 }), []);
+  assertEquals(problemsOf({ ...waiting, isPaused: true }), [
+    "busy: Group g is paused, and 5,000 jobs wait in logs",
+  ]);
+  assertEquals(problemsOf({ ...waiting, workers: 1, oldestReadyMs: 300_000 }), [
+    "busy: Group g is 5m 0s behind, and 5,000 jobs wait in logs",
+  ]);
+});
+
+Deno.test("dead and lost jobs are reported for an hour", () => {
+  assertEquals(problemsOf({ dead: 2, sinceDeathMs: 5_000 }), [
+    "suspect: Group g has 2 dead jobs in logs, and the newest died 5s ago",
+  ]);
+  assertStringIncludes(
+    problemsOf({ lost: 1, sinceLossMs: 0 })[0],
+    "trouble: Group g has lost 1 job",
+  );
+  assertEquals(problemsOf({ dead: 2, lost: 1, sinceDeathMs: 3.6e6, sinceLossMs: 3.6e6 }), []);
+});
+
+Deno.test("a key is stuck only if its job is not simply waiting in a backlog", () => {
+  const stuck = { blocked: 3, stuckKeyMs: 60_000 };
+  assertEquals(problemsOf(stuck), [
+    "suspect: A key of group g has been stuck for 1m 0s in logs, and 3 jobs are blocked",
+  ]);
+  assertEquals(problemsOf({ ...stuck, stuckKeyMs: 59_000 }), []);
+  assertEquals(problemsOf({ ...stuck, ready: 9, oldestReadyMs: 60_000 }), []);
+  assertEquals(problemsOf({ ...stuck, isPaused: true }), []);
+});
+
+Deno.test("a full table is a problem", () => {
+  assertStringIncludes(
+    problemsOf({ fullPartitions: 1 })[0],
+    "trouble: Group g accepts no new jobs",
+  );
+});
+
+Deno.test("the partitions of a topic share one finding about a missing group or about retention", () => {
+  const unclaimed = [10, 60_000].map((oldestMs) => ({ ...HEALTHY, messages: 3, oldestMs }))
+    .map(({ server, topic, messages, oldestMs }) => ({ server, topic, messages, oldestMs }));
+  assertEquals(problems({ unclaimed }), [
+    "trouble: No group has started on 6 jobs in logs, which keeps its messages until they are done",
+  ]);
+  assertEquals(problems({ unclaimed: unclaimed.slice(0, 1) }), []);
+  const retention = [0.49, 0.5, 0.8].map((ratio) => ({
+    ...HEALTHY,
+    limit: "time" as const,
+    ratio,
+  }));
+  const [finding, ...others] = explainSubject("cluster", evidence({ retention }));
+  assertStringIncludes(finding.fact, "80% of the retention time");
+  assertEquals(others, []);
+  assertEquals(problems({ retention: retention.slice(0, 1) }), []);
+});
+
+Deno.test("a topic or a work group as the subject shows the counts of its own queues", () => {
+  const found = evidence({
+    queues: [
+      { ...HEALTHY, ready: 1, oldestReadyMs: 2_000, delayed: 2, running: 3, failedAttempts: 4 },
+      { ...HEALTHY, group: "h", topic: "mail", dead: 1, sinceDeathMs: 0 },
+    ],
+  });
+  const [queue, ...others] = explainSubject("g", found);
+  assertEquals([queue.level, others], ["fine", []]);
+  assertEquals(
+    queue.fact,
+    "its coordinator, b1, counts 1 ready, 2 delayed, 3 running, 0 dead and 4 failed attempts; " +
+      "the oldest ready job has waited 2s",
+  );
+  assertEquals(explainSubject("logs", found).slice(1), [queue]);
+  assertEquals(explainSubject("h", found).map(({ level }) => level), ["suspect"]);
+  assertThrows(() => explainSubject("nobody", found), Error, "no server, topic, work group");
+});
+
+Deno.test("a queue that two coordinators report counts once", () => {
+  const contacts = [2, 0].map((workers) => ({
+    jobs: { queues: [{ ...HEALTHY, workers }], unclaimed: [], retention: [] },
+  }));
+  assertEquals(allJobReports([...contacts, {}]).queues, [HEALTHY]);
+});

@@ -1,0 +1,173 @@
+/**
+ * These tests cause each problem of a job queue in a simulated cluster, and follow it through the
+ * servers' metrics to the findings of `trilog explain`.
+ */
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { labelOf } from "../../../lib/base/metrics.ts";
+import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
+import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";
+import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
+import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { resolveDead } from "../../../lib/queue/client/work_groups.ts";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { type TopicShape, World } from "../../cli/backup/world.ts";
+
+const DAY_MS = 86_400_000;
+
+/** Starts a cluster with the topic `jobs`. Slow heartbeats make minutes of virtual time cheap. */
+async function queue(seed: number, shape: TopicShape = {}, level?: number): Promise<World> {
+  const options = {
+    managers: 1,
+    retentionEveryMs: 2_000,
+    heartbeatMs: 200,
+    electionTimeoutMs: 1_000,
+  };
+  const world = await World.start(seed, options, level);
+  await world.createTopic("jobs", { ...shape, options: { [protocol.UNTIL_DONE]: "true" } });
+  return world;
+}
+
+/** Produces a job, and lets a worker of the group `g` end it with an outcome and then leave. */
+async function runJob(world: World, outcome: "done" | "reject" | "retry", ordered = false) {
+  await world.produce("jobs", "key=first");
+  const worker = world.client.work("jobs", { group: "g", ordered });
+  const job = (await world.settle(worker.next()))!;
+  await world.settle(outcome === "retry" ? job.retry({ in: DAY_MS }) : job[outcome]());
+  await world.settle(worker.stop());
+}
+
+async function findings(world: World): Promise<Finding[]> {
+  const { client } = world;
+  const [status] = await world.settle(readStatus(client.managers.request.bind(client.managers)));
+  const contacts = await world.settle(readContacts(status, client.askServer.bind(client), 5_000));
+  return explainJobs(evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) }));
+}
+
+async function texts(world: World): Promise<string[]> {
+  return (await findings(world)).map(({ text }) => text);
+}
+
+/** Returns the `trilog_jobs*` metrics of all brokers, by their name and their label `state`. */
+async function metrics({ cluster, client }: World): Promise<Record<string, number>> {
+  const requests = cluster.deployment.brokers.filter(({ running }) => running).map(({ address }) =>
+    client.askServer(address, protocol.metricsMethod, { asker: "test" }, 5_000)
+  );
+  const families = (await cluster.settle(Promise.all(requests))).flatMap(({ families }) =>
+    families
+  );
+  return Object.fromEntries(
+    families.filter(({ name }) => name.startsWith("trilog_jobs")).flatMap(({ name, samples }) =>
+      samples.map(({ labels, value }) => [labelOf(labels, "state") || name.slice(12), value])
+    ),
+  );
+}
+
+function killCoordinator({ cluster }: World): Promise<void> {
+  const machine = cluster.deployment.brokers.find(({ broker }) =>
+    broker?.servedReplica(protocol.COORDINATOR_TOPIC, coordinatorPartitionOf("g"))?.replica.isLeader
+  )!;
+  cluster.deployment.crash(machine, "kill", 3_000);
+  return cluster.run(8_000);
+}
+
+Deno.test("jobs without a group, and then without a worker, are reported until they run", async () => {
+  const world = await queue(1);
+  await world.produce("jobs", "a", "b", "c");
+  assertEquals(await texts(world), []);
+  await world.cluster.run(61_000);
+  assertStringIncludes((await texts(world)).join(), "No group has started on 3 jobs in jobs");
+
+  await runJob(world, "done");
+  await killCoordinator(world);
+  const [finding, ...others] = await findings(world);
+  assertEquals([finding.text, others], ["Group g has no worker, and 3 jobs wait in jobs", []]);
+  assertStringIncludes(finding.fact, "3 ready, 0 delayed, 0 running, 0 dead");
+  assert((await metrics(world)).oldest_ready_seconds > 60);
+
+  await world.settle(world.client.jobs("g").pause());
+  assertEquals(await texts(world), ["Group g is paused, and 3 jobs wait in jobs"]);
+  await world.settle(world.client.jobs("g").resume());
+
+  const worker = world.client.work("jobs", { group: "g" });
+  for (const _ of [1, 2, 3]) await world.settle((await world.settle(worker.next()))!.done());
+  assertEquals(await texts(world), []);
+});
+
+Deno.test("a topic is not said to lack a group while a coordinator does not respond", async () => {
+  const world = await queue(7);
+  await world.produce("jobs", "a");
+  await world.cluster.run(11_000);
+  assertEquals((await metrics(world)).without_group, 1);
+  const queueClient = world.leaderOf("jobs")!.machine.broker!["queue"];
+  const send = queueClient.partitionRequest.bind(queueClient);
+  queueClient.partitionRequest = (topic, partition, ...rest) =>
+    partition === 5 ? Promise.reject(new Error("no response")) : send(topic, partition, ...rest);
+  assertEquals(await metrics(world), {});
+});
+
+Deno.test("the metrics count every state, and a dead job is reported until it is retried", async () => {
+  const world = await queue(2, { partitions: 2 });
+  for (const outcome of ["done", "reject", "retry"] as const) await runJob(world, outcome);
+  await world.produce("jobs", "running");
+  const worker = world.client.work("jobs", { group: "g" });
+  await world.settle(worker.next());
+  const { since_death_seconds: sinceDeath, ...values } = await metrics(world);
+  assert(sinceDeath < 60);
+  assertEquals(values, {
+    ...{ ready: 0, delayed: 1, blocked: 0, running: 1, dead: 1, unscanned: 0 },
+    ...{ completed_total: 1, failed_attempts_total: 2 },
+    ...{ cancelled_total: 0, expired_total: 0, lost_total: 0 },
+    ...{ oldest_ready_seconds: 0, stuck_key_seconds: 0, full_partitions: 0, workers: 1, paused: 0 },
+  });
+  assertStringIncludes((await texts(world)).join(), "Group g has 1 dead job in jobs");
+  await world.settle(resolveDead(world.client, "g", "revive"));
+  assertEquals(await texts(world), []);
+});
+
+Deno.test("retention is announced before it deletes a job, and the loss survives a failover", async () => {
+  const world = await queue(3, { retentionMs: 20_000 });
+  await runJob(world, "retry");
+  assertEquals(await texts(world), []);
+  await world.cluster.run(8_000);
+  assertEquals(await texts(world), []);
+  await world.cluster.run(4_000);
+  assertEquals(await texts(world), [
+    "Retention may delete jobs in jobs before group g has finished them",
+  ]);
+  await world.cluster.run(20_000);
+  await killCoordinator(world);
+  const [lost, ...others] = await texts(world);
+  assertStringIncludes(lost, "Group g has lost 1 job in jobs");
+  assertEquals(others, []);
+});
+
+Deno.test("a backlog that fills half of the size limit is announced", async () => {
+  const world = await queue(4, { retentionBytes: 6_000_000 });
+  await runJob(world, "done");
+  await world.cluster.run(11_000);
+  const producer = world.client.producer({ compression: "none" });
+  const sendMegabyte = () => world.settle(producer.send("jobs", { value: "x".repeat(1_000_000) }));
+  for (const _ of [1, 2]) await sendMegabyte();
+  assertEquals(await texts(world), []);
+  for (const _ of [3, 4, 5]) await sendMegabyte();
+  assertStringIncludes((await findings(world))[0].fact, "of the size limit");
+});
+
+Deno.test("a key whose job keeps failing is reported without any earlier request for metrics", async () => {
+  const world = await queue(5);
+  await runJob(world, "retry", true);
+  await world.produce("jobs", "key=second");
+  const worker = world.client.work("jobs", { group: "g", ordered: true });
+  void worker.next();
+  await world.cluster.run(70_000);
+  assertStringIncludes((await texts(world)).join(), "A key of group g has been stuck for 1m");
+});
+
+Deno.test("below feature level 3 there are no counts that would omit the ready jobs", async () => {
+  const world = await queue(6, {}, SECOND_LEVEL);
+  await runJob(world, "done");
+  assertEquals(await metrics(world), {});
+});
