@@ -13,6 +13,7 @@ import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
+import { restMutants } from "./rest.ts";
 import { storageMutants } from "./storage.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...joinMutants,
   ...jobIdMutants,
   ...permissionMutants,
+  ...restMutants,
   ...transactionMutants,
   ...addressMutants,
   ...operationsMutants,

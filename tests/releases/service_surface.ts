@@ -41,6 +41,14 @@ async function parametersOf(route: Route): Promise<string[]> {
     whole: giving(0),
     optionalWhole: giving(0),
     flag: giving(false),
+    // A handler reads a validated parameter by accessing its field.
+    read: ({ takes = {} }: { takes?: Record<string, { alias?: string }> }) =>
+      new Proxy({}, {
+        get(_, name: string) {
+          const alias = takes[name]?.alias;
+          return giving(name === "jobs" ? undefined : anything)(name, ...alias ? [alias] : []);
+        },
+      }),
     requestId: () => giving("1")("request_id"),
   };
   const given: Record<string | symbol, unknown> = { parameters, signal: AbortSignal.any([]) };

@@ -121,7 +121,7 @@ export async function enqueueJob(
  * Returns a topic's metadata. Throws `invalid_argument` if the topic's retention may delete a job
  * with this delay before it is due.
  */
-async function topicForDelay(access: EnqueueAccess, topic: string, delayMs: number) {
+export async function topicForDelay(access: EnqueueAccess, topic: string, delayMs: number) {
   const cached = await recentTopicOf(access, topic);
   if (retentionConflict(cached, delayMs) === null) return cached;
   // The retention time may have been raised a moment ago.

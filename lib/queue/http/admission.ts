@@ -23,6 +23,7 @@ export interface AdmissionOptions {
 /** The permission that a user needs for each route that accesses partitions directly. */
 const MESSAGE_PERMISSIONS: { readonly [route: string]: Permission } = {
   "POST /producer/produce": "produce",
+  "POST /topics/{topic}/messages": "produce",
   "POST /consumer/consume": "consume",
   "GET /consumer/consume": "consume",
   "POST /topics/{topic}/groups/{group}/take": "consume",

@@ -3,17 +3,24 @@
  * subject, and `router.ts` holds the logic that they share.
  */
 
-import { clusterHandlers, topicHandlers } from "./cluster.ts";
-import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
-import type { Handler, Queue, Route } from "./exchange.ts";
-import { success } from "./message.ts";
-import { type Observation, observationHandlers } from "./observation.ts";
-import { producerHandlers } from "../registrations/producer_routes.ts";
-import { namesIn, REFERENCE, type RouteName } from "./reference.ts";
+import { limits } from "../../base/limits.ts";
 import { Registrations } from "../registrations/cache.ts";
+import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
+import { producerHandlers } from "../registrations/producer_routes.ts";
+import { clusterHandlers } from "./cluster.ts";
+import type { Declaration } from "./declaration.ts";
+import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
+import { groupHandlers } from "./group_routes.ts";
+import { type HttpResponse, success, text } from "./message.ts";
+import { messageHandlers } from "./message_routes.ts";
+import { type Observation, observationHandlers } from "./observation.ts";
+import { openApiDocument } from "./openapi.ts";
+import { MAX_BATCH_VALUES } from "./parameters.ts";
+import { REFERENCE, type RouteName, ROUTES } from "./reference.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
-import { stream } from "./streaming.ts";
-import { workHandlers } from "./work_routes.ts";
+import { scheduleHandlers } from "./schedule_routes.ts";
+import { topicHandlers } from "./topic_routes.ts";
+import { longPollMs, workHandlers } from "./work_routes.ts";
 
 type DerivedOptions = "name" | "clock" | "newIdentity" | "routes";
 
@@ -22,41 +29,76 @@ export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> 
   readonly observation: Observation;
 }
 
-const ROUTE_FLAGS: { readonly [Name in RouteName]?: Pick<Route, "changes" | "costly" | "open"> } = {
+type RouteFlags = Omit<Route, "method" | "path" | "run">;
+
+const BATCH: RouteFlags = { maxValues: MAX_BATCH_VALUES };
+/** A bulk action sends one request for each page of jobs, and each of them has its own timeout. */
+const BULK: RouteFlags = { extraMs: () => limits.callMs - limits.responseMs };
+
+const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "GET /consumer/consume": { changes: true },
   "GET /topics": { costly: true },
+  "GET /groups": { costly: true },
   "GET /brokers": { costly: true },
   "GET /managers": { costly: true },
   "GET /metrics": { costly: true },
   "GET /health": { open: true },
   "GET /health/live": { open: true },
   "GET /health/ready": { open: true },
+  "POST /topics/{topic}/messages": BATCH,
+  "PUT /topics/{topic}/schedules/{name}": BATCH,
+  "POST /topics/{topic}/groups/{group}/take": {
+    extraMs: (parameters) => longPollMs(parameters.optionalWhole("wait_seconds") ?? 0),
+  },
+  "POST /topics/{topic}/groups/{group}/renew": BATCH,
+  "POST /topics/{topic}/groups/{group}/done": BATCH,
+  "POST /topics/{topic}/groups/{group}/retry": BATCH,
+  "POST /topics/{topic}/groups/{group}/release": BATCH,
+  "POST /topics/{topic}/groups/{group}/reject": BATCH,
+  "POST /groups/{group}/jobs/retry": BULK,
+  "POST /groups/{group}/jobs/cancel": BULK,
 };
 
 export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
     const { queue, observation } = options;
     const registrations = new Registrations(queue);
+    let openApi: string | undefined;
     // The router handles the session route itself.
-    const handlers: Record<Exclude<RouteName, "POST /session">, Handler> = {
+    const handlers: Handlers<Omit<typeof ROUTES, "POST /session">> = {
       ...topicHandlers(queue),
+      ...messageHandlers(queue),
+      ...workHandlers(queue),
+      ...groupHandlers(queue),
+      ...scheduleHandlers(queue),
       ...producerHandlers(queue, registrations),
       ...new ConsumerRoutes(queue, registrations).handlers,
-      ...workHandlers(queue),
-      "GET /topics/{topic}/stream": (exchange) => stream(queue, exchange),
       ...clusterHandlers(queue),
       ...observationHandlers(queue, observation, () => this.counts.families()),
       "GET /": () => Promise.resolve(success({ routes: REFERENCE })),
+      "GET /openapi.json": () => {
+        openApi ??= `${JSON.stringify(openApiDocument(isOpen))}\n`;
+        return Promise.resolve(text(openApi, "application/json"));
+      },
     };
-    const routes = (Object.entries(handlers) as [RouteName, Handler][]).map(([name, run]) => {
-      const [method, path] = name.split(" ");
-      const route = { method, path, run, ...ROUTE_FLAGS[name] };
-      const parameterNames = namesIn(REFERENCE[name]);
-      // Routes without parameters ignore unknown parameters, because probes and scrapers add some
-      // to the URL.
-      return parameterNames.length === 0 ? route : { ...route, parameterNames };
-    });
+    const routes = Object.entries(handlers).map(([name, run]) => routeOf(name as RouteName, run));
     const newIdentity = () => queue.newRequestId();
     super({ ...options, name: observation.name, clock: queue.clock, newIdentity, routes });
   }
+}
+
+/** Returns a route that validates its parameters before it calls the handler. */
+function routeOf(
+  name: RouteName,
+  handler: (exchange: Exchange, input: never) => Promise<HttpResponse>,
+): Route {
+  const [method, path] = name.split(" ");
+  const declaration: Declaration = ROUTES[name];
+  const run = (exchange: Exchange) =>
+    handler(exchange, exchange.parameters.read(declaration) as never);
+  return { method, path, run, ...ROUTE_FLAGS[name] };
+}
+
+function isOpen(name: string): boolean {
+  return ROUTE_FLAGS[name as RouteName]?.open ?? false;
 }

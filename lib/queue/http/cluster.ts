@@ -1,15 +1,12 @@
-/** This module implements the HTTP routes for the topics and servers of the cluster. */
+/** This module implements the HTTP routes for the servers of the cluster. */
 
 import {
   type BrokerStatus,
   type ClusterStatus,
   clusterStatusMethod,
   COORDINATOR_TOPIC,
-  createTopicMethod,
-  deleteTopicMethod,
   drainBrokerMethod,
   type ManagerStatus,
-  metadataMethod,
   removeBrokerMethod,
 } from "../protocol/mod.ts";
 import { consistencyOf, type Exchange, type Queue } from "./exchange.ts";
@@ -17,34 +14,6 @@ import { type JsonFields, success } from "./message.ts";
 
 /** A manager counts as alive if it has responded to the leader within this time. */
 const MANAGER_ALIVE_MS = 5_000;
-
-export function topicHandlers(queue: Queue) {
-  return {
-    async "POST /topics"({ parameters, managers, remainingMs }: Exchange) {
-      const name = parameters.text("name", "topic_name");
-      const partitions = parameters.optionalWhole("number_of_partitions") ?? 1;
-      const settings = { retentionBytes: 0, retentionMs: 0 };
-      const request = { requestId: queue.newRequestId(), name, partitions, settings };
-      await managers.request(createTopicMethod, request, remainingMs());
-      return success({ message: `Topic ${name} created with ${partitions} partition(s)` });
-    },
-    async "GET /topics"(exchange: Exchange) {
-      const request = { topics: null, consistency: consistencyOf(exchange) };
-      const { topics } = await queue.managers.request(
-        metadataMethod,
-        request,
-        exchange.remainingMs(),
-      );
-      return success({ topics: topics.map(({ name }) => name) });
-    },
-    async "DELETE /topics"({ parameters, managers, remainingMs }: Exchange) {
-      const name = parameters.text("name", "topic_name");
-      const request = { requestId: queue.newRequestId(), name };
-      await managers.request(deleteTopicMethod, request, remainingMs());
-      return success({ message: `Topic ${name} deleted with all its messages` });
-    },
-  };
-}
 
 export function clusterHandlers(queue: Queue) {
   const statusOf = (exchange: Exchange) => {

@@ -8,6 +8,7 @@ import type { Managers } from "../client/managers.ts";
 import type { ClusterMetadata, TopicMetadata } from "../protocol/mod.ts";
 import type { PartitionRequests } from "../client/access.ts";
 import type { Principal } from "../access/access.ts";
+import type { InputOf } from "./declaration.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
@@ -16,6 +17,10 @@ export interface Queue extends Pick<PartitionRequests, "clock" | "partitionReque
   readonly managers: Pick<Managers, "request">;
   /** Returns the metadata of a topic, and fetches it from the managers if it is not cached. */
   topic(name: string): Promise<TopicMetadata>;
+  /** Like `topic`, but waits for a refresh if the cached metadata is old. */
+  recentTopic(name: string): Promise<TopicMetadata>;
+  /** Refreshes the metadata of the topics in use. */
+  latestMetadata(): Promise<void>;
   refresh(deadlineMs?: number): Promise<ClusterMetadata>;
   /** Returns an id that has never been used before. */
   newRequestId(): string;
@@ -35,6 +40,8 @@ export interface Exchange {
   readonly parameters: Parameters;
   /** Aborted when the client stops waiting for the response. */
   readonly signal: AbortSignal;
+  /** Returns whether the server is waiting for its last requests before it stops. */
+  isServerStopping(): boolean;
   /** Returns whether the client may read the Raft logs of a topic. See `Access.mayReadLog`. */
   mayReadLog(topic: string): boolean;
   /**
@@ -48,6 +55,14 @@ export interface Exchange {
 
 export type Handler = (exchange: Exchange) => Promise<HttpResponse>;
 
+/** The handlers of declared routes. Each also receives the validated parameters of its route. */
+export type Handlers<Routes> = {
+  readonly [Name in keyof Routes]: (
+    exchange: Exchange,
+    input: InputOf<Routes[Name]>,
+  ) => Promise<HttpResponse>;
+};
+
 export interface Route {
   readonly method: string;
   readonly path: string;
@@ -60,8 +75,10 @@ export interface Route {
    * servers.
    */
   readonly open?: true;
-  /** The names of the accepted parameters. If it is set, all others are refused. */
-  readonly parameterNames?: readonly string[];
+  /** The maximum number of JSON values in a body, for a route that needs more than the default. */
+  readonly maxValues?: number;
+  /** Returns the time that a request may take in addition to `limits.responseMs`. */
+  readonly extraMs?: (parameters: Parameters) => number;
   readonly run: Handler;
 }
 

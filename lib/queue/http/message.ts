@@ -34,6 +34,8 @@ export interface HttpRequest {
   readonly body: Uint8Array;
   /** Aborted when the client stops waiting for the response. */
   readonly signal: AbortSignal;
+  /** Returns whether the server is waiting for its last requests before it stops. */
+  readonly isServerStopping?: () => boolean;
 }
 
 export interface HttpResponse {
@@ -64,8 +66,12 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   no_such_broker: 404,
   no_such_producer: 404,
   no_such_consumer: 404,
+  no_such_group: 404,
+  no_such_job: 404,
+  no_such_schedule: 404,
   no_such_route: 404,
   topic_exists: 409,
+  group_not_empty: 409,
   unauthorized: 401,
   not_authorized: 403,
   refused_origin: 403,

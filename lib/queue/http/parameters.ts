@@ -1,28 +1,45 @@
 /**
  * PURE. This module parses the parameters of an HTTP request. They may be in a JSON object in the
- * body, in the query string, or in both. A query string contains only text, so numbers are also
- * accepted as strings of digits.
+ * body, in the query string, or in both. A query string contains only text, which is converted to
+ * the declared type. The routes of the dashboard have no declarations, and read each parameter with
+ * the method for its type.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson, parseJson } from "../../base/json.ts";
-import { limits } from "../../base/limits.ts";
-import { suggestion } from "../../base/suggest.ts";
-import { visible } from "../../base/visible.ts";
 import { fileText } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
+import type { Declaration, InputOf } from "./declaration.ts";
+import { requestId } from "./declarations/messages.ts";
 import { type HttpRequest, unreadableRequestError } from "./message.ts";
+import { readFields, unknownParameter } from "./object_schema.ts";
+import { invalidParameter } from "./schema.ts";
 
 /**
  * The maximum number of JSON values in a long body. Many values cost far more to parse than one
  * long string.
  */
 const MAX_VALUES = 256;
+/** The corresponding limit for the routes that take batches or JSON messages. */
+export const MAX_BATCH_VALUES = 50_000;
 /** Bodies up to this size are parsed without counting their values. */
 const LONG_BODY_BYTES = 4 * 1024;
 
+/**
+ * The parameters that every lenient route ignores, because some clients send the same ones with
+ * every request. No name may be added, because a route would then silently ignore it.
+ */
+const TOLERATED: ReadonlySet<string> = new Set([
+  ...["name", "topic", "topic_name", "number_of_partitions", "stale", "request_id", "partition"],
+  ...["producer_id", "consumer_id", "id", "message", "group", "max", "wait_seconds", "job"],
+  ...["pause_seconds", "from", "broker", "cancel"],
+]);
+
 export class Parameters {
-  private constructor(private readonly values: ReadonlyMap<string, unknown>) {}
+  /** `inUrl` holds the names of the parameters from the path and the query string. */
+  private constructor(
+    private readonly values: ReadonlyMap<string, unknown>,
+    private readonly inUrl: ReadonlySet<string>,
+  ) {}
 
   /**
    * Parses a request. Throws `malformed` if the body is not a JSON object or a parameter is given
@@ -31,28 +48,40 @@ export class Parameters {
   static of(
     request: Pick<HttpRequest, "query" | "body">,
     inPath: Iterable<[string, string]> = [],
+    maxValues = MAX_VALUES,
   ): Parameters {
-    const values = new Map<string, unknown>(inPath);
-    for (const [name, value] of [...queryOf(request.query), ...bodyOf(request.body)]) {
+    const inUrl = [...inPath, ...queryOf(request.query)];
+    const values = new Map<string, unknown>();
+    for (const [name, value] of [...inUrl, ...bodyOf(request.body, maxValues)]) {
       if (values.has(name)) throw unreadableRequestError("a parameter is given twice");
       values.set(name, value);
     }
-    return new Parameters(values);
+    return new Parameters(values, new Set(inUrl.map(([name]) => name)));
   }
 
   /**
-   * Throws `invalid_argument` for a parameter that no route accepts, because a misspelled name
-   * would silently have no effect. Parameters of other routes are tolerated, because some clients
-   * send the same parameters with every request.
+   * Validates the parameters against a route's declaration and returns them. An unknown parameter
+   * is refused with `invalid_argument`, because a misspelled name would silently have no effect.
    */
-  refuseUnknown(accepted: readonly string[], allParameterNames: ReadonlySet<string>): void {
-    const unknownName = [...this.values.keys()].find((name) =>
-      !accepted.includes(name) && !allParameterNames.has(name)
-    );
-    if (unknownName === undefined) return;
-    const hint = suggestion(unknownName, accepted) ||
-      `; this path takes ${accepted.join(", ") || "none"}`;
-    throw invalidParameter(visible(unknownName), `there is no such parameter${hint}`);
+  read<D extends Declaration>(route: D): InputOf<D> {
+    const { path, takes, rules = {}, isLenient = false } = route;
+    const fields = { ...path, ...takes };
+    if (!isLenient || takes !== undefined) {
+      const isKnown = (name: string) =>
+        Object.hasOwn(fields, name) || (isLenient && TOLERATED.has(name));
+      const unknownName = this.values.keys().find((name) => !isKnown(name));
+      if (unknownName !== undefined) {
+        throw unknownParameter("", unknownName, Object.keys(takes ?? {}));
+      }
+    }
+    const given = new Map<string, unknown>();
+    for (const [name, { schema: { fromText }, alias = name }] of Object.entries(fields)) {
+      const value = this.rawValue([name, alias]);
+      if (value === undefined || (isLenient && value === null)) continue;
+      const isText = typeof value === "string" && (isLenient || this.inUrl.has(name));
+      given.set(name, isText && fromText !== undefined ? fromText(value) : value);
+    }
+    return readFields(fields, rules, given, "") as InputOf<D>;
   }
 
   /** Returns a string parameter, under the first of `names` that is present. */
@@ -104,10 +133,7 @@ export class Parameters {
   requestId(): string | null {
     const value = this.rawValue(["request_id"]);
     if (value === undefined || value === null) return null;
-    const isNumber = typeof value === "number" || typeof value === "bigint";
-    const id = isNumber ? String(value) : this.text("request_id");
-    if (id.length >= 1 && id.length <= limits.nameCharacters) return id;
-    throw invalidParameter("request_id", `it must have 1 to ${limits.nameCharacters} characters`);
+    return requestId.schema.read(value, "request_id");
   }
 
   private rawValue(names: readonly string[]): unknown {
@@ -125,10 +151,10 @@ function queryOf(query: string): Iterable<[string, unknown]> {
   return new URLSearchParams(query).entries();
 }
 
-function bodyOf(body: Uint8Array): [string, unknown][] {
+function bodyOf(body: Uint8Array, maxValues: number): [string, unknown][] {
   if (body.length === 0) return [];
-  if (body.length > LONG_BODY_BYTES && hasManyValues(body)) {
-    throw unreadableRequestError("the body has too many values");
+  if (body.length > LONG_BODY_BYTES && hasManyValues(body, maxValues)) {
+    throw unreadableRequestError(`the body has too many values; the limit is ${maxValues}`);
   }
   const text = fileText(body, "the body", "malformed");
   let value: unknown;
@@ -147,7 +173,7 @@ function bodyOf(body: Uint8Array): [string, unknown][] {
  * Returns whether a JSON text has too many values, by counting commas and opening brackets outside
  * strings.
  */
-function hasManyValues(json: Uint8Array): boolean {
+function hasManyValues(json: Uint8Array, maxValues: number): boolean {
   let inString = false;
   let values = 0;
   for (let at = 0; at < json.length; at += 1) {
@@ -155,13 +181,9 @@ function hasManyValues(json: Uint8Array): boolean {
     if (byte === code.quote) inString = !inString;
     else if (inString) at += byte === code.backslash ? 1 : 0;
     else if (byte === code.comma || byte === code.bracket || byte === code.brace) values += 1;
-    if (values > MAX_VALUES) return true;
+    if (values > maxValues) return true;
   }
   return false;
 }
 
 const code = { quote: 0x22, comma: 0x2c, bracket: 0x5b, backslash: 0x5c, brace: 0x7b } as const;
-
-export function invalidParameter(name: string, reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot use parameter ${name}: ${reason}`);
-}

@@ -25,7 +25,6 @@ import {
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
-import { PARAMETERS } from "./reference.ts";
 import { Sessions } from "./sessions.ts";
 import { Histogram, histogramSamples, type MetricFamily } from "../../base/metrics.ts";
 
@@ -148,20 +147,19 @@ export class HttpRouter {
     principal: Principal,
   ): Promise<HttpResponse> {
     const { admission, managers, clock } = this.options;
-    const parameters = Parameters.of(request, parametersInPath(route.path, request.path) ?? []);
-    if (route.parameterNames !== undefined) {
-      parameters.refuseUnknown(route.parameterNames, PARAMETERS);
-    }
+    const inPath = parametersInPath(route.path, request.path) ?? [];
+    const parameters = Parameters.of(request, inPath, route.maxValues);
     admission.check(principal, route.method, route.path, parameters);
     const login = new AuthenticatedLogin(admission.access, principal);
     const reauthorize = () => {
       if (!login.isValid) throw requestError("unauthorized", "the user has changed; log in again");
       admission.check(principal, route.method, route.path, parameters);
     };
-    const endMs = clock.monotonicMs() + limits.responseMs;
+    const responseMs = limits.responseMs + (route.extraMs?.(parameters) ?? 0);
+    const endMs = clock.monotonicMs() + responseMs;
     const timeout = new AbortController();
     const { promise: overdue, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(limits.responseMs + GRACE_MS, () => {
+    const timer = clock.after(responseMs + GRACE_MS, () => {
       timeout.abort();
       const message = "Cannot determine the outcome of the request: it timed out";
       reject(new TrilogError("outcome_unknown", message));
@@ -175,6 +173,7 @@ export class HttpRouter {
         managers: delegated(managers, principal, request.from),
         parameters,
         signal: AbortSignal.any([request.signal, timeout.signal]),
+        isServerStopping: request.isServerStopping ?? (() => false),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         remainingMs: () => Math.max(1, Math.floor(endMs - clock.monotonicMs())),
       };

@@ -15,7 +15,6 @@ import type { TopicMetadata } from "../protocol/mod.ts";
 import { recordFields } from "../registrations/consumer_routes.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 import { failureEvent, type HttpResponse } from "./message.ts";
-import { invalidParameter } from "./parameters.ts";
 
 /** The long-poll time of a fetch. After an empty fetch, the stream sends a keep-alive comment. */
 const LONG_POLL_MS = 10_000;
@@ -39,12 +38,12 @@ interface Cursor {
   readonly topicId: string | undefined;
 }
 
-export async function stream(queue: Queue, exchange: Exchange): Promise<HttpResponse> {
+export async function stream(
+  queue: Queue,
+  exchange: Exchange,
+  from: "earliest" | "latest",
+): Promise<HttpResponse> {
   const topic = topicOf(exchange);
-  const from = exchange.parameters.optionalText("from") ?? "latest";
-  if (from !== "earliest" && from !== "latest") {
-    throw invalidParameter("from", "it must be earliest or latest");
-  }
   const resumeFrom = cursorOf(String(exchange.headers["last-event-id"] ?? ""));
   const isOfOtherTopic = (metadata: TopicMetadata) =>
     resumeFrom.topicId !== undefined && resumeFrom.topicId !== topicIdOf(metadata);

@@ -260,9 +260,10 @@ export class HttpServer {
     body.catch(() => {});
     const answer = async () => {
       try {
-        const answer = await this.options.handle(
-          requestOf(request, await body, disconnected.signal),
-        );
+        const answer = await this.options.handle({
+          ...requestOf(request, await body, disconnected.signal),
+          isServerStopping: () => this.closing,
+        });
         const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
         if (isSingleResponse) this.send(response, answer);
         else await this.stream(response, answer, answer.parts!, disconnected);

@@ -1,46 +1,56 @@
-/**
- * This module implements the HTTP routes of work groups, which lease jobs and report their
- * outcomes. Each leased job gets a name that identifies the worker, the message and this delivery
- * of the message. The client sends that name back, so these routes keep no state and any manager
- * can serve them.
- */
+/** This module implements the HTTP routes with which workers lease jobs and report outcomes. */
 
-import { TrilogError } from "../../base/errors.ts";
-import { delegatedPartitions } from "../access/delegation.ts";
-import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { reportedErrorOf } from "../client/job_errors.ts";
+import { formatJobAddress } from "../client/job_address.ts";
 import {
   type Delivery,
+  ID_HEADER,
+  type JobError,
   type Outcome,
-  UNCHANGED_SETTINGS,
   type WorkJob,
-  workMethod,
-  type WorkRequest,
-  type WorkResponse,
 } from "../protocol/mod.ts";
-import { recordFields } from "../registrations/consumer_routes.ts";
-import { type Exchange, type Queue, topicOf } from "./exchange.ts";
+import { messageFields, recordFields } from "../registrations/consumer_routes.ts";
+import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
+import { MAX_BATCH } from "./declaration.ts";
+import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "./declarations/workers.ts";
+import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import { LongPoll } from "./long_poll.ts";
 import { type HttpResponse, type JsonFields, success } from "./message.ts";
-import { invalidParameter } from "./parameters.ts";
+import { optionalMs } from "./schema.ts";
+import { formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts";
 
-/** The maximum number of jobs per request. */
-const MAX_JOBS = 100;
-const MAX_RESPONSE_BYTES = 1024 * 1024;
-/** The time that is reserved for sending the response after a long poll. */
-const MARGIN_MS = 1_000;
-/** The minimum long-poll time, which lets the coordinator read jobs that already exist. */
-const MIN_WAIT_MS = 500;
+interface OutcomeDetails {
+  readonly pause_seconds?: number;
+  readonly error?: string | { readonly message: string; readonly stack?: string | null };
+}
 
-type WorkFields = Pick<
-  WorkRequest,
-  "worker" | "results" | "sequence" | "maxJobs" | "held" | "maxWaitMs"
->;
+/** A request about one job or a batch. */
+interface JobsInput extends OutcomeDetails {
+  readonly job?: string;
+  readonly jobs?: readonly (string | OutcomeDetails & { readonly job: string })[];
+}
 
-export function workHandlers(queue: Queue) {
-  const outcomeHandler = (outcome: Outcome) => (exchange: Exchange) =>
-    reportOutcome(queue, exchange, outcome);
+interface Item extends OutcomeDetails {
+  readonly job: string;
+  readonly worker: string;
+  readonly delivery: Delivery;
+}
+
+export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
+  const outcomeHandler = (outcome: Outcome) => (exchange: Exchange, input: JobsInput) =>
+    reportOutcomes(queue, exchange, input, outcome);
   return {
-    "POST /topics/{topic}/groups/{group}/take": (exchange: Exchange) => leaseJobs(queue, exchange),
-    "POST /topics/{topic}/groups/{group}/renew": (exchange: Exchange) => renew(queue, exchange),
+    async "POST /topics/{topic}/groups/{group}/take"(exchange, { max, wait_seconds }) {
+      const poll = new LongPoll(queue, exchange);
+      const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
+      return success({
+        jobs: response.jobs.map((job) => fieldsOf(job, poll.worker)),
+        lease_seconds: response.leaseMs / 1_000,
+        timeout_seconds: response.timeoutMs / 1_000,
+      });
+    },
+    "POST /topics/{topic}/groups/{group}/renew": (exchange, input) => renew(queue, exchange, input),
     "POST /topics/{topic}/groups/{group}/done": outcomeHandler("done"),
     "POST /topics/{topic}/groups/{group}/retry": outcomeHandler("retry"),
     "POST /topics/{topic}/groups/{group}/release": outcomeHandler("release"),
@@ -48,121 +58,100 @@ export function workHandlers(queue: Queue) {
   };
 }
 
-async function leaseJobs(queue: Queue, exchange: Exchange): Promise<HttpResponse> {
-  const { parameters, remainingMs } = exchange;
-  const maxJobs = Math.min(MAX_JOBS, parameters.optionalWhole("max") ?? 1);
-  const waitMs = Math.max(MIN_WAIT_MS, (parameters.optionalWhole("wait_seconds") ?? 0) * 1_000);
-  const maxWaitMs = Math.max(0, Math.min(waitMs, remainingMs() - MARGIN_MS));
-  // Each request acts as a separate worker, whose lease expires on its own.
-  const worker = queue.newRequestId();
-  const request = { worker, results: [], sequence: 1, maxJobs, held: null, maxWaitMs };
-  const { jobs, leaseMs } = await sendWorkRequest(queue, exchange, request);
-  try {
-    exchange.reauthorize();
-  } catch (thrown) {
-    // If the release fails, the jobs return when their lease expires.
-    if (jobs.length > 0) await release(queue, exchange, worker, jobs).catch(() => {});
-    throw thrown;
-  }
-  return success({
-    jobs: jobs.map((job) => fieldsOf(job, worker)),
-    lease_seconds: leaseMs / 1_000,
+/** Returns the time for which a request waits for a job. */
+export function longPollMs(waitSeconds: number): number {
+  return Math.min(MAX_WAIT_SECONDS, waitSeconds) * 1_000;
+}
+
+async function reportOutcomes(
+  queue: Queue,
+  exchange: Exchange,
+  input: JobsInput,
+  outcome: Outcome,
+): Promise<HttpResponse> {
+  const items = itemsOf(input);
+  const results = await perWorker(items, async (worker, own) => {
+    const results = own.map(({ delivery, pause_seconds, error }) => {
+      const delayMs = optionalMs(pause_seconds) ?? null;
+      return { ...delivery, outcome, delayMs, error: errorOf(error) };
+    });
+    await sendWorkRequest(queue, exchange, { worker, results });
+    return () => ({});
+  });
+  return responseTo(input, items, results);
+}
+
+async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promise<HttpResponse> {
+  const items = itemsOf(input);
+  const leasesMs: number[] = [];
+  const results = await perWorker(items, async (worker, own) => {
+    const held = own.map(({ delivery }) => delivery);
+    const { lost, leaseMs } = await sendWorkRequest(queue, exchange, { worker, held });
+    leasesMs.push(leaseMs);
+    const lostNames = new Set(lost.map((delivery) => formatJobName(worker, delivery)));
+    return ({ delivery }) => lostNames.has(formatJobName(worker, delivery)) ? lostError() : {};
+  });
+  const lease = leasesMs.length === 0 ? {} : { lease_seconds: Math.min(...leasesMs) / 1_000 };
+  return responseTo(input, items, results, lease);
+}
+
+function itemsOf({ job, jobs, pause_seconds, error }: JobsInput): Item[] {
+  const defaults = { pause_seconds, error } as OutcomeDetails;
+  return (jobs ?? [job!]).map((item) => {
+    const fields = typeof item === "string" ? { job: item } : item;
+    return { ...defaults, ...fields, ...parseJobName(fields.job) };
   });
 }
 
 /**
- * Releases jobs that a client is no longer allowed to receive. The server does that with its own
- * permissions.
+ * Sends one request for the items of each worker, because the jobs of a batch may come from several
+ * polls. `send` returns a function that gives the result of each of those items.
  */
-function release(queue: Queue, exchange: Exchange, worker: string, jobs: readonly WorkJob[]) {
-  const results = jobs.map(({ sharePartition, offset, delivery }) => {
-    return {
-      sharePartition,
-      offset,
-      delivery,
-      outcome: "release",
-      delayMs: null,
-      error: null,
-    } as const;
-  });
-  const work = { worker, results, sequence: 0, maxJobs: 0, held: [], maxWaitMs: 0 };
-  return sendWorkRequest(queue, { ...exchange, principal: { kind: "client" } }, work);
-}
-
-async function reportOutcome(
-  queue: Queue,
-  exchange: Exchange,
-  outcome: Outcome,
-): Promise<HttpResponse> {
-  const { worker, ...delivery } = parseJobName(exchange);
-  const seconds = exchange.parameters.optionalWhole("pause_seconds");
-  const delayMs = seconds === null ? null : seconds * 1_000;
-  const results = [{ ...delivery, outcome, delayMs, error: null }];
-  // The request lists no running jobs, which makes the worker leave the group after its last job.
-  await sendWorkRequest(queue, exchange, {
-    worker,
-    results,
-    sequence: 0,
-    maxJobs: 0,
-    held: [],
-    maxWaitMs: 0,
-  });
-  return success({});
-}
-
-async function renew(queue: Queue, exchange: Exchange): Promise<HttpResponse> {
-  const { worker, ...delivery } = parseJobName(exchange);
-  const request = { worker, results: [], sequence: 0, maxJobs: 0, held: [delivery], maxWaitMs: 0 };
-  const { lost, leaseMs } = await sendWorkRequest(queue, exchange, request);
-  if (lost.length === 0) return success({ lease_seconds: leaseMs / 1_000 });
-  const reason = "the lease has expired, and another worker may have the job";
-  throw new TrilogError("fenced", `Cannot renew the lease of the job: ${reason}`);
-}
-
-function sendWorkRequest(
-  queue: Queue,
-  exchange: Exchange,
-  work: WorkFields,
-): Promise<WorkResponse> {
-  const group = exchange.parameters.text("group");
-  const topics = [topicOf(exchange)];
-  const request = {
-    ...work,
-    group,
-    client: "http",
-    topics,
-    partitionRefs: null,
-    immediate: null,
-    fromEnd: false,
-    settings: UNCHANGED_SETTINGS,
-    maxBytes: MAX_RESPONSE_BYTES,
-  };
-  const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal };
-  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
-  const access = { ...partitions, managers: queue.managers };
-  return callCoordinatorPartition(
-    access,
-    coordinatorPartitionOf(group),
-    workMethod,
-    request,
-    bounds,
-    topics,
+async function perWorker(
+  items: readonly Item[],
+  send: (worker: string, own: readonly Item[]) => Promise<(item: Item) => ItemResult>,
+): Promise<ItemResult[]> {
+  const requests = new Map<string, Promise<(item: Item) => ItemResult>>();
+  for (const [worker, own] of Map.groupBy(items, ({ worker }) => worker)) {
+    // Only the first mention of a job counts.
+    const unique = own.filter(({ job }, at) => own.findIndex((item) => item.job === job) === at);
+    requests.set(worker, send(worker, unique));
+  }
+  return await Promise.all(
+    items.map((item) => requests.get(item.worker)!.then((result) => result(item), toTrilogError)),
   );
 }
 
-function fieldsOf(job: WorkJob, worker: string): JsonFields {
-  const { sharePartition, offset, delivery, partition, attempt } = job;
-  const name = [worker, sharePartition, offset, delivery].join(".");
-  return { job: name, partition, attempt, ...recordFields(job) };
+function responseTo(
+  { jobs }: JobsInput,
+  items: readonly Item[],
+  results: readonly ItemResult[],
+  common: JsonFields = {},
+): HttpResponse {
+  if (jobs === undefined) return singleResponse(results[0], common);
+  return batchResponse(results, items.map(({ job }) => ({ job })), common);
 }
 
-/** Parses the `job` parameter into a worker id and a delivery. */
-function parseJobName({ parameters }: Exchange): Delivery & { readonly worker: string } {
-  const [, worker, ...numbers] = /^([!-~]{1,200})\.(\d{1,15})\.(\d{1,15})\.(\d{1,15})$/
-    .exec(parameters.text("job")) ?? [];
-  if (worker === undefined) {
-    throw invalidParameter("job", "it must be the job field of a response from take");
-  }
-  const [sharePartition, offset, delivery] = numbers.map(Number);
-  return { worker, sharePartition, offset, delivery };
+function errorOf(error: OutcomeDetails["error"]): JobError | null {
+  if (error === undefined) return null;
+  const { message, stack } = typeof error === "string" ? { message: error, stack: null } : error;
+  return reportedErrorOf({ message: message || "The worker gave no reason", stack });
+}
+
+function lostError(): TrilogError {
+  const reason = "the lease has expired, or the job has timed out or was cancelled. Stop " +
+    "working on it, because another worker may have the job";
+  return new TrilogError("fenced", `Cannot renew the lease of the job: ${reason}`);
+}
+
+function fieldsOf(job: WorkJob, worker: string): JsonFields {
+  const id = job.headers.find(({ key }) => key === ID_HEADER)?.value ?? null;
+  return {
+    job: formatJobName(worker, job),
+    address: formatJobAddress(job),
+    id: id === null ? null : messageFields(id).message,
+    partition: job.partition,
+    attempt: job.attempt,
+    ...recordFields(job),
+  };
 }

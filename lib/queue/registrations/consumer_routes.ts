@@ -25,9 +25,11 @@ import {
 } from "./broker_methods.ts";
 import { retireConsumerMethod, unregisterMethod } from "./manager_methods.ts";
 import type { PartitionRequest } from "../client/access.ts";
+import type { deliveredContent, deliveredValue } from "../http/declarations/messages.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
 import { type HttpResponse, type JsonFields, success } from "../http/message.ts";
+import type { ValuesOf } from "../http/object_schema.ts";
 import { type Registered, type Registrations } from "./cache.ts";
 
 /** The state of one request while it tries the partitions. */
@@ -278,16 +280,20 @@ async function ignoreIfDeleted(action: () => Promise<void>): Promise<void> {
   }
 }
 
-type RecordField = "offset" | "timestampMs" | "key" | "value" | "headers";
+type Content = Pick<WorkJob, "key" | "value" | "headers">;
 
 /** Returns the JSON fields for a message and its metadata. */
 export function recordFields(
-  { offset, timestampMs, key, value, headers }: Pick<WorkJob, RecordField>,
+  record: Content & Pick<WorkJob, "offset" | "timestampMs">,
 ): JsonFields {
+  const { offset, timestampMs } = record;
+  return { offset, time: new Date(timestampMs).toISOString(), ...contentFields(record) };
+}
+
+/** Returns the JSON fields for the key, the value and the headers of a message. */
+export function contentFields({ key, value, headers }: Content): ValuesOf<typeof deliveredContent> {
   const headerFields = headers.map(({ key, value }) => [key, messageFields(value).message]);
   return {
-    offset,
-    time: new Date(timestampMs).toISOString(),
     key: key === null ? null : messageFields(key).message,
     ...messageFields(value),
     ...headers.length === 0 ? {} : { headers: Object.fromEntries(headerFields) },
@@ -298,7 +304,7 @@ export function recordFields(
  * Returns the JSON fields for a value. A value that is not valid UTF-8 is also included exactly, in
  * base64.
  */
-export function messageFields(value: Uint8Array | null): JsonFields {
+export function messageFields(value: Uint8Array | null): ValuesOf<typeof deliveredValue> {
   if (value === null) return { message: "" };
   try {
     return { message: textOf(value) };

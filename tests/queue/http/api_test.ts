@@ -7,7 +7,8 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { REFERENCE } from "../../../lib/queue/http/reference.ts";
+import type { Declaration } from "../../../lib/queue/http/declaration.ts";
+import { REFERENCE, type RouteName, ROUTES } from "../../../lib/queue/http/reference.ts";
 import { Api } from "./api_fixture.ts";
 import { FakeQueue } from "./fake_queue.ts";
 
@@ -62,15 +63,18 @@ Deno.test("the reference lists every route, and each route takes what it says", 
   const routes = response.routes as unknown as Record<string, { readonly takes: string[] }>;
   assertEquals(routes, JSON.parse(JSON.stringify(REFERENCE)));
   for (const [line, { takes }] of Object.entries(routes)) {
-    if (line === "GET /metrics") continue;
-    const response = await api.ask(line);
-    const needsNone = takes.every((name) => name.startsWith("["));
-    if (line.includes("{topic}") && !takes.includes("job")) {
+    // The fake queue cannot serve these routes, so job_routes_test.ts sends requests to them.
+    const needsNone = takes.every((name) => name.startsWith("[") || name.includes("="));
+    const needsOne = (ROUTES[line as RouteName] as Declaration).rules?.needsOneOf !== undefined;
+    const isAboutJobs = / \/groups|\/schedules| \/topics\/\{topic\}$/.test(line);
+    if (line === "GET /metrics" || (isAboutJobs && needsNone && !needsOne)) continue;
+    const response = await api.ask(line.replaceAll(/\{\w+\}/g, "missing"));
+    if (line.includes("{topic}") && needsNone && !needsOne) {
       assertEquals(response.code, "no_such_topic", line);
-    } else if (needsNone) assertEquals(response.http, 200, line);
+    } else if (needsNone && !needsOne) assertEquals(response.http, 200, line);
     else {
       const named = /^Cannot use parameter (\w+):/.exec(String(response.message))?.[1];
-      assert(takes.some((name) => name.split(" ")[0] === named), `${line}: ${response.message}`);
+      assert(takes.some((name) => /\w+/.exec(name)![0] === named), `${line}: ${response.message}`);
     }
   }
 });

@@ -175,6 +175,14 @@ export class FakeQueue implements Queue {
     return Promise.reject(new TrilogError("no_such_topic", "Cannot use topic: there is none"));
   }
 
+  recentTopic(name: string): Promise<TopicMetadata> {
+    return this.topic(name);
+  }
+
+  latestMetadata(): Promise<void> {
+    return Promise.resolve();
+  }
+
   refresh(): Promise<ClusterMetadata> {
     this.refreshes += 1;
     this.cachedTopics = null;

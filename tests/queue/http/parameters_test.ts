@@ -3,6 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { ROUTES } from "../../../lib/queue/http/reference.ts";
 import { codeOf, throwsWith } from "../../refusals.ts";
 
 function of(query: string, body: string | Uint8Array = ""): Parameters {
@@ -77,17 +78,15 @@ Deno.test("a byte order mark at the start of a body is ignored", () => {
 });
 
 Deno.test("an unknown parameter is refused with a suggestion", () => {
-  const all = new Set(["topic", "request_id", "partition"]);
-  const refusal = (query: string, own: readonly string[]) => {
-    const error = throwsWith("invalid_argument", () => of(query).refuseUnknown(own, all));
-    return error.message;
-  };
+  const route = ROUTES["POST /producer/register"];
+  const refusal = (query: string) =>
+    throwsWith("invalid_argument", () => of(query).read(route)).message;
   assertEquals(
-    refusal("topic=t&requestId=a1", ["topic", "request_id"]),
+    refusal("topic=t&requestId=a1"),
     'Cannot use parameter "requestId": there is no such parameter; did you mean request_id?',
   );
-  assertStringIncludes(refusal("colour=1", ["topic"]), "; this path takes topic");
-  of("topic=t&partition=1").refuseUnknown(["topic"], all);
+  assertStringIncludes(refusal("colour=1"), "; this path takes topic");
+  assertEquals(of("topic=t&partition=1").read(route), { topic: "t" });
 });
 
 Deno.test("a time is milliseconds since 1970, or a date", () => {

@@ -16,18 +16,18 @@ Deno.test("a stream returns a topic's messages, and resumes after the last event
     ...world.access(new FakeProcess(world.clock)),
     topic: () => Promise.resolve({ name: "t", partitions: [{ partition: 0, raftGroupId }] }),
   } as unknown as Queue;
-  const open = async (query: string, lastId?: string) => {
+  const open = async (from: "earliest" | "latest", lastId?: string) => {
     const exchange = {
       headers: { "last-event-id": lastId },
-      parameters: Parameters.of({ query, body: new Uint8Array() }),
+      parameters: Parameters.of({ query: "topic=t", body: new Uint8Array() }),
       signal: new AbortController().signal,
       remainingMs: () => 1_000,
     } as unknown as Exchange;
-    const { parts } = await world.settle(stream(queue, exchange));
+    const { parts } = await world.settle(stream(queue, exchange, from));
     const events = parts![Symbol.asyncIterator]();
     return async () => (await world.settle(events.next())).value as string;
   };
-  const next = await open("topic=t&from=earliest");
+  const next = await open("earliest");
   const first = await next();
   const messages = first.split("\n").filter((line) => line.startsWith("data: "))
     .map((line) => JSON.parse(line.slice(6)))
@@ -38,6 +38,6 @@ Deno.test("a stream returns a topic's messages, and resumes after the last event
   ]);
   partition.produce("c");
   assertEquals((await next()).includes('"message":"c"'), true);
-  const again = await open("topic=t", "0:1");
+  const again = await open("latest", "0:1");
   assertEquals([(await again()).includes('"message":"b"')], [true]);
 });

@@ -9,7 +9,10 @@ import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } 
 
 const { topic } = objects;
 
-/** Returns the row for a route. In its path, `{topic}` is `orders` and `{group}` is `mail`. */
+/**
+ * Returns the row for a route. In its path, `{topic}` is `orders` and `{group}` is `mail`, unless
+ * the parameters have other values for them.
+ */
 function row(
   needs: Needs,
   route: string,
@@ -20,8 +23,10 @@ function row(
     ...rowFor(route, needs, options),
     async run(user) {
       const parameters = await requestOf(given, user);
-      const filled = route.replace("{topic}", topic).replace("{group}", "mail");
-      const { status, body } = await user.http(filled, parameters);
+      const inPath: HttpParameters = { topic, group: "mail", ...parameters };
+      const filled = route.replaceAll(/\{(\w+)\}/g, (_, name) => String(inPath[name]));
+      const others = Object.entries(parameters).filter(([name]) => !route.includes(`{${name}}`));
+      const { status, body } = await user.http(filled, Object.fromEntries(others));
       const isDenied = status === 401 || status === 403 || options.shows?.(body) === false;
       return { isDenied, response: `${status} ${body.slice(0, 300)}` };
     },
@@ -60,7 +65,13 @@ const apiRows: readonly Row[] = [
   row("nothing", "GET /health/live"),
   row("nothing", "GET /health/ready"),
   row("login", "GET /"),
+  row("login", "GET /openapi.json"),
   row("login", "POST /session"),
+  row("login", "GET /topics/{topic}"),
+  row("admin scratch", "PATCH /topics/{topic}", async (user) => ({
+    topic: await objects.scratchTopic(user),
+    retention_seconds: 3_600,
+  })),
   row("login", "GET /topics"),
   row("login", "GET /brokers"),
   row("login", "GET /managers"),
@@ -88,6 +99,38 @@ const apiRows: readonly Row[] = [
   row(CONSUME, "GET /topics/{topic}/stream"),
   row(CLUSTER, "POST /brokers/drain", { broker }),
   row(CLUSTER, "POST /brokers/remove", { broker }),
+];
+
+/** Returns the row for a route about a work group that takes jobs from `orders`. */
+function groupRow(route: string, parameters: HttpParameters = {}): Row {
+  const given = async (user: UserSession) => ({
+    group: await objects.workGroup(user),
+    ...parameters,
+  });
+  return row(CONSUME, route, given, { note: "all topics of the group" });
+}
+
+const schedule = { name: "yearly" };
+
+const jobRows: readonly Row[] = [
+  row(PRODUCE, "POST /topics/{topic}/messages", { text: "m" }),
+  row(CONSUME, "GET /groups", async (user) => {
+    await objects.workGroup(user);
+    return {};
+  }, { note: "all topics of each group", shows: (body) => body.includes(`"${topic}"`) }),
+  groupRow("GET /groups/{group}"),
+  groupRow("PUT /groups/{group}", { retries: 3 }),
+  groupRow("DELETE /groups/{group}"),
+  groupRow("POST /groups/{group}/pause"),
+  groupRow("POST /groups/{group}/resume"),
+  groupRow("GET /groups/{group}/jobs"),
+  groupRow("GET /groups/{group}/jobs/{topic}/{partition}/{offset}", { partition: 0, offset: 0 }),
+  groupRow("POST /groups/{group}/jobs/retry", { state: "dead" }),
+  groupRow("POST /groups/{group}/jobs/cancel", { id: "welcome" }),
+  row(PRODUCE, "GET /topics/{topic}/schedules"),
+  row(PRODUCE, "GET /topics/{topic}/schedules/{name}", schedule),
+  row(PRODUCE, "PUT /topics/{topic}/schedules/{name}", { ...schedule, cron: "0 0 1 1 *" }),
+  row(PRODUCE, "DELETE /topics/{topic}/schedules/{name}", schedule),
 ];
 
 const dashboardRows: readonly Row[] = [
@@ -124,4 +167,4 @@ const dashboardRows: readonly Row[] = [
   operationRow(CONSUME, "reset_group", { topic, group: "empty", to: "latest" }),
 ];
 
-export const httpRows: readonly Row[] = [...apiRows, ...dashboardRows];
+export const httpRows: readonly Row[] = [...apiRows, ...jobRows, ...dashboardRows];

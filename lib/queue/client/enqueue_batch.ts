@@ -1,0 +1,112 @@
+/**
+ * This module sends several jobs idempotently, for senders that keep no state between requests. The
+ * jobs of each partition are stored in their given order.
+ */
+
+import { utf8 } from "../../base/bytes.ts";
+import { toTrilogError, type TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
+import { BatchBuilder } from "../batch/batch_writer.ts";
+import { partitionOfKey } from "../batch/murmur2.ts";
+import { produceMethod } from "../protocol/mod.ts";
+import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
+import { appendUnique, type UniqueDelivery } from "./job_ids.ts";
+
+export interface BatchTransport {
+  /**
+   * Returns a number below 2^52 for the job at an index, which is the same in every repetition of
+   * the caller's request. See `sendOneMessage`.
+   */
+  readonly identityOf: (index: number) => number;
+  /** The timeout of each request to a partition. */
+  readonly deadlineMs: number;
+}
+
+/** Jobs that one request appends to a partition: one job with an id, or several without. */
+interface Append {
+  readonly partition: number;
+  readonly indexes: number[];
+  bytes: number;
+}
+
+/**
+ * Returns the position or the error of each job. After an error, the later jobs of that partition
+ * are not sent and get the same error, so that they cannot overtake a job that is sent again.
+ */
+export async function enqueueBatch(
+  access: EnqueueAccess,
+  topic: string,
+  jobs: readonly EncodedJob[],
+  transport: BatchTransport,
+): Promise<(UniqueDelivery | TrilogError)[]> {
+  const longestDelayMs = Math.max(...jobs.map(({ delayMs }) => delayMs));
+  const { partitions } = await topicForDelay(access, topic, longestDelayMs);
+  const results = new Array<UniqueDelivery | TrilogError>(jobs.length);
+  const plan = appendsByPartition(jobs, partitions.length, transport.identityOf(0));
+  await Promise.all(plan.map(async (appends) => {
+    let error: TrilogError | null = null;
+    for (const append of appends) {
+      const first: UniqueDelivery | TrilogError = error ??
+        await send(access, topic, jobs, append, transport).catch(toTrilogError);
+      if (first instanceof Error) error = first;
+      for (const [position, index] of append.indexes.entries()) {
+        results[index] = first instanceof Error
+          ? first
+          : { ...first, offset: first.offset + position };
+      }
+    }
+  }));
+  return results;
+}
+
+/** All jobs without a key or an id go to the one partition that `seed` selects. */
+function appendsByPartition(
+  jobs: readonly EncodedJob[],
+  partitions: number,
+  seed: number,
+): Append[][] {
+  const plan = new Map<number, Append[]>();
+  for (const [index, { id, message: { key, sizeBytes } }] of jobs.entries()) {
+    const selector = key ?? (id === undefined ? null : utf8(id));
+    const partition = selector === null ? seed % partitions : partitionOfKey(selector, partitions);
+    const appends = plan.get(partition) ?? [];
+    plan.set(partition, appends);
+    const last = appends.at(-1);
+    const isJoined = last !== undefined && id === undefined &&
+      jobs[last.indexes[0]].id === undefined && last.bytes + sizeBytes <= limits.messageBytes;
+    if (isJoined) {
+      last.indexes.push(index);
+      last.bytes += sizeBytes;
+    } else appends.push({ partition, indexes: [index], bytes: sizeBytes });
+  }
+  return [...plan.values()];
+}
+
+/** Returns the position of the first job. */
+async function send(
+  access: EnqueueAccess,
+  topic: string,
+  jobs: readonly EncodedJob[],
+  { partition, indexes }: Append,
+  { identityOf, deadlineMs }: BatchTransport,
+): Promise<UniqueDelivery> {
+  const identity = identityOf(indexes[0]);
+  const { id, message, dueAtMs, uniqueForMs } = jobs[indexes[0]];
+  if (id !== undefined) {
+    const options = { id, dueAtMs, uniqueForMs, identity, deadlineMs };
+    return await appendUnique(access, topic, message, options);
+  }
+  const builder = new BatchBuilder();
+  const nowMs = access.clock.wallMs();
+  for (const { key, value, headers } of indexes.map((index) => jobs[index].message)) {
+    builder.add(key, value, nowMs, headers);
+  }
+  const producerId = FIRST_SINGLE_BATCH_PRODUCER_ID + identity;
+  const batch = builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 });
+  const request = { batch, acks: "quorum" } as const;
+  const response = await access.partitionRequest(topic, partition, produceMethod, request, {
+    deadlineMs,
+  });
+  return { partition, offset: response.baseOffset!, duplicate: false };
+}

@@ -1,0 +1,34 @@
+/** PURE. This module builds the response to a request that carries one item or a batch of them. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { failure, type HttpResponse, type JsonFields, success } from "./message.ts";
+
+/** The fields of an item that has succeeded, or the reason why it has failed. */
+export type ItemResult = JsonFields | TrilogError;
+
+/** Returns the response to a request that has one item instead of a batch. */
+export function singleResponse(result: ItemResult, common: JsonFields = {}): HttpResponse {
+  if (result instanceof TrilogError) throw result;
+  return success({ ...result, ...common });
+}
+
+/**
+ * Returns a response with one result for each item. It is a failure if any item has failed, so that
+ * a client that checks only the status loses nothing. `labels` identify the items.
+ */
+export function batchResponse(
+  items: readonly ItemResult[],
+  labels: readonly JsonFields[] = [],
+  common: JsonFields = {},
+): HttpResponse {
+  const results = items.map((item, index) => ({
+    ...labels[index],
+    ...item instanceof TrilogError
+      ? { status: "failure", code: item.code, message: item.message }
+      : { status: "success", ...item },
+  }));
+  const errors = items.filter((item) => item instanceof TrilogError);
+  if (errors.length === 0) return success({ ...common, results });
+  // A temporary failure decides the status, because the client must then repeat the request.
+  return failure(errors.find(({ retryable }) => retryable) ?? errors[0], { ...common, results });
+}

@@ -1,0 +1,39 @@
+/**
+ * This module lets routes use the client library on behalf of their caller. The API's own client
+ * has all permissions, so every request is delegated, and the server that owns the state checks the
+ * caller's permission.
+ */
+
+import { delegatedPartitions } from "../access/delegation.ts";
+import type { Exchange, Queue } from "./exchange.ts";
+import { requestError } from "./message.ts";
+
+/**
+ * Returns a queue that acts as the caller and within the time of the request. Once the caller has
+ * disconnected or lost its login, it sends no more requests, which ends a long bulk action.
+ */
+export function callerClient(queue: Queue, exchange: Exchange): Queue {
+  const { signal } = exchange;
+  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
+  const boundedMs = (deadlineMs: number) => {
+    if (signal.aborted) throw requestError("cancelled", "the client has disconnected");
+    exchange.reauthorize();
+    return Math.min(deadlineMs, exchange.remainingMs());
+  };
+  return {
+    clock: queue.clock,
+    newRequestId: () => queue.newRequestId(),
+    topic: (name) => queue.topic(name),
+    recentTopic: (name) => queue.recentTopic(name),
+    refresh: (deadlineMs) => queue.refresh(deadlineMs),
+    latestMetadata: () => queue.latestMetadata(),
+    managers: {
+      request: async (method, request, deadlineMs) =>
+        await exchange.managers.request(method, request, boundedMs(deadlineMs)),
+    },
+    async partitionRequest(topic, partition, method, request, options) {
+      const bounds = { ...options, deadlineMs: boundedMs(options.deadlineMs), signal };
+      return await partitions.partitionRequest(topic, partition, method, request, bounds);
+    },
+  };
+}

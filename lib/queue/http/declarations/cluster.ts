@@ -1,0 +1,127 @@
+/** PURE. This module declares the routes for the API itself, for servers and for monitoring. */
+
+import { confirmation, type Declarations } from "../declaration.ts";
+import { allOptional, optional, record, required } from "../object_schema.ts";
+import { flag, list, map, nullable, text, whole } from "../schema.ts";
+
+export const stale = optional(flag, "Lets any manager answer from its own, possibly old, state.");
+const brokerName = required(text, "The name of the broker.");
+const address = required(text, "The address, as host:port.");
+const alive = required(flag, "Whether the server has responded recently.");
+const lastHeartbeat = required(nullable(whole), "The time since the last response.");
+
+const broker = record("Broker", {
+  id: brokerName,
+  address,
+  rack: required(text, "The rack, or an empty string."),
+  alive,
+  draining: required(flag, "Whether its replicas are being moved to other brokers."),
+  replicas_held: required(whole, "The number of replicas for which it may have data."),
+  last_heartbeat_ms: lastHeartbeat,
+  partitions_led: required(list(text), "The partitions that it leads, as TOPIC/PARTITION."),
+  partitions_hosted: required(list(text), "The partitions of which it has a replica."),
+});
+
+const manager = record("Manager", {
+  id: required(text, "The name of the manager."),
+  address,
+  role: required(text, "Its role in the managers' Raft group."),
+  writer: required(flag, "Whether it is the leader."),
+  alive,
+  last_heartbeat_ms: lastHeartbeat,
+  entries_behind: required(nullable(whole), "The number of log entries that it lacks."),
+});
+
+const routeReference = record("RouteReference", {
+  does: required(text, "What the route does."),
+  takes: required(list(text), "The parameters. `name = 1` has a default; `[name]` is optional."),
+  answers: required(list(text), "The fields of the response, in addition to `status`."),
+});
+
+const liveness = {
+  manager: required(text, "The name of the server that answers."),
+  live: required(flag, "Whether the process is running, which is always true."),
+};
+const readiness = { ...liveness, ready: required(flag, "Whether the server can serve requests.") };
+const unreadiness = allOptional(readiness);
+
+export const API_ROUTES = {
+  "GET /": {
+    operation: "listRoutes",
+    does: "list the routes",
+    answers: { routes: required(map("Routes", routeReference), "The routes by method and path.") },
+    isLenient: true,
+  },
+  "GET /openapi.json": {
+    operation: "getOpenapi",
+    does: "return the description of these routes in OpenAPI 3.1",
+    answers: "application/json",
+    isLenient: true,
+  },
+  "POST /session": {
+    operation: "startSession",
+    does: "start a browser session, which needs no token until the browser is closed",
+    answers: confirmation,
+    isLenient: true,
+  },
+} satisfies Declarations;
+
+export const CLUSTER_ROUTES = {
+  "GET /brokers": {
+    operation: "listBrokers",
+    does: "list the brokers with their addresses, liveness, last heartbeats and partitions",
+    takes: { stale },
+    answers: { brokers: required(list(broker), "The brokers.") },
+    isLenient: true,
+  },
+  "GET /managers": {
+    operation: "listManagers",
+    does: "list the managers with their addresses and liveness, and name the leader (`writer`)",
+    takes: { stale },
+    answers: {
+      writer: required(nullable(text), "The name of the leader, if there is one."),
+      managers: required(list(manager), "The managers."),
+    },
+    isLenient: true,
+  },
+  "POST /brokers/drain": {
+    operation: "drainBroker",
+    does: "move all replicas off a broker, or cancel that",
+    takes: { broker: brokerName, cancel: optional(flag, "Returns the broker to service.") },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "POST /brokers/remove": {
+    operation: "removeBroker",
+    does: "delete the registration of a broker that has no replicas",
+    takes: { broker: brokerName },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "GET /health": {
+    operation: "checkHealth",
+    does: "check that this manager reaches a quorum",
+    answers: readiness,
+    failure: unreadiness,
+    isLenient: true,
+  },
+  "GET /health/live": {
+    operation: "checkLiveness",
+    does: "check that this process is running",
+    answers: liveness,
+    isLenient: true,
+  },
+  "GET /health/ready": {
+    operation: "checkReadiness",
+    does: "like /health, and also check that the server's broker is registered",
+    answers: readiness,
+    failure: unreadiness,
+    isLenient: true,
+  },
+  "GET /metrics": {
+    operation: "getMetrics",
+    does: "return the metrics of all servers in Prometheus text format",
+    answers: "text/plain",
+    isLenient: true,
+  },
+} satisfies Declarations;

@@ -1,0 +1,214 @@
+/** PURE. This module declares the routes that manage work groups and their jobs. */
+
+import { limits } from "../../../base/limits.ts";
+import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs.ts";
+import {
+  confirmation,
+  type Declarations,
+  groupField,
+  offsetField,
+  partitionField,
+  topicField,
+} from "../declaration.ts";
+import { allOptional, object, optional, record, required, withDefault } from "../object_schema.ts";
+import {
+  flag,
+  integer,
+  list,
+  nullable,
+  seconds,
+  shortText,
+  text,
+  time,
+  topicName,
+  whole,
+  word,
+} from "../schema.ts";
+import { addressField, delay, jobAddress, jobId, priority, storedContent } from "./messages.ts";
+import { idField } from "./workers.ts";
+
+/** No stored error is longer than this. */
+const MAX_ERROR_CHARACTERS = 2_048;
+
+const path = { group: groupField };
+const state = word(...JOB_STATES);
+
+export const jobCounts = record("JobCounts", {
+  ready: required(whole, "The number of jobs that a worker could start now."),
+  delayed: required(whole, "The number of jobs that are due later or wait for a retry."),
+  blocked: required(whole, "The number of jobs that wait for an earlier job with their key."),
+  running: required(whole, "The number of jobs that workers hold."),
+  dead: required(whole, "The number of jobs that have failed permanently."),
+  unscanned: required(whole, "The number of messages that the group has not read yet."),
+  oldest_ready_age_seconds: required(nullable(seconds()), "The wait of the oldest ready job."),
+  completed: required(whole, "The total number of completed jobs."),
+  failed_attempts: required(whole, "The total number of failed attempts."),
+  cancelled: required(whole, "The total number of cancelled jobs."),
+  expired: required(whole, "The total number of jobs that expired before they ran."),
+  lost: required(whole, "The total number of unfinished jobs that retention has deleted."),
+});
+
+const rate = object("Rate", {
+  limit: required(integer(1), "The number of jobs that may start in each period."),
+  period_seconds: withDefault(seconds(1), 1, "The length of the period."),
+});
+
+const settings = {
+  retries: required(whole, "How often a failed job is retried before it becomes dead."),
+  backoff_seconds: required(delay, "The delay before the first retry, which then doubles."),
+  longest_backoff_seconds: required(delay, "The maximum delay between retries."),
+  lease_seconds: required(seconds(1_000), "How long a silent worker keeps its jobs."),
+  dead_letters: required(nullable(topicName), "The topic that gets copies of dead jobs, if any."),
+  ordered: required(flag, "Whether jobs with the same key run one at a time, in order."),
+  timeout_seconds: required(seconds(), "How long an attempt may run. 0 means no limit."),
+  rate: required(nullable(rate), "The rate limit of all workers together, if any."),
+  concurrency: required(nullable(whole), "The maximum number of running jobs, if any. 0 pauses."),
+  keep_dead_seconds: required(seconds(), "How long a dead-lettered job stays listed."),
+};
+const groupSettings = record("GroupSettings", settings);
+
+const worker = record("GroupWorker", {
+  worker: required(text, "The random id of the worker."),
+  client: required(text, "The name of the application."),
+  host: required(text, "The address from which the worker connects."),
+  jobs: required(whole, "The number of jobs that the worker holds."),
+  oldest_job_seconds: required(seconds(), "How long the worker has held its oldest job."),
+  last_heard_seconds: required(seconds(), "The time since the worker's last request."),
+});
+
+const summary = {
+  group: groupField,
+  topics: required(list(text), "The topics from which the group takes jobs."),
+  paused: required(flag, "Whether the delivery of jobs is paused."),
+  counts: required(jobCounts, "The number of jobs in each state, and totals."),
+};
+
+export const groupDetails = {
+  ...summary,
+  settings: required(groupSettings, "The settings, in the form that PUT takes."),
+  workers: required(list(worker), "The connected workers."),
+};
+
+const attempt = record("JobAttempt", {
+  attempt: required(whole, "The number of the attempt."),
+  time: required(time, "The time of the failure."),
+  worker: required(text, "The name and host of the worker, or an empty string."),
+  message: required(text, "The reason for the failure."),
+  stack: required(nullable(text), "The stack trace, if the worker reported one."),
+});
+
+export const listedJob = record("Job", {
+  address: addressField,
+  id: idField,
+  state: required(state, "The state of the job."),
+  priority: required(priority, "The priority of the job."),
+  attempts: required(whole, "The number of attempts so far, including a running one."),
+  ready_at: required(nullable(time), "The time at which the job becomes or became ready."),
+  died_at: required(nullable(time), "The time at which the job became dead."),
+  dead_lettered: required(flag, "Whether the job has been copied to the dead-letter topic."),
+  time: required(nullable(time), "The timestamp of the message, or null if it was deleted."),
+  ...storedContent,
+  errors: required(list(attempt), "The first failed attempt and the last nine, oldest first."),
+});
+
+const filter = {
+  state: optional(state, "Selects the jobs in this state."),
+  topic: optional(topicName, "Selects the jobs of this topic."),
+  error: optional(shortText(MAX_ERROR_CHARACTERS), "Selects the jobs with this text in an error."),
+};
+const id = optional(jobId, "Selects the job with this id.");
+
+const changeJobs = {
+  path,
+  takes: { address: optional(jobAddress, "Selects the job at this address."), id, ...filter },
+  // A request without any condition would change all jobs, which is more likely a mistake.
+  rules: {
+    needsOneOf: ["address", "id", ...Object.keys(filter)],
+    excludes: { address: ["id", ...Object.keys(filter)], id: Object.keys(filter) },
+  },
+  answers: { count: required(whole, "The number of jobs that were changed.") },
+};
+
+const retriedState = optional(word("dead", "delayed"), "Selects by state. The default is dead.");
+
+export const GROUP_ROUTES = {
+  "GET /groups": {
+    operation: "listGroups",
+    does: "list the work groups with the counts of their jobs",
+    answers: {
+      groups: required(
+        list(record("GroupSummary", {
+          ...summary,
+          workers: required(whole, "The number of connected workers."),
+        })),
+        "The groups that the caller may see, sorted by name.",
+      ),
+    },
+  },
+  "GET /groups/{group}": {
+    operation: "getGroup",
+    does: "return the settings, counts and workers of a work group",
+    path,
+    answers: groupDetails,
+  },
+  "PUT /groups/{group}": {
+    operation: "configureGroup",
+    does: "create a work group or change it; omitted settings keep their values",
+    path,
+    takes: {
+      topics: optional(list(topicName, limits.memberTopics, 0), "The topics to add to the group."),
+      ...allOptional(settings),
+    },
+    answers: groupDetails,
+  },
+  "DELETE /groups/{group}": {
+    operation: "deleteGroup",
+    does: "delete a work group that has no workers, with its progress",
+    path,
+    answers: confirmation,
+  },
+  "POST /groups/{group}/pause": {
+    operation: "pauseGroup",
+    does: "stop delivering jobs; running jobs continue",
+    path,
+    answers: confirmation,
+  },
+  "POST /groups/{group}/resume": {
+    operation: "resumeGroup",
+    does: "deliver jobs again",
+    path,
+    answers: confirmation,
+  },
+  "GET /groups/{group}/jobs": {
+    operation: "listJobs",
+    does: "list unfinished jobs, ordered by address",
+    path,
+    takes: {
+      ...filter,
+      id,
+      after: optional(jobAddress, "The `next` of the previous page."),
+      limit: withDefault(integer(1, MAX_LISTED_JOBS), 100, "The maximum number of jobs."),
+    },
+    answers: {
+      jobs: required(list(listedJob), "The jobs. Large jobs make a page shorter."),
+      next: required(nullable(text), "The `after` of the next page, or null on the last page."),
+    },
+  },
+  "GET /groups/{group}/jobs/{topic}/{partition}/{offset}": {
+    operation: "getJob",
+    does: "return an unfinished job with its errors",
+    path: { ...path, topic: topicField, partition: partitionField, offset: offsetField },
+    answers: { job: required(listedJob, "The job.") },
+  },
+  "POST /groups/{group}/jobs/retry": {
+    ...changeJobs,
+    takes: { ...changeJobs.takes, state: retriedState },
+    operation: "retryJobs",
+    does: "make dead or delayed jobs ready now",
+  },
+  "POST /groups/{group}/jobs/cancel": {
+    ...changeJobs,
+    operation: "cancelJobs",
+    does: "finish jobs without running them",
+  },
+} satisfies Declarations;

@@ -1,0 +1,97 @@
+/** PURE. This module declares the routes of registered producers and consumers. */
+
+import {
+  confirmation,
+  type Declarations,
+  offsetField,
+  partitionField,
+  topicField,
+  withAlias,
+} from "../declaration.ts";
+import { optional, required } from "../object_schema.ts";
+import { map, nullable, text, whole } from "../schema.ts";
+import { deliveredValue, requestId } from "./messages.ts";
+
+const newTopic = withAlias("topic_name", topicField);
+// These routes answer an invalid name like the name of a topic that does not exist.
+const topic = withAlias("topic_name", required(text, topicField.description));
+const producerId = required(whole, "The id that the producer got when it registered.");
+const consumerId = required(whole, "The id that the consumer got when it registered.");
+const partition = optional(whole, "The only partition to use.");
+const partitionCount = required(whole, "The number of partitions of the topic.");
+
+const consume = {
+  takes: { topic, consumer_id: consumerId, partition, request_id: requestId },
+  answers: {
+    message: required(nullable(text), "The message, or null if there is none."),
+    partition: required(nullable(whole), partitionField.description),
+    offset: required(nullable(whole), offsetField.description),
+    skipped: optional(whole, "The number of unread messages that retention has deleted."),
+    message_base64: deliveredValue.message_base64,
+  },
+  isLenient: true,
+} as const;
+
+export const REGISTRATION_ROUTES = {
+  "POST /producer/register": {
+    operation: "registerProducer",
+    does: "register a producer, and create the topic if it does not exist",
+    takes: { topic: newTopic, request_id: requestId },
+    answers: { producer_id: producerId, partition_count: partitionCount },
+    isLenient: true,
+  },
+  "POST /producer/produce": {
+    operation: "produce",
+    does: "append a message; without a partition, messages are spread over all partitions",
+    takes: {
+      topic,
+      producer_id: producerId,
+      message: required(text, "The message."),
+      partition,
+      request_id: requestId,
+    },
+    answers: { partition: partitionField, offset: offsetField },
+    isLenient: true,
+  },
+  "DELETE /producer": {
+    operation: "deleteProducer",
+    does: "delete a producer's registration",
+    takes: { producer_id: withAlias("id", producerId) },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "POST /consumer/register": {
+    operation: "registerConsumer",
+    does: "register a consumer, which starts at the first message",
+    takes: { topic: newTopic, partition, request_id: requestId },
+    answers: { consumer_id: consumerId, partition_count: partitionCount },
+    isLenient: true,
+  },
+  "POST /consumer/consume": {
+    ...consume,
+    operation: "consume",
+    does: "return the consumer's next message, or null if there is none",
+  },
+  "GET /consumer/consume": {
+    ...consume,
+    operation: "consumeWithGet",
+    does: "the same as POST, for clients other than browsers",
+  },
+  "DELETE /consumer": {
+    operation: "deleteConsumer",
+    does: "delete a consumer's registration and its offsets",
+    takes: { consumer_id: withAlias("id", consumerId) },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "GET /size": {
+    operation: "countUnconsumed",
+    does: "count the messages that are left for a consumer",
+    takes: { topic, consumer_id: consumerId, partition },
+    answers: {
+      size: required(whole, "The number of messages that are left."),
+      partitions: required(map("PartitionSizes", whole), "That number for each partition."),
+    },
+    isLenient: true,
+  },
+} satisfies Declarations;

@@ -1,0 +1,62 @@
+/** PURE. This module declares the routes of schedules, which send a job at recurring times. */
+
+import { confirmation, type Declarations, topicField } from "../declaration.ts";
+import { optional, record, required } from "../object_schema.ts";
+import { list, name, nullable, text, time, word } from "../schema.ts";
+import { content, ONE_BODY, priority, storedContent } from "./messages.ts";
+
+const nameField = required(name, "The name of the schedule.");
+const path = { topic: topicField, name: nameField };
+const cron = required(text, "The times as a cron expression, such as `0 3 * * *`.");
+const missed = word("latest", "all");
+const MISSED = "Which of the times that were missed during an outage are sent afterwards.";
+
+export const schedule = record("Schedule", {
+  name: nameField,
+  topic: topicField,
+  cron,
+  zone: required(text, "The time zone of the cron expression."),
+  ...storedContent,
+  priority: required(priority, "The priority of the jobs."),
+  missed: required(missed, MISSED),
+  next_at: required(nullable(time), "The time of the next job, if there is one."),
+  last_at: required(nullable(time), "The time of the last job, if there was one."),
+  problem: required(nullable(text), "Why jobs are not being sent, if something prevents it."),
+});
+const answers = { schedule: required(schedule, "The schedule.") };
+
+export const SCHEDULE_ROUTES = {
+  "GET /topics/{topic}/schedules": {
+    operation: "listSchedules",
+    does: "list the schedules of a topic",
+    path: { topic: topicField },
+    answers: {
+      schedules: required(list(schedule), "The schedules, by name."),
+    },
+  },
+  "GET /topics/{topic}/schedules/{name}": {
+    operation: "getSchedule",
+    does: "return a schedule",
+    path,
+    answers,
+  },
+  "PUT /topics/{topic}/schedules/{name}": {
+    operation: "setSchedule",
+    does: "create or replace a schedule",
+    path,
+    takes: {
+      cron,
+      zone: optional(text, "The time zone, such as Europe/Berlin. The default is UTC."),
+      ...content,
+      missed: optional(missed, `${MISSED} The default is latest.`),
+    },
+    rules: { excludes: ONE_BODY },
+    answers,
+  },
+  "DELETE /topics/{topic}/schedules/{name}": {
+    operation: "deleteSchedule",
+    does: "delete a schedule",
+    path,
+    answers: confirmation,
+  },
+} satisfies Declarations;

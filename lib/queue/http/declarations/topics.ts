@@ -1,0 +1,69 @@
+/** PURE. This module declares the routes that administer topics. */
+
+import { limits } from "../../../base/limits.ts";
+import { confirmation, type Declarations, topicField, withAlias } from "../declaration.ts";
+import { optional, required, withDefault } from "../object_schema.ts";
+import { flag, integer, list, seconds, text, whole } from "../schema.ts";
+import { stale } from "./cluster.ts";
+
+const partitions = integer(1, limits.topicPartitions);
+const PARTITIONS = "The number of partitions, which can only be increased.";
+const UNTIL_DONE = "Whether messages are deleted once every group has finished them.";
+const RETENTION_TIME = "How long messages are kept. 0 means no limit.";
+const RETENTION_SIZE = "The maximum size of each partition. 0 means no limit.";
+
+const settings = {
+  until_done: optional(flag, UNTIL_DONE),
+  retention_seconds: optional(seconds(), RETENTION_TIME),
+  retention_bytes: optional(whole, RETENTION_SIZE),
+};
+
+export const topicDetails = {
+  name: topicField,
+  number_of_partitions: required(whole, PARTITIONS),
+  until_done: required(flag, UNTIL_DONE),
+  retention_seconds: required(seconds(), RETENTION_TIME),
+  retention_bytes: required(whole, RETENTION_SIZE),
+  compact: required(flag, "Whether the topic keeps only the latest message for each key."),
+};
+
+export const TOPIC_ROUTES = {
+  "POST /topics": {
+    operation: "createTopic",
+    does: "create a topic",
+    takes: {
+      name: withAlias("topic_name", topicField),
+      number_of_partitions: withDefault(partitions, 1, PARTITIONS),
+      ...settings,
+    },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "GET /topics": {
+    operation: "listTopics",
+    does: "list the topics",
+    takes: { stale },
+    answers: { topics: required(list(text), "The names of the topics.") },
+    isLenient: true,
+  },
+  "DELETE /topics": {
+    operation: "deleteTopic",
+    does: "delete a topic with all its messages",
+    takes: { name: withAlias("topic_name", required(text, topicField.description)) },
+    answers: confirmation,
+    isLenient: true,
+  },
+  "GET /topics/{topic}": {
+    operation: "getTopic",
+    does: "return the settings of a topic",
+    path: { topic: topicField },
+    answers: topicDetails,
+  },
+  "PATCH /topics/{topic}": {
+    operation: "alterTopic",
+    does: "change the settings of a topic",
+    path: { topic: topicField },
+    takes: { number_of_partitions: optional(partitions, PARTITIONS), ...settings },
+    answers: topicDetails,
+  },
+} satisfies Declarations;

@@ -1,0 +1,135 @@
+/** PURE. This module declares the routes with which workers lease jobs and report outcomes. */
+
+import {
+  type Declarations,
+  groupField,
+  MAX_BATCH,
+  offsetField,
+  partitionField,
+  topicField,
+} from "../declaration.ts";
+import { type Fields, object, optional, record, required, withDefault } from "../object_schema.ts";
+import {
+  list,
+  matching,
+  nullable,
+  rawText,
+  type Schema,
+  seconds,
+  text,
+  textOr,
+  time,
+  whole,
+} from "../schema.ts";
+import { addressField, delay, deliveredContent, resultFields } from "./messages.ts";
+
+/** The longest time for which a request waits for a job. Proxies end requests after 30 seconds. */
+export const MAX_WAIT_SECONDS = 20;
+
+/** Matches the name of a leased job: its worker, share partition, offset and delivery. */
+export const JOB_NAME = /^([!-~]{1,200})\.([0-9]{1,15})\.([0-9]{1,15})\.([0-9]{1,15})$/;
+
+const path = { topic: topicField, group: groupField };
+const jobName = matching(JOB_NAME, "the job field of a response from take");
+const job = required(jobName, "The name that take returned for this delivery of the job.");
+const leaseSeconds = required(seconds(), "The time within which to report or renew each job.");
+
+export const idField = required(nullable(text), "The id of the job, or null if it has none.");
+
+const leasedJob = record("LeasedJob", {
+  job,
+  address: addressField,
+  id: idField,
+  partition: partitionField,
+  offset: offsetField,
+  attempt: required(whole, "The number of this attempt, starting at 1."),
+  time: required(time, "The timestamp of the message."),
+  ...deliveredContent,
+});
+
+const pause = {
+  pause_seconds: optional(delay, "The time before the next delivery, instead of the default."),
+};
+// Invalid Unicode is accepted here, because refusing an error would also refuse the outcome.
+const jobError = object("JobError", {
+  message: required(rawText, "The reason for the failure."),
+  stack: optional(nullable(rawText), "The stack trace."),
+});
+const error = {
+  error: optional(textOr(rawText, jobError), "Why the attempt failed. Long texts are shortened."),
+};
+
+const results = optional(
+  list(record("JobResult", { job, ...resultFields })),
+  "One result for each item of `jobs`, in the same order.",
+);
+
+/** Declares a route that takes one job or a batch. `item` is the type of the batch's items. */
+function aboutJobs<Item, Details extends Fields>(item: Schema<Item>, details: Details) {
+  const jobs = optional(
+    list(item, MAX_BATCH),
+    "A batch, instead of one job. The other parameters are the defaults of its items.",
+  );
+  return {
+    path,
+    takes: { job: optional(jobName, job.description), jobs, ...details },
+    rules: { needsOneOf: ["job", "jobs"], excludes: { job: ["jobs"] } },
+    answers: { results },
+    failure: { results },
+    isLenient: true,
+  } as const;
+}
+
+/** Declares a route whose batch may give the details of the outcome for each job. */
+function withDetails<Details extends Fields>(title: string, details: Details) {
+  return aboutJobs(textOr(jobName, object(title, { job, ...details })), details);
+}
+
+export const WORKER_ROUTES = {
+  "POST /topics/{topic}/groups/{group}/take": {
+    operation: "takeJobs",
+    does: "lease the next jobs of a work group",
+    path,
+    takes: {
+      max: withDefault(whole, 1, `The maximum number of jobs. At most ${MAX_BATCH} are returned.`),
+      wait_seconds: withDefault(
+        whole,
+        0,
+        `The maximum time to wait for a job. A request waits at most ${MAX_WAIT_SECONDS} seconds.`,
+      ),
+    },
+    answers: {
+      jobs: required(list(leasedJob), "The leased jobs. It is empty if none became ready."),
+      lease_seconds: leaseSeconds,
+      timeout_seconds: required(seconds(), "How long each job may run, or 0 without a limit."),
+    },
+    isLenient: true,
+  },
+  "POST /topics/{topic}/groups/{group}/renew": {
+    ...withDetails("RenewedJob", {}),
+    operation: "renewJobs",
+    does: "renew the lease of a job",
+    answers: { lease_seconds: leaseSeconds, results },
+    failure: { lease_seconds: { ...leaseSeconds, isOptional: true }, results },
+  },
+  "POST /topics/{topic}/groups/{group}/done": {
+    ...withDetails("DoneJob", {}),
+    operation: "completeJobs",
+    does: "mark a job as done",
+  },
+  "POST /topics/{topic}/groups/{group}/retry": {
+    ...withDetails("FailedJob", { ...pause, ...error }),
+    operation: "failJobs",
+    does: "retry a job later; after the last retry it becomes a dead job",
+  },
+  "POST /topics/{topic}/groups/{group}/release": {
+    ...withDetails("ReleasedJob", pause),
+    operation: "releaseJobs",
+    does: "return a job to its group without counting the attempt",
+  },
+  "POST /topics/{topic}/groups/{group}/reject": {
+    ...withDetails("RejectedJob", error),
+    operation: "rejectJobs",
+    does: "reject a job permanently",
+  },
+} satisfies Declarations;

@@ -1,0 +1,125 @@
+/** This module implements the HTTP routes that manage work groups and their jobs. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { formatJobAddress, parseJobAddress } from "../client/job_address.ts";
+import { JobGroup, listJobGroups } from "../client/job_group.ts";
+import type {
+  JobDetails,
+  JobFilter,
+  JobGroupOptions,
+  JobPage,
+  JobReference,
+} from "../client/job_types.ts";
+import { byTopicPartition, noSuchWorkGroup } from "../protocol/mod.ts";
+import { callerClient } from "./caller_client.ts";
+import type { InputOf } from "./declaration.ts";
+import type { GROUP_ROUTES } from "./declarations/groups.ts";
+import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import { countFields, groupFields, jobFields } from "./job_fields.ts";
+import { type HttpResponse, type JsonFields, success } from "./message.ts";
+import { millisecondsOf, optionalMs } from "./schema.ts";
+
+type Input<Name extends keyof typeof GROUP_ROUTES> = InputOf<typeof GROUP_ROUTES[Name]>;
+
+/**
+ * A page ends once its JSON has this length. Escapes make a message up to six times as long, and
+ * the server closes a connection whose response exceeds `limits.httpUnreadBytes`.
+ */
+const PAGE_CHARACTERS = 4 * 1024 * 1024;
+
+export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
+  const jobsOf = (exchange: Exchange, group: string) =>
+    new JobGroup(callerClient(queue, exchange), group);
+  return {
+    async "GET /groups"(exchange) {
+      const summaries = await listJobGroups(callerClient(queue, exchange));
+      const groups = summaries.map(({ group, topics, isPaused, workers, counts }) => {
+        return { group, topics, paused: isPaused, workers, counts: countFields(counts) };
+      });
+      return success({ groups });
+    },
+    async "GET /groups/{group}"(exchange, { group }) {
+      return success(groupFields(await jobsOf(exchange, group).describe()));
+    },
+    async "PUT /groups/{group}"(exchange, input) {
+      const jobs = jobsOf(exchange, input.group);
+      await jobs.configure(optionsOf(input));
+      return success(groupFields(await jobs.describe()));
+    },
+    async "DELETE /groups/{group}"(exchange, { group }) {
+      if (!await jobsOf(exchange, group).delete()) throw noSuchWorkGroup(group);
+      return success({ message: `Group ${group} deleted` });
+    },
+    async "POST /groups/{group}/pause"(exchange, { group }) {
+      await jobsOf(exchange, group).pause();
+      return success({ message: `Group ${group} paused` });
+    },
+    async "POST /groups/{group}/resume"(exchange, { group }) {
+      await jobsOf(exchange, group).resume();
+      return success({ message: `Group ${group} resumed` });
+    },
+    async "GET /groups/{group}/jobs"(exchange, { group, id, ...options }) {
+      const jobs = jobsOf(exchange, group);
+      if (id === undefined) return pageResponse(await jobs.list(options));
+      const job = await jobs.get({ id });
+      return pageResponse({ jobs: job !== null && matches(job, options) ? [job] : [], next: null });
+    },
+    async "GET /groups/{group}/jobs/{topic}/{partition}/{offset}"(exchange, input) {
+      const address = formatJobAddress(input);
+      const job = await jobsOf(exchange, input.group).get(address);
+      if (job !== null) return success({ job: jobFields(job) });
+      const reason = `it is finished, or group ${input.group} has no such job`;
+      throw new TrilogError("no_such_job", `Cannot find job ${address}: ${reason}`);
+    },
+    async "POST /groups/{group}/jobs/retry"(exchange, input) {
+      return success({ count: await jobsOf(exchange, input.group).retry(selectionOf(input)) });
+    },
+    async "POST /groups/{group}/jobs/cancel"(exchange, input) {
+      return success({ count: await jobsOf(exchange, input.group).cancel(selectionOf(input)) });
+    },
+  };
+}
+
+function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
+  const { topics, retries, ordered, concurrency, rate } = input;
+  return {
+    ...{ topics, retries, ordered, concurrency },
+    backoffMs: optionalMs(input.backoff_seconds),
+    longestBackoffMs: optionalMs(input.longest_backoff_seconds),
+    leaseMs: optionalMs(input.lease_seconds),
+    deadLetters: input.dead_letters,
+    timeoutMs: optionalMs(input.timeout_seconds),
+    rate: rate && { limit: rate.limit, periodMs: millisecondsOf(rate.period_seconds) },
+    keepDeadMs: optionalMs(input.keep_dead_seconds),
+  };
+}
+
+function selectionOf(
+  { address, id, state, topic, error }: Input<"POST /groups/{group}/jobs/cancel">,
+): JobReference | JobFilter {
+  return address ?? (id === undefined ? { state, topic, error } : { id });
+}
+
+/** Applies the conditions of a list to the one job that has the requested id. */
+function matches(job: JobDetails, conditions: JobFilter & { readonly after?: string }): boolean {
+  const position = parseJobAddress(job.address);
+  const { state = job.state, topic = position.topic, error, after } = conditions;
+  const start = after === undefined ? null : parseJobAddress(after);
+  const isAfterStart = start === null ||
+    (byTopicPartition(position, start) || position.offset - start.offset) > 0;
+  const hasError = error === undefined ||
+    job.errors.flatMap(({ message, stack }) => [message, stack ?? ""])
+      .some((text) => text.toLowerCase().includes(error.toLowerCase()));
+  return state === job.state && topic === position.topic && isAfterStart && hasError;
+}
+
+function pageResponse(page: JobPage): HttpResponse {
+  const jobs: JsonFields[] = [];
+  let characters = 0;
+  for (const job of page.jobs) {
+    if (characters >= PAGE_CHARACTERS) return success({ jobs, next: jobs.at(-1)!.address });
+    jobs.push(jobFields(job));
+    characters += JSON.stringify(jobs.at(-1)).length;
+  }
+  return success({ jobs, next: page.next });
+}

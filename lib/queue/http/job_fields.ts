@@ -1,0 +1,92 @@
+/** This module converts groups, jobs and schedules to the fields of HTTP responses. */
+
+import type { JobCounts, JobDetails, JobGroupDescription } from "../client/job_types.ts";
+import type { Schedule } from "../client/schedule_options.ts";
+import { contentFields } from "../registrations/consumer_routes.ts";
+import type { groupDetails, jobCounts, listedJob } from "./declarations/groups.ts";
+import type { schedule as scheduleSchema } from "./declarations/schedules.ts";
+import type { ValuesOf } from "./object_schema.ts";
+import type { ValueOf } from "./schema.ts";
+
+/** The latest time that RFC 3339 can express, and that generated clients can therefore parse. */
+const LAST_TIME_MS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
+
+export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
+  const { ready, delayed, blocked, running, dead, unscanned, oldestReadyAgeMs } = counts;
+  return {
+    ...{ ready, delayed, blocked, running, dead, unscanned },
+    oldest_ready_age_seconds: oldestReadyAgeMs === null ? null : oldestReadyAgeMs / 1_000,
+    completed: counts.completed,
+    failed_attempts: counts.failedAttempts,
+    cancelled: counts.cancelled,
+    expired: counts.expired,
+    lost: counts.lost,
+  };
+}
+
+export function groupFields(description: JobGroupDescription): ValuesOf<typeof groupDetails> {
+  const { group, topics, isPaused, counts, settings, workers } = description;
+  const { rate } = settings;
+  return {
+    group,
+    topics,
+    paused: isPaused,
+    counts: countFields(counts),
+    settings: {
+      retries: settings.retries,
+      backoff_seconds: settings.backoffMs / 1_000,
+      longest_backoff_seconds: settings.longestBackoffMs / 1_000,
+      lease_seconds: settings.leaseMs / 1_000,
+      dead_letters: settings.deadLetters,
+      ordered: settings.ordered,
+      timeout_seconds: settings.timeoutMs / 1_000,
+      rate: rate && { limit: rate.limit, period_seconds: rate.periodMs / 1_000 },
+      concurrency: settings.concurrency,
+      keep_dead_seconds: settings.keepDeadMs / 1_000,
+    },
+    workers: workers.map(({ worker, client, host, jobs, oldestMs, lastHeardMs }) => ({
+      ...{ worker, client, host, jobs },
+      oldest_job_seconds: oldestMs / 1_000,
+      last_heard_seconds: lastHeardMs / 1_000,
+    })),
+  };
+}
+
+export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
+  const { address, id, state, priority, attempts } = job;
+  return {
+    ...{ address, id, state, priority, attempts },
+    ready_at: optionalTime(job.readyAtMs),
+    died_at: optionalTime(job.diedAtMs),
+    dead_lettered: job.isDeadLettered,
+    time: optionalTime(job.timestampMs),
+    headers: {},
+    ...contentFields(job),
+    errors: job.errors.map(({ attempt, atMs, worker, message, stack }) => {
+      return { attempt, time: timeOf(atMs), worker, message, stack };
+    }),
+  };
+}
+
+export function scheduleFields(schedule: Schedule): ValueOf<typeof scheduleSchema> {
+  const { name, topic, cron, zone, priority, missed, problem } = schedule;
+  return {
+    ...{ name, topic, cron, zone },
+    headers: {},
+    ...contentFields(schedule),
+    priority,
+    missed,
+    next_at: optionalTime(schedule.nextAtMs),
+    last_at: optionalTime(schedule.lastAtMs),
+    problem,
+  };
+}
+
+/** A producer's header may delay a job beyond any date, which must not break the list of jobs. */
+function timeOf(timeMs: number): string {
+  return new Date(Math.min(timeMs, LAST_TIME_MS)).toISOString();
+}
+
+function optionalTime(timeMs: number | null): string | null {
+  return timeMs === null ? null : timeOf(timeMs);
+}

@@ -1,0 +1,100 @@
+/**
+ * This module leases jobs for one HTTP request, which acts as a worker of its own. The poll ends
+ * with its connection, and jobs that the client cannot receive are released without costing an
+ * attempt.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import type { WorkJob, WorkResponse } from "../protocol/mod.ts";
+import type { Exchange, Queue } from "./exchange.ts";
+import { requestError } from "./message.ts";
+import { sendWorkRequest } from "./work_requests.ts";
+
+/**
+ * The longest wait of one request to the coordinator. A request that is retried after a failover
+ * starts its wait again, and a stopping server waits only two seconds for its responses.
+ */
+const ROUND_MS = 1_500;
+/** The minimum wait, which lets the coordinator read jobs that already exist. */
+const MIN_WAIT_MS = 500;
+
+export class LongPoll {
+  readonly worker: string;
+  private sequence = 0;
+
+  constructor(private readonly queue: Queue, private readonly exchange: Exchange) {
+    this.worker = queue.newRequestId();
+  }
+
+  /** Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects. */
+  async take(maxJobs: number, waitMs: number): Promise<WorkResponse> {
+    const { signal } = this.exchange;
+    const endMs = this.queue.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
+    this.requireReceiver();
+    // The call is not cancelled, because that would discard a response that is already on its way.
+    const leave = () => void this.leave([]);
+    signal.addEventListener("abort", leave);
+    let jobs: readonly WorkJob[] = [];
+    try {
+      for (;;) {
+        const response = await this.request(maxJobs, endMs - this.queue.clock.monotonicMs());
+        jobs = response.jobs;
+        this.requireReceiver();
+        if (jobs.length > 0) return response;
+        const isOver = this.queue.clock.monotonicMs() >= endMs || this.exchange.isServerStopping();
+        if (!isOver && maxJobs > 0) continue;
+        // Otherwise the group would list one worker for every empty poll until its lease expires.
+        await this.leave([], this.exchange.remainingMs());
+        return response;
+      }
+    } catch (thrown) {
+      // A needless late request would create the group again if it has just been deleted.
+      if (jobs.length > 0) await this.leave(jobs);
+      else if (!signal.aborted && toTrilogError(thrown).outcomeUnknown) leave();
+      throw thrown;
+    } finally {
+      signal.removeEventListener("abort", leave);
+    }
+  }
+
+  private request(maxJobs: number, waitMs: number): Promise<WorkResponse> {
+    const { queue, exchange, worker } = this;
+    const maxWaitMs = Math.max(0, Math.min(ROUND_MS, Math.ceil(waitMs)));
+    const remainingMs = () => Math.min(limits.responseMs, exchange.remainingMs());
+    const work = { worker, sequence: ++this.sequence, maxJobs, held: null, maxWaitMs };
+    return sendWorkRequest(queue, { ...exchange, remainingMs }, work);
+  }
+
+  /** Throws unless the client is still connected and still allowed to receive jobs. */
+  private requireReceiver(): void {
+    if (this.exchange.signal.aborted) {
+      throw requestError("cancelled", "the client has disconnected");
+    }
+    this.exchange.reauthorize();
+  }
+
+  /**
+   * Releases jobs and leaves the group. The new sequence number also releases the jobs of a
+   * response that was lost. If this fails, the jobs return when their lease expires.
+   */
+  private async leave(
+    jobs: readonly WorkJob[],
+    deadlineMs: number = limits.responseMs,
+  ): Promise<void> {
+    const results = jobs.map(({ sharePartition, offset, delivery }) => {
+      const release = { outcome: "release", delayMs: null, error: null } as const;
+      return { sharePartition, offset, delivery, ...release };
+    });
+    const exchange: Exchange = {
+      ...this.exchange,
+      // The caller may have lost its permission since it received the jobs. Without jobs, the
+      // server's own permissions would let a refused caller create the group.
+      principal: jobs.length > 0 ? { kind: "client" } : this.exchange.principal,
+      signal: new AbortController().signal,
+      remainingMs: () => Math.min(deadlineMs, limits.responseMs),
+    };
+    const work = { worker: this.worker, sequence: ++this.sequence, results };
+    await sendWorkRequest(this.queue, exchange, work).catch(() => {});
+  }
+}

@@ -1,0 +1,76 @@
+/** This module implements the HTTP route that sends messages and jobs without a registration. */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { principalName } from "../access/access.ts";
+import { type EncodedJob, encodeJob } from "../client/enqueue.ts";
+import { enqueueBatch } from "../client/enqueue_batch.ts";
+import { formatJobAddress } from "../client/job_address.ts";
+import { batchResponse, singleResponse } from "./batches.ts";
+import { callerClient } from "./caller_client.ts";
+import type { MESSAGE_ROUTES, newMessage } from "./declarations/messages.ts";
+import type { Handlers, Queue } from "./exchange.ts";
+import { RequestHash } from "./identities.ts";
+import { optionalMs, type ValueOf } from "./schema.ts";
+import { stream } from "./streaming.ts";
+
+type NewMessage = ValueOf<typeof newMessage>;
+
+export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
+  return {
+    async "POST /topics/{topic}/messages"(exchange, { topic, messages, request_id, ...single }) {
+      const given = messages ?? [single];
+      const nowMs = queue.clock.wallMs();
+      // One invalid message refuses the whole batch before anything is stored.
+      const jobs = given.map((message, index) =>
+        messages === undefined ? jobOf(message, nowMs) : jobOfBatch(message, index, nowMs)
+      );
+      // Programs that share a token may use the same request ids, so the content is hashed too.
+      const caller = principalName(exchange.principal);
+      const seed = request_id === undefined
+        ? queue.newRequestId()
+        : new RequestHash(caller, request_id, contentOf(given)).id;
+      const results = await enqueueBatch(callerClient(queue, exchange), topic, jobs, {
+        identityOf: (index) => new RequestHash("send", seed, index).number52,
+        deadlineMs: exchange.remainingMs(),
+      });
+      const items = results.map((result) =>
+        result instanceof TrilogError
+          ? result
+          : { address: formatJobAddress({ topic, ...result }), ...result }
+      );
+      return messages === undefined ? singleResponse(items[0]) : batchResponse(items);
+    },
+    "GET /topics/{topic}/stream": (exchange, { from }) => stream(queue, exchange, from),
+  };
+}
+
+/** Returns the body of a message or schedule, in whichever form it was given. */
+export function bodyOf({ json, text, base64 }: NewMessage): string | Uint8Array | undefined {
+  return json ?? text ?? base64;
+}
+
+function contentOf(messages: readonly NewMessage[]): string {
+  return JSON.stringify(messages.map((one) => ({ ...one, base64: one.base64?.toBase64() })));
+}
+
+function jobOf(message: NewMessage, nowMs: number): EncodedJob {
+  const { id, key, headers, priority } = message;
+  return encodeJob(bodyOf(message), {
+    id,
+    key,
+    headers,
+    priority,
+    delayMs: optionalMs(message.delay_seconds),
+    expiresInMs: optionalMs(message.expires_in_seconds),
+    uniqueForMs: optionalMs(message.unique_for_seconds),
+  }, nowMs);
+}
+
+function jobOfBatch(message: NewMessage, index: number, nowMs: number): EncodedJob {
+  try {
+    return jobOf(message, nowMs);
+  } catch (thrown) {
+    const error = toTrilogError(thrown);
+    throw new TrilogError(error.code, `${error.message} (in messages[${index}])`, { cause: error });
+  }
+}

@@ -1,0 +1,126 @@
+/** PURE. This module generates the OpenAPI 3.1 document from the declarations of the routes. */
+
+import { VERSION } from "../../base/version.ts";
+import type { Declaration, Declarations } from "./declaration.ts";
+import type { JsonFields } from "./message.ts";
+import {
+  describeField,
+  type Fields,
+  isRequired,
+  object,
+  record,
+  required,
+} from "./object_schema.ts";
+import { SUBJECTS } from "./reference.ts";
+import { type Components, type Schema, text, word } from "./schema.ts";
+
+const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and event streams. " +
+  "The parameters of every route may be given in a JSON body or in the query string. " +
+  "A cluster without a token and without users needs no login.";
+
+/** The statuses of failures that every route may return. */
+const COMMON_FAILURES = {
+  400: "The request is invalid.",
+  403: "The caller lacks a permission, or the request comes from a page of another site.",
+  500: "The server has an internal error.",
+  503: "The cluster is unavailable, and the request may have taken effect. Send it again.",
+};
+/** The further statuses of routes that need a login. */
+const OTHER_FAILURES = {
+  401: "The login is missing or wrong.",
+  404: "Something that the request names does not exist.",
+  409: "The topic already exists, or the group still has workers.",
+  413: "The request or one of its messages is too large.",
+  429: "Too many wrong passwords have come from the caller's address.",
+};
+
+/** Returns the document. `isOpen` tells whether a route needs no login. */
+export function openApiDocument(isOpen: (route: string) => boolean): JsonFields {
+  const components: Components = new Map();
+  const paths: Record<string, JsonFields> = {};
+  for (const [tag, routes] of Object.entries<Declarations>(SUBJECTS)) {
+    for (const [name, route] of Object.entries(routes)) {
+      const [method, path] = name.split(" ");
+      const operation = {
+        operationId: route.operation,
+        summary: route.does[0].toUpperCase() + route.does.slice(1),
+        tags: [tag],
+        ...isOpen(name) && { security: [] },
+        ...describeRequest(method, route, components),
+        responses: describeResponses(route, isOpen(name), components),
+      };
+      paths[path] = { ...paths[path], [method.toLowerCase()]: operation };
+    }
+  }
+  return {
+    openapi: "3.1.0",
+    info: { title: "trilog", version: VERSION, description: DESCRIPTION },
+    tags: Object.keys(SUBJECTS).map((name) => ({ name })),
+    // The empty requirement stands for a cluster that needs no login.
+    security: [{ token: [] }, { user: [] }, {}],
+    paths,
+    components: {
+      schemas: Object.fromEntries(components),
+      securitySchemes: {
+        token: { type: "http", scheme: "bearer", description: "See `trilog token client`." },
+        user: { type: "http", scheme: "basic", description: "A user's name and password." },
+      },
+    },
+  };
+}
+
+function describeRequest(method: string, route: Declaration, components: Components): JsonFields {
+  const { path = {}, takes, rules } = route;
+  const describe = (place: string, fields: Fields) =>
+    Object.entries(fields).map(([name, field]) => ({
+      name,
+      in: place,
+      required: isRequired(field),
+      description: field.description,
+      schema: describeField(field, components),
+    }));
+  const inPath = describe("path", path);
+  // Many clients and proxies drop the body of these methods.
+  if (takes === undefined || method === "GET" || method === "DELETE") {
+    return { parameters: [...inPath, ...describe("query", takes ?? {})] };
+  }
+  const schema = object(titleOf(route, "Request"), takes, rules).describe(components);
+  const content = { "application/json": { schema } };
+  const isNeeded = Object.values(takes).some(isRequired) || rules?.needsOneOf !== undefined;
+  return { parameters: inPath, requestBody: { required: isNeeded, content } };
+}
+
+function describeResponses(route: Declaration, isOpen: boolean, components: Components) {
+  const { answers } = route;
+  const asJson = (schema: Schema<unknown>) => ({
+    "application/json": { schema: schema.describe(components) },
+  });
+  const content = typeof answers === "string"
+    ? { [answers]: { schema: { type: answers === "application/json" ? "object" : "string" } } }
+    : asJson(successSchema(route, answers));
+  const failures = Object.entries({ ...COMMON_FAILURES, ...isOpen ? {} : OTHER_FAILURES })
+    .map(([status, description]) => [status, {
+      description,
+      content: asJson(failureSchema(route)),
+    }]);
+  const success = { description: "The request has succeeded.", content };
+  return { 200: success, ...Object.fromEntries(failures) };
+}
+
+export function successSchema(route: Declaration, answers: Fields): Schema<unknown> {
+  const status = required(word("success"), "The result of the request.");
+  return record(titleOf(route, "Response"), { status, ...answers });
+}
+
+export function failureSchema(route: Declaration): Schema<unknown> {
+  return record(route.failure === undefined ? "Failure" : titleOf(route, "Failure"), {
+    status: required(word("failure"), "The result of the request."),
+    code: required(text, "A stable code for programs, such as no_such_topic."),
+    message: required(text, "The reason, for people."),
+    ...route.failure,
+  });
+}
+
+function titleOf({ operation }: Declaration, suffix: string): string {
+  return operation[0].toUpperCase() + operation.slice(1) + suffix;
+}

@@ -1,0 +1,42 @@
+/** This module implements the HTTP routes of schedules. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { TopicSchedules } from "../client/schedules.ts";
+import { callerClient } from "./caller_client.ts";
+import type { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
+import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import { scheduleFields } from "./job_fields.ts";
+import { success } from "./message.ts";
+import { bodyOf } from "./message_routes.ts";
+
+export function scheduleHandlers(queue: Queue): Handlers<typeof SCHEDULE_ROUTES> {
+  const schedulesOf = (exchange: Exchange, topic: string) =>
+    new TopicSchedules(callerClient(queue, exchange), topic);
+  return {
+    async "GET /topics/{topic}/schedules"(exchange, { topic }) {
+      const schedules = await schedulesOf(exchange, topic).list();
+      return success({ schedules: schedules.map(scheduleFields) });
+    },
+    async "GET /topics/{topic}/schedules/{name}"(exchange, { topic, name }) {
+      const schedule = await schedulesOf(exchange, topic).get(name);
+      if (schedule === null) throw noSuchSchedule("show", topic, name);
+      return success({ schedule: scheduleFields(schedule) });
+    },
+    async "PUT /topics/{topic}/schedules/{name}"(exchange, input) {
+      const { topic, name, cron, zone, key, headers, priority, missed } = input;
+      const options = { cron, zone, value: bodyOf(input), key, headers, priority, missed };
+      const schedule = await schedulesOf(exchange, topic).set(name, options);
+      return success({ schedule: scheduleFields(schedule) });
+    },
+    async "DELETE /topics/{topic}/schedules/{name}"(exchange, { topic, name }) {
+      const existed = await schedulesOf(exchange, topic).delete(name);
+      if (!existed) throw noSuchSchedule("delete", topic, name);
+      return success({ message: `Schedule ${name} deleted` });
+    },
+  };
+}
+
+function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
+  const reason = `topic ${topic} has no schedule of that name`;
+  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
+}

@@ -1,0 +1,68 @@
+/**
+ * This module sends the requests of HTTP workers to the coordinator of their group. Each leased job
+ * gets a name that identifies the worker, the message and this delivery of the message. The client
+ * sends that name back, so the routes keep no state and any manager can serve them.
+ */
+
+import { delegatedPartitions } from "../access/delegation.ts";
+import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
+import {
+  type Delivery,
+  UNCHANGED_SETTINGS,
+  workMethod,
+  type WorkRequest,
+  type WorkResponse,
+} from "../protocol/mod.ts";
+import { JOB_NAME } from "./declarations/workers.ts";
+import { type Exchange, type Queue, topicOf } from "./exchange.ts";
+
+const MAX_RESPONSE_BYTES = 1024 * 1024;
+
+type WorkFields =
+  & Pick<WorkRequest, "worker">
+  & Partial<Pick<WorkRequest, "results" | "sequence" | "maxJobs" | "held" | "maxWaitMs">>;
+
+/**
+ * Sends a request on behalf of the exchange's caller. By default it asks for no jobs and lists no
+ * running ones, which makes the worker leave the group after its last job.
+ */
+export function sendWorkRequest(
+  queue: Queue,
+  exchange: Exchange,
+  work: WorkFields,
+): Promise<WorkResponse> {
+  const group = exchange.parameters.text("group");
+  const topics = [topicOf(exchange)];
+  const request = {
+    results: [],
+    sequence: 0,
+    maxJobs: 0,
+    held: [],
+    maxWaitMs: 0,
+    ...work,
+    group,
+    client: "http",
+    topics,
+    partitionRefs: null,
+    immediate: null,
+    fromEnd: false,
+    settings: UNCHANGED_SETTINGS,
+    maxBytes: MAX_RESPONSE_BYTES,
+  };
+  const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal };
+  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
+  const access = { ...partitions, managers: queue.managers };
+  const coordinator = coordinatorPartitionOf(group);
+  return callCoordinatorPartition(access, coordinator, workMethod, request, bounds, topics);
+}
+
+export function formatJobName(worker: string, job: Delivery): string {
+  return [worker, job.sharePartition, job.offset, job.delivery].join(".");
+}
+
+/** Parses a name that matches {@link JOB_NAME}. */
+export function parseJobName(name: string): { worker: string; delivery: Delivery } {
+  const [, worker, ...numbers] = JOB_NAME.exec(name)!;
+  const [sharePartition, offset, delivery] = numbers.map(Number);
+  return { worker, delivery: { sharePartition, offset, delivery } };
+}

@@ -1,0 +1,48 @@
+"""
+These hooks steer the requests that schemathesis generates. Random names would almost always get
+404, so the hooks create a queue with jobs in every state, and direct most valid requests at it.
+"""
+
+import os
+import zlib
+
+import requests
+import schemathesis
+
+EXISTING = {"topic": "mail", "group": "senders"}
+
+
+def call(method, path, **body):
+    headers = {"Authorization": f"Bearer {os.environ['TRILOG_TOKEN']}"}
+    response = requests.request(method, os.environ["TRILOG_URL"] + path, json=body, headers=headers)
+    assert response.ok, response.text
+    return response.json()
+
+
+call("POST", "/topics", name="mail")
+call("PUT", "/groups/senders", topics=["mail"])
+messages = [{"json": at, "id": str(at), "delay_seconds": at % 2 * 3600} for at in range(20)]
+call("POST", "/topics/mail/messages", messages=messages)
+jobs = call("POST", "/topics/mail/groups/senders/take", max=5, wait_seconds=5)["jobs"]
+call("POST", "/topics/mail/groups/senders/reject", job=jobs[0]["job"], error="no such mailbox")
+
+
+def is_between(value, low, high):
+    return type(value) is int and low <= value <= high
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    body = case.body if isinstance(case.body, dict) else {}
+    # Long waits and thousands of partitions would only make the run slow.
+    if is_between(body.get("wait_seconds"), 1, 2**53 - 1):
+        body["wait_seconds"] = 0
+    if is_between(body.get("number_of_partitions"), 3, 1024):
+        body["number_of_partitions"] = 2
+    is_valid = case.meta is not None and case.meta.generation.mode.is_positive
+    # A stream of an existing topic never ends.
+    if not is_valid or case.path.endswith("/stream") or case.method == "DELETE":
+        return
+    if zlib.crc32(repr((case.path_parameters, case.query, case.body)).encode()) % 4 > 0:
+        for name in EXISTING.keys() & (case.path_parameters or {}).keys():
+            case.path_parameters[name] = EXISTING[name]
