@@ -45,7 +45,8 @@ export class QueueMessages implements MessageSource {
       const records = recordsFrom(fetched, offset);
       const last = fetched.batches.at(-1);
       // Compaction has removed all messages in these batches, so reading continues after them.
-      if (records.length === 0 && last !== undefined) {
+      // At the end of the partition that would only wait, while the offsets counted as unscanned.
+      if (records.length === 0 && last !== undefined && endOffsetOf(last) < fetched.endOffset) {
         return await this.read(topicPartition, endOffsetOf(last));
       }
       return { records, startOffset: fetched.startOffset, endOffset: fetched.endOffset };
