@@ -117,6 +117,15 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/registrations",
     "consensus/net",
   ],
+  "queue/sqs": [
+    "base",
+    "queue/batch",
+    "queue/protocol",
+    "queue/access",
+    "queue/client",
+    "queue/http",
+    "consensus/net",
+  ],
   "queue/kafka": [
     "queue/replica",
     "base",

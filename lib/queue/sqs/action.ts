@@ -1,0 +1,61 @@
+/** This module defines what an SQS action receives and returns, independently of the dialect. */
+
+import type { Clock } from "../../base/clock.ts";
+import type { Permission, Principal } from "../access/access.ts";
+import type { ManagerRequests } from "../access/delegation.ts";
+import type { Client } from "../client/client.ts";
+import type { ActionName, SHAPES, ValueOf } from "./shapes.ts";
+
+export type { ActionName, AttributeValue, FailedEntry, SqsMessage } from "./shapes.ts";
+
+/**
+ * The input of an action. Its types have been checked, its required scalars are present, and its
+ * binary values are valid base64. A required list or map may be empty, because the Query dialect
+ * cannot tell an empty one from a missing one. Maps have no prototype, so any key is safe.
+ */
+export type Input<Name extends ActionName> = ValueOf<(typeof SHAPES)[Name]["input"]>;
+
+/** The output of an action. Undefined members are omitted, but JSON keeps empty lists and maps. */
+export type Output<Name extends ActionName> = (typeof SHAPES)[Name]["output"] extends null ? void
+  : ValueOf<(typeof SHAPES)[Name]["output"]>;
+
+export interface ActionContext {
+  /**
+   * The server's own client, which has all permissions. It is the same object for all requests, so
+   * it can be the key of caches.
+   */
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly principal: Principal;
+  /** The address of the caller. */
+  readonly from: string;
+  /** Sends requests as the caller, so that its permissions apply and the audit log names it. */
+  readonly managers: ManagerRequests;
+  /** The access key that signed the request, or an empty string. */
+  readonly accessKey: string;
+  /** The scheme and host under which the caller reached this server, without a trailing slash. */
+  readonly baseUrl: string;
+  /** The account in the URLs and ARNs of responses. Those in requests may name any account. */
+  readonly account: string;
+  /** The region for which the request was signed. All regions have the same queues. */
+  readonly region: string;
+  readonly dialect: "json" | "query";
+  /** Aborted when the caller disconnects. */
+  readonly signal: AbortSignal;
+  /** Returns whether the server is stopping, in which case a long poll should return early. */
+  isServerStopping(): boolean;
+  /**
+   * Throws unless the caller has the permission and its key is still valid. Every action calls it
+   * before it reveals or changes anything, and a long poll calls it again after its wait.
+   */
+  authorize(permission: Permission, topic: string): void;
+  allows(permission: Permission, topic: string): boolean;
+}
+
+/** Rejects with an `SqsError`, or with any other error, which `toSqsError` then converts. */
+export type Action<Name extends ActionName> = (
+  input: Input<Name>,
+  context: ActionContext,
+) => Promise<Output<Name>>;
+
+export type Actions = { readonly [Name in ActionName]: Action<Name> };
