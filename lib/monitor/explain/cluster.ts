@@ -35,6 +35,7 @@ import { explainJobs } from "./job_findings.ts";
 import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { explainGroups } from "./missed_messages.ts";
+import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
 
 /** A disk is reported as nearly full below the first limit, and as full below the second. */
 const LOW_DISK_BYTES = 2 ** 30;
@@ -73,10 +74,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...[...atRiskPartitions.values()].flatMap((names) => [...names]),
   ];
   const findings = [
-    ...status.managers.flatMap((manager) => explainManager(manager, evidence)),
-    ...status.brokers.flatMap((broker) =>
-      explainBroker(broker, evidence, { outage, atRiskPartitions })
-    ),
+    ...explainServers(status, evidence, { outage, atRiskPartitions }),
     ...fullDisks(evidence),
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
@@ -256,6 +254,21 @@ function noMajorityFinding(evidence: Evidence): Finding {
   };
 }
 
+/** Returns the findings about some managers and brokers. A server that runs both has one finding. */
+export function explainServers(
+  { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
+  evidence: Evidence,
+  consequences: Consequences = NO_CONSEQUENCES,
+): Finding[] {
+  const parts = {
+    managers: managers.flatMap((manager) => explainManager(manager, evidence)),
+    brokers: brokers.flatMap((broker) => explainBroker(broker, evidence, consequences)),
+  };
+  const impactOf = (absent: readonly BrokerStatus[]) =>
+    describeImpact(absent, evidence.status, consequences);
+  return mergeServerFindings(parts, evidence, impactOf);
+}
+
 export function explainManager(manager: ManagerStatus, evidence: Evidence): Finding[] {
   const { status, contacts, ageMs } = evidence;
   const { id, lastHeardMs: lastContactMs } = manager;
@@ -268,12 +281,7 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
       `${
         lastContactMs === null ? "since becoming leader" : `for ${roundedDuration(lastContactMs)}`
       }`;
-  const voters = status.managers.filter(({ role }) => role !== "learner");
-  const others = voters.filter((other) =>
-    other.id !== id && !isOutOfContact(other) &&
-    (contacts.get(other.id)?.failure ?? null) === null
-  ).length;
-  const needed = Math.floor(voters.length / 2) + 1;
+  const others = remainingManagers(id, evidence);
   const isRunning = contact?.failure === null;
   const [advice, command] = isRunning
     ? [CHECK_NETWORK_ADVICE, null]
@@ -282,11 +290,9 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
     ? `is running, but ${leaderName(status)} cannot reach it`
     : "does not answer";
   return [{
-    level: isOutOfContact(manager) || others < needed ? "trouble" : "suspect",
+    level: isOutOfContact(manager) || !others.isMajority ? "trouble" : "suspect",
     subject: id,
-    text:
-      `Manager ${id} ${symptom}; ${others} ${others === 1 ? "other is" : "others are"} left and ` +
-      `${needed} ${isOrAre(needed)} needed`,
+    text: `Manager ${id} ${symptom}; ${others.text}`,
     fact: observation,
     ageMs: contact?.ageMs ?? ageMs,
     advice,
@@ -345,7 +351,7 @@ export function explainBroker(
   { outage, atRiskPartitions }: Consequences = NO_CONSEQUENCES,
 ): Finding[] {
   const { status, contacts, ageMs } = evidence;
-  const { id, led, hosted, lastHeartbeatMs, commitMs } = broker;
+  const { id, lastHeartbeatMs, commitMs } = broker;
   const contact = contacts.get(id);
   const state = brokerState(broker, status, false);
   const failure = contact?.failure ?? null;
@@ -353,9 +359,7 @@ export function explainBroker(
     ? `${leaderName(status)} has received no heartbeat from it since becoming leader`
     : `${leaderName(status)} received its last heartbeat ${roundedDuration(lastHeartbeatMs)} ` +
       "ago";
-  const impact =
-    (!outage?.causes.has(id) && describeNextFailure(atRiskPartitions.get(id), status)) ||
-    `it leads ${counted(led, "partition")} and holds ${counted(hosted, "replica")}`;
+  const impact = describeImpact([broker], status, { outage, atRiskPartitions });
   const isRunning = contact?.failure === null;
   const [restart, command] = brokerRemedy(broker, evidence);
   const others = status.brokers.filter((other) =>
@@ -415,9 +419,22 @@ interface Consequences {
 }
 const NO_CONSEQUENCES: Consequences = { outage: null, atRiskPartitions: new Map() };
 
+/** Describes what the absence of a broker, or of all brokers of one server, means for partitions. */
+function describeImpact(
+  brokers: readonly BrokerStatus[],
+  status: ClusterStatus,
+  { outage, atRiskPartitions }: Consequences,
+): string {
+  const isCause = brokers.some(({ id }) => outage?.causes.has(id));
+  const atRisk = new Set(brokers.flatMap(({ id }) => [...atRiskPartitions.get(id) ?? []]));
+  const sum = (name: "led" | "hosted") => brokers.reduce((sum, broker) => sum + broker[name], 0);
+  return (!isCause && describeNextFailure(atRisk, status)) ||
+    `it leads ${counted(sum("led"), "partition")} and holds ${counted(sum("hosted"), "replica")}`;
+}
+
 /** Describes the effect of one more failure, or returns null if it would stop no user partition. */
 function describeNextFailure(
-  atRiskPartitions: ReadonlySet<string> = new Set(),
+  atRiskPartitions: ReadonlySet<string>,
   { partitions }: ClusterStatus,
 ): string | null {
   const userPartitions = partitions.filter(isUserPartition);

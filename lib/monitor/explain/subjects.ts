@@ -14,6 +14,7 @@ import {
   explainGrowth,
   explainManager,
   explainPartitions,
+  explainServers,
   leaderName,
   partitionFinding,
 } from "./cluster.ts";
@@ -52,6 +53,11 @@ function explainPart(subject: string, evidence: Evidence): Finding[] {
   const manager = status.managers.find(({ id }) => id === subject);
   const broker = status.brokers.find(({ id }) => id === subject);
   // A `trilog server` is both a manager and a broker.
+  if (manager !== undefined && broker !== undefined) {
+    const brokers = status.brokers.filter((candidate) => serverOf(candidate, status) === subject);
+    const problems = explainServers({ managers: [manager], brokers }, evidence);
+    if (problems.length > 0) return problems;
+  }
   const serverFindings = [
     ...(manager === undefined ? [] : explainOneManager(manager, evidence)),
     ...(broker === undefined ? [] : explainOneBroker(broker, evidence)),

@@ -465,12 +465,11 @@ Deno.test("only voters count towards a majority, and removal is advised for a re
   const four = servers(4, 3);
   const [voter] = explainSubject("s2", evidence(four, { contacts: refused("s2") }));
   assertStringIncludes(voter.text, "2 others are left and 2 are needed");
-  assertStringIncludes(voter.command!, "server --listen HOST:PORT --join s1:9001,s3:9001,s4:9001");
+  assertStringIncludes(voter.advice!, "server --listen HOST:PORT --join s1:9001,s3:9001,s4:9001");
   const brokers = four.brokers!.map((one) => ({ ...one, alive: one.id !== "s4" }));
   const replaced = explainCluster(evidence({ ...four, brokers }, { contacts: refused("s4") }));
-  assertEquals(replaced.map(({ command }) => command!.split(" --")[0]).sort(), [
-    "trilog cluster remove s4",
-    "trilog cluster remove-manager s4",
+  assertEquals(replaced.map(({ advice }) => advice!.match(/trilog [^`]+?(?= --)/g)), [
+    ["trilog cluster remove-manager s4", "trilog cluster remove s4"],
   ]);
 });
 
