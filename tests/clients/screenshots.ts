@@ -8,9 +8,10 @@
 import { join } from "@std/path";
 import type { Browser, Page } from "playwright-core";
 import { launch } from "./browser.ts";
+import { startDemoQueues } from "./demo_queues.ts";
 import { findChromium, findProgram } from "../programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
-import { type Harness, sleep, withHarness } from "../e2e/harness.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
 const IMAGES = join(import.meta.dirname!, "..", "..", "docs", "images");
@@ -18,6 +19,8 @@ const SIZE = { width: 1120, height: 760 };
 const THEMES = ["light", "dark"] as const;
 /** The time for the charts to collect some data points. */
 const PLOT_MS = 20_000;
+/** The time for which the chart of jobs collects data. A queue without a worker is red by then. */
+const JOBS_PLOT_MS = 140_000;
 
 async function shrink(path: string): Promise<void> {
   const args = ["--force", "--strip", "--speed", "1", "--output", path, "32", path];
@@ -25,7 +28,22 @@ async function shrink(path: string): Promise<void> {
   if (pngquant !== null) await new Deno.Command(pngquant, { args }).output();
 }
 
-/** Saves one page in both themes as `dashboard-NAME-THEME.png`. */
+const isWanted = (name: string) => Deno.args.length === 0 || Deno.args.includes(name);
+
+/** Saves an open page in both themes as `dashboard-NAME-THEME.png`, and closes it. */
+async function save(page: Page, name: string): Promise<void> {
+  for (const colorScheme of THEMES) {
+    await page.emulateMedia({ colorScheme });
+    await page.waitForSelector("main.lost", { state: "detached" });
+    const path = join(IMAGES, `dashboard-${name}-${colorScheme}.png`);
+    await page.screenshot({ path });
+    await shrink(path);
+    console.log(`${path}: ${Deno.statSync(path).size} bytes`);
+  }
+  await page.close();
+}
+
+/** Opens a page and saves it once the element `ready` is shown and `then` has run. */
 async function shoot(
   browser: Browser,
   name: string,
@@ -33,21 +51,15 @@ async function shoot(
   ready: string,
   then: (page: Page) => Promise<unknown> = () => Promise.resolve(),
 ): Promise<void> {
-  if (Deno.args.length > 0 && !Deno.args.includes(name)) return;
-  for (const colorScheme of THEMES) {
-    const page = await browser.newPage({ colorScheme, viewport: SIZE });
-    await page.goto(url);
-    await page.waitForSelector(ready);
-    await then(page);
-    const path = join(IMAGES, `dashboard-${name}-${colorScheme}.png`);
-    await page.screenshot({ path });
-    await shrink(path);
-    console.log(`${path}: ${Deno.statSync(path).size} bytes`);
-    await page.close();
-  }
+  if (!isWanted(name)) return;
+  const page = await browser.newPage({ viewport: SIZE });
+  await page.goto(url);
+  await page.waitForSelector(ready);
+  await then(page);
+  await save(page, name);
 }
 
-/** Starts a cluster with topics of different sizes, a lagging group, and a running producer. */
+/** Starts a cluster with topics of different sizes, a lagging group, a producer and job queues. */
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
@@ -66,6 +78,7 @@ async function busyCluster(harness: Harness): Promise<QueueCluster> {
   };
   void feed();
   cluster.start("consume", "payments", "--group", "ledger", "--follow");
+  await startDemoQueues(harness, cluster.bootstrap);
   return cluster;
 }
 
@@ -77,7 +90,10 @@ await withHarness(async (harness) => {
   const at = (view: string) => `http://${http}/#/${view}`;
   await using browser = await launch(path);
   // The charts collect data only while a page is open.
-  await (await browser.newPage()).goto(at(""));
+  const jobs = await browser.newPage({ viewport: { ...SIZE, height: 860 } });
+  await jobs.goto(at("jobs/senders/dead"));
+  await jobs.click("button:text-is('5 min')");
+  const openedMs = nowMs();
   await sleep(PLOT_MS);
   await shoot(browser, "topic", at("topics/orders/0"), ".messages pre");
   await shoot(browser, "groups", at("groups/billing"), "section:nth-of-type(2) table");
@@ -88,8 +104,14 @@ await withHarness(async (harness) => {
     await page.click(`${lead} form button`);
     await page.waitForSelector(".plan");
   });
+  await sleep(Math.max(0, openedMs + JOBS_PLOT_MS - nowMs()));
+  await shoot(browser, "overview", at(""), ".queue-summary.trouble");
+  if (isWanted("jobs")) {
+    await jobs.click("text=Details");
+    await save(jobs, "jobs");
+  }
   cluster.brokers[1].process.signal("SIGKILL");
-  await shoot(browser, "overview", at(""), ".headline:not(.fine)");
+  await shoot(browser, "outage", at(""), ".headline h2:has-text('Broker b2')");
   await shoot(browser, "history", at("history"), ".timeline .down", async (page) => {
     await page.focus(".timeline svg");
     await page.keyboard.press("ArrowLeft");

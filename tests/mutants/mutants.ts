@@ -5,6 +5,7 @@ import { backupMutants } from "./backups.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { jobIdMutants } from "./job_ids.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
+import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...transactionMutants,
   ...addressMutants,
   ...operationsMutants,
+  ...dashboardMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...ticketMutants,

@@ -24,13 +24,28 @@ import raft from "./page/raft.js" with { type: "text" };
 import store from "./page/store.js" with { type: "text" };
 import topics from "./page/topics.js" with { type: "text" };
 import work from "./page/work.js" with { type: "text" };
+import jobs from "./page/jobs.js" with { type: "text" };
+import queues from "./page/queues.js" with { type: "text" };
+import queue_health from "./page/queue_health.js" with { type: "text" };
+import queue_list from "./page/queue_list.js" with { type: "text" };
+import queue_settings from "./page/queue_settings.js" with { type: "text" };
+import job_list from "./page/job_list.js" with { type: "text" };
+import job_card from "./page/job_card.js" with { type: "text" };
+import job_chart from "./page/job_chart.js" with { type: "text" };
+import job_forms from "./page/job_forms.js" with { type: "text" };
+import job_text from "./page/job_text.js" with { type: "text" };
+import schedules from "./page/schedules.js" with { type: "text" };
+import dialog from "./page/dialog.js" with { type: "text" };
+import jobsStyle from "./page/jobs.css" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
 import { SHARED_FILES } from "../web/files.ts";
 
 /** The browser modules by file name: the application shell, the views, and shared components. */
 const SHELL = { app, group_app, frame, feed_worker, store, preact };
 const VIEWS = { overview, server, topics, groups, work, messages, raft, history, operations };
-const PARTS = { parts, table, findings, past, timeline, topic_bars };
+const PARTS = { parts, table, findings, past, timeline, topic_bars, dialog };
+const QUEUES = { queues, queue_health, queue_list, queue_settings, schedules };
+const JOBS = { jobs, job_list, job_card, job_chart, job_forms, job_text };
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -56,10 +71,11 @@ export type PageModule = "app.js" | "group_app.js";
  * answers a browser's `GET /`.
  */
 export function fileRoutes(module: PageModule = "app.js"): Route[] {
-  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS });
+  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS, ...QUEUES, ...JOBS });
   return [
     fileRoute("/dashboard", page.replace("app.js", module), "html"),
     fileRoute("/dashboard/dashboard.css", style),
+    fileRoute("/dashboard/jobs.css", jobsStyle),
     fileRoute("/dashboard/icon.svg", icon),
     ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, text)),
     ...modules.map(([name, text]) => fileRoute(`/dashboard/${name}.js`, text)),

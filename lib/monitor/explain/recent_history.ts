@@ -23,7 +23,7 @@ export type ServerMoment = readonly [state: string, leads: number, repairs: numb
 export type TopicMoment = readonly [partitions: number, weak: number, stopped: number];
 
 /**
- * One sample of the cluster, stored as JSON. Every field except `rate` and `behind` is omitted if
+ * One sample of the cluster, stored as JSON. Every field except the measurements from `rate` on is omitted if
  * it has not changed since the previous sample, so a minute without changes takes about forty
  * bytes.
  */
@@ -43,6 +43,10 @@ export interface Moment {
   readonly rate?: number;
   /** The lag in milliseconds of the groups that are furthest behind, by `GROUP TOPIC`. */
   readonly behind?: Readonly<Record<string, number>>;
+  /** The activity of the busiest work groups since the previous measurement, by group. */
+  readonly jobs?: Readonly<Record<string, readonly [completed: number, failedAttempts: number]>>;
+  /** The number of active work groups for which `jobs` had no room. */
+  readonly moreJobs?: number;
 }
 
 /**

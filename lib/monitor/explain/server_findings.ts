@@ -71,7 +71,9 @@ export function remainingManagers(
 }
 
 function symptomOf({ id }: ManagerStatus, { status, contacts }: Evidence): string {
-  if (contacts.get(id)?.failure === null) return "is running, but the other servers cannot reach it";
+  if (contacts.get(id)?.failure === null) {
+    return "is running, but the other servers cannot reach it";
+  }
   const broker = status.brokers.find((candidate) => candidate.id === id)!;
   return brokerState(broker, status, false) === "dead" ? "is dead" : "does not answer";
 }

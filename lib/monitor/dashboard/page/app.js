@@ -6,6 +6,7 @@ import { connect, entriesOf, store, useStore } from "./store.js";
 import { ago, Note, time } from "./parts.js";
 import { SignIn, ThemeButton } from "./frame.js";
 import { Overview } from "./overview.js";
+import { Jobs } from "./jobs.js";
 import { Topics } from "./topics.js";
 import { Groups } from "./groups.js";
 import { Raft } from "./raft.js";
@@ -19,6 +20,7 @@ import { Server } from "./server.js";
  */
 const VIEWS = {
   "": { title: "Overview", View: Overview },
+  jobs: { title: "Jobs", View: Jobs },
   history: { title: "History", View: History },
   topics: { title: "Topics", View: Topics },
   groups: { title: "Groups", View: Groups },

@@ -12,10 +12,13 @@ export const SEVERITY_LABELS = {
   trouble: "Trouble",
 };
 
-/** Shows a `trilog` command for the cluster of this page. `words` holds the command's arguments. */
-export function ClientCommand({ words }) {
+/**
+ * Shows a `trilog` command for the cluster of this page. `words` holds the command's arguments, and
+ * `rest` those that must come after all flags.
+ */
+export function ClientCommand({ words, rest = "" }) {
   const { bootstrap = "" } = store.entries.get("cluster") ?? {};
-  return html`<${Command} text=${`trilog ${words}${bootstrap}`} />`;
+  return html`<${Command} text=${`trilog ${words}${bootstrap}${rest}`} />`;
 }
 
 /**
@@ -52,8 +55,13 @@ export function Reason({ fact, seenMs, advice, command }) {
   }.</p>
     ${
     advice !== null &&
-    html`<p class="small">${advice}${command === null ? "." : ": "}${
+    html`<p class="small">${withCode(advice)}${command === null ? "." : ": "}${
       command !== null && html`<${Command} text=${command} />`
     }</p>`
   }`;
+}
+
+/** Shows the parts of a text that are between backticks as code. */
+function withCode(text) {
+  return text.split("`").map((part, at) => at % 2 === 0 ? part : html`<code>${part}</code>`);
 }

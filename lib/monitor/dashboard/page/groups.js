@@ -21,11 +21,18 @@ import {
 } from "./parts.js";
 import { ClientCommand } from "./findings.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable, Table } from "./table.js";
+import { oldestReadyAgeMs, waitingJobs } from "./queue_health.js";
+import { useQueues } from "./queues.js";
 import { formatLag } from "./topics.js";
 import { Work } from "./work.js";
 
 export function Groups({ segments: [selectedId] }) {
-  const groups = entriesOf("group");
+  const entries = entriesOf("group");
+  const { queues } = useQueues(entries.some(({ state }) => state === "work"));
+  const queuesByName = new Map(queues?.map((queue) => [queue.group, queue]));
+  const groups = entries.map((group) =>
+    group.state === "work" ? withQueue(group, queuesByName.get(group.id)) : group
+  );
   if (groups.length === 0) {
     return html`<${Note} kind="empty">No group has consumed anything yet.
       <${ClientCommand} words="consume TOPIC --group NAME --follow" /><//>`;
@@ -43,6 +50,15 @@ export function Groups({ segments: [selectedId] }) {
   `;
 }
 
+/** Adds a work group's queue to its row. Its ready jobs are its lag. */
+function withQueue(group, queue) {
+  if (queue === undefined) return group;
+  const lag = waitingJobs(queue.counts);
+  const ageMs = oldestReadyAgeMs(queue.counts);
+  const sinceMs = ageMs === null ? null : queue.atMs - ageMs;
+  return { ...group, queue, lag, reads: [{ messages: lag, sinceMs, trend: null }] };
+}
+
 /** Returns the lag of the topic in which a group is furthest behind in time. */
 const longestLagOf = ({ reads: topicLags }) =>
   topicLags.toSorted((left, right) =>
@@ -58,8 +74,8 @@ const GROUP_COLUMNS = [
   },
   {
     title: "State",
-    value: ({ state }) => state,
-    cell: (state) => html`<${Badge} state=${state} />`,
+    value: ({ state, queue }) => queue?.health.label ?? state,
+    cell: (state, { queue }) => html`<${Badge} state=${queue?.health.level ?? state}>${state}<//>`,
   },
   { title: "Members", value: ({ members }) => members, cell: formatInteger, number: true },
   { title: "Partitions", value: ({ partitions }) => partitions, cell: formatInteger, number: true },

@@ -30,11 +30,11 @@ export function Operations() {
   if (!store.entries.get("cluster").operations) {
     return html`
       <${Note}
-        kind="empty">This dashboard is read-only. Start the manager with <code>--dashboard-operations</code> to
+        kind="empty">Operations on the cluster are turned off. Start the manager with <code>--dashboard-operations</code> to
             drain brokers, move partitions and reset groups from here. These operations are always available on the command line.<//>
     `;
   }
-  return html`<div class="servers">${
+  return html`<div class="forms">${
     FORMS.map((form) => html`<${Form} key=${form.operation} ...${form} />`)
   }</div>`;
 }

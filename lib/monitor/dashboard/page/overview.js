@@ -1,9 +1,12 @@
-// This module shows the overview: the findings (the diagnosis of `trilog explain`), the servers,
-// charts of the last minutes, and all replicas.
+// This module shows the overview: the queues that need attention, the findings (the diagnosis of
+// `trilog explain`), the servers, charts of the last minutes, and all replicas.
 
 import { Component, html, useState } from "./preact.js";
 import { entriesOf, store } from "./store.js";
 import { ClientCommand, Findings } from "./findings.js";
+import { needsAttention } from "./queue_health.js";
+import { useQueues } from "./queues.js";
+import { QueueSummary } from "./queue_list.js";
 import { TopicBars } from "./topic_bars.js";
 import {
   ago,
@@ -20,8 +23,15 @@ import {
 
 export function Overview() {
   const servers = entriesOf("server").sort((left, right) => left.at - right.at);
+  const { queues } = useQueues(entriesOf("group").some(({ state }) => state === "work"));
+  const summary = queues?.length > 0 && html`<${QueueSummary} queues=${queues} />`;
+  // Servers in trouble are the likely cause of any problem of a queue, so they stay on top.
+  const leadsWithQueues = queues?.some(needsAttention) &&
+    servers.every(({ state }) => state === "alive");
   return html`
+    ${leadsWithQueues && summary}
     <${Headline} />
+    ${!leadsWithQueues && summary}
     <section aria-label="Servers" class="servers">${servers.map((server) =>
       html`<${Server} key=${server.id} ...${server} />`
     )}</section>
@@ -123,11 +133,19 @@ function Server({ id, kind, address, state, ...details }) {
 
 /** The number of a topic's partitions that are drawn until the user asks for more. */
 const INITIAL_PARTITIONS = 400;
+/** The number of topics that are drawn until the user asks for more. Unhealthy topics come first. */
+const INITIAL_TOPICS = 24;
+
+const isUnhealthy = ({ state }) => state !== "ok" && state !== "unknown";
 
 function Replicas({ servers }) {
   const brokers = servers.filter(({ kind }) => kind === "broker").map(({ id }) => id);
   const partitions = entriesOf("partition");
   const topics = Map.groupBy(partitions, ({ topic }) => topic);
+  const [showAll, setShowAll] = useState(false);
+  const visibleTopics = [...topics]
+    .sort(([, left], [, right]) => Number(right.some(isUnhealthy)) - Number(left.some(isUnhealthy)))
+    .slice(0, showAll ? Infinity : INITIAL_TOPICS);
   return html`<section class="card" aria-label="Replicas">
     <h2>Replicas</h2>
     ${
@@ -142,10 +160,15 @@ function Replicas({ servers }) {
               <i class="cell behind"></i> behind <i class="cell missing"></i> missing <i class="cell moving"></i> moving <i class="cell none"></i> none.
               Each column is a partition; its rows are ${brokers.join(", ")}.</p>
       `
-  }${
-    [...topics].map(([topic, rows]) =>
+  }<div class="replica-map">${
+    visibleTopics.map(([topic, rows]) =>
       html`<${TopicReplicas} key=${topic} topic=${topic} rows=${rows} brokers=${brokers} />`
     )
+  }</div>${
+    topics.size > visibleTopics.length &&
+    html`<button type="button" onClick=${() => setShowAll(true)}>Show ${
+      formatInteger(topics.size - visibleTopics.length)
+    } more topics</button>`
   }</section>`;
 }
 
@@ -155,12 +178,12 @@ function TopicReplicas({ topic, rows, brokers }) {
     ["dead", "suspect", "late"].includes(store.entries.get(`server/${id}`)?.state)
   );
   const visibleRows = showAll ? rows : rows.slice(0, INITIAL_PARTITIONS);
-  const unhealthyCount = rows.filter(({ state }) => state !== "ok" && state !== "unknown").length;
+  const unhealthyCount = rows.filter(isUnhealthy).length;
   return html`<div class="topic">
     <h3><a href=${linkTo("topics", topic)}>${topic}</a>
-      <span class="small soft"> ${formatInteger(rows.length)} partition${
-    rows.length === 1 ? "" : "s"
-  }${unhealthyCount > 0 ? `, ${unhealthyCount} not ok` : ""}</span></h3>
+      ${
+    unhealthyCount > 0 && html`<span class="soft"> ${formatInteger(unhealthyCount)} not ok</span>`
+  }</h3>
     <div class="cells" role="group" aria-label=${`Partitions of ${topic}; use the arrow keys to navigate`} onKeyDown=${moveFocus}>${
     visibleRows.map((row, at) =>
       html`

@@ -75,14 +75,13 @@ export const durationSince = (atMs) => duration(Math.max(0, Date.now() + store.o
 
 /**
  * The badge style for each state of a server, partition or group. `../../explain/outage.ts` defines
- * the server states `gone`, `silent`, `unheard` and `full`. `work` marks a work group.
+ * the server states `gone`, `silent`, `unheard` and `full`.
  */
 const BADGE_STYLES = {
   alive: "fine",
   ok: "fine",
   stable: "fine",
   fine: "fine",
-  work: "fine",
   suspect: "suspect",
   late: "suspect",
   slow: "suspect",
@@ -182,9 +181,9 @@ export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")
 /**
  * Fetches `path` now and then every `everyMs`, or only once if `everyMs` is null. Returns the last
  * response (`answer`) and the last error (`failure`). `read` replaces the fetch if each response
- * builds on the previous one.
+ * builds on the previous one. A change of `revision` causes a fetch at once.
  */
-export function useResponse(path, everyMs = null, read = () => callApi(path)) {
+export function useResponse(path, everyMs = null, read = () => callApi(path), revision = 0) {
   const [state, setState] = useState({ path, answer: null, failure: null });
   const newest = useRef(path);
   newest.current = path;
@@ -209,6 +208,6 @@ export function useResponse(path, everyMs = null, read = () => callApi(path)) {
       isCancelled = true;
       clearTimeout(timer);
     };
-  }, [path, everyMs]);
+  }, [path, everyMs, revision]);
   return state.path === path ? state : { answer: null, failure: null };
 }

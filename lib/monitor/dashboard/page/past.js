@@ -21,7 +21,7 @@ function expandRecords(moments) {
     if (before !== undefined && moment.timeMs - before.timeMs > MAX_GAP_MS) {
       states.push({ timeMs: before.timeMs + MAX_GAP_MS / 2, isUnknown: true });
     }
-    const { rate = null, behind = null, ...parts } = moment;
+    const { rate = null, behind = null, jobs: _, moreJobs: _more, ...parts } = moment;
     const previous = before ?? {};
     states.push({ ...previous, ...parts, isUnknown: false, figures: { rate, behind } });
   }
@@ -29,7 +29,7 @@ function expandRecords(moments) {
 }
 
 /**
- * Returns the states, oldest first, and the audited operations. Each state lasts until the next.
+ * Returns the records and the states, oldest first, and the audited operations. Each state lasts until the next.
  */
 export function useHistory() {
   const { answer: response, failure } = useResponse(
@@ -38,7 +38,8 @@ export function useHistory() {
     fetchNewRecords,
   );
   const { moments, acts: actions } = response ?? EMPTY_HISTORY;
-  return { states: expandRecords(moments), acts: actions, isRead: response !== null, failure };
+  const isRead = response !== null;
+  return { moments, states: expandRecords(moments), acts: actions, isRead, failure };
 }
 
 const EMPTY_HISTORY = { moments: [], acts: [] };

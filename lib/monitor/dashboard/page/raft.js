@@ -158,7 +158,9 @@ function Ring({ nodes, names, isFirst }) {
   const summary = nodes.map(({ name, failure, role, term }) =>
     `${name} ${failure ?? `${ROLES[role]} in term ${term}`}`
   ).join("; ");
-  return html`<svg class="ring" viewBox="0 -4 400 360" role="img" aria-label=${summary}>
+  const hasLongNames = nodes.some(({ name }) => name.length > MAX_INNER_NAME_LENGTH);
+  const viewBox = hasLongNames ? "0 -36 400 428" : "0 -4 400 360";
+  return html`<svg class="ring" viewBox=${viewBox} role="img" aria-label=${summary}>
     ${
     messageArrows.map(({ from, to, color, count }) => {
       const [[x1, y1], [x2, y2]] = [coordinates.get(from), coordinates.get(to)];
@@ -177,33 +179,49 @@ function Ring({ nodes, names, isFirst }) {
       `;
     })
   }${
-    nodes.map(({ name, failure, role, term, vote, timerMs, leaseMs, quiescent }, at) => {
-      const [x, y] = coordinatesOf(at);
-      return html`
-        <g key=${name} class="node ${failure === null
-          ? role
-          : "gone"}" transform=${`translate(${x} ${y})`}>
-          <circle r="40" />
-          <text y="-10" class="name">${name}</text>
-          <text y="6">${failure === null ? `term ${term}` : "no answer"}</text>
-          <text y="20">${failure !== null
-            ? ""
-            : vote === null
-            ? "no vote"
-            : `voted ${names.get(vote) ?? "?"}`}</text>
-          <text y=${y < 178 ? -48 : 55}>${failure !== null
-            ? failure
-            : quiescent
-            ? "quiescent"
-            : `${ROLES[role]}, ${
-              leaseMs === null
-                ? `timer ${formatInteger(timerMs)}`
-                : `lease ${formatInteger(leaseMs)}`
-            } ms`}</text>
-        </g>
-      `;
-    })
+    nodes.map((node, at) =>
+      html`
+        <${RingNode} key=${node.name} node=${node} position=${coordinatesOf(at)} names=${names}
+          hasLongNames=${hasLongNames} />
+      `
+    )
   }</svg>`;
+}
+
+/** The longest name that fits into a node's circle, and the widest label that fits into the picture. */
+const MAX_INNER_NAME_LENGTH = 8;
+const MAX_LABEL_WIDTH = 160;
+
+/** Draws a node. Long names do not fit into the circle, so their lines go outside it. */
+function RingNode({ node, position: [x, y], names, hasLongNames }) {
+  const { name, failure, role, term, vote, timerMs, leaseMs, quiescent } = node;
+  const timer = leaseMs === null
+    ? `timer ${formatInteger(timerMs)}`
+    : `lease ${formatInteger(leaseMs)}`;
+  const state = failure ?? (quiescent ? "quiescent" : `${ROLES[role]}, ${timer} ms`);
+  const voted = failure !== null
+    ? ""
+    : vote === null
+    ? "no vote"
+    : `voted ${names.get(vote) ?? "?"}`;
+  const [nameY, termY, voteY, stateY] = !hasLongNames
+    ? [-10, 6, 20, y < 178 ? -48 : 55]
+    : y < 178
+    ? [-76, 4, -48, -62]
+    : [57, 4, 85, 71];
+  const fitted = (text, characterWidth) =>
+    text.length * characterWidth > MAX_LABEL_WIDTH
+      ? { textLength: MAX_LABEL_WIDTH, lengthAdjust: "spacingAndGlyphs" }
+      : {};
+  return html`
+    <g class="node ${failure === null ? role : "gone"}" transform=${`translate(${x} ${y})`}>
+      <circle r="40" />
+      <text y=${nameY} class="name" ...${fitted(name, 9.5)}>${name}</text>
+      <text y=${termY}>${failure === null ? `term ${term}` : "no answer"}</text>
+      <text y=${voteY} ...${fitted(voted, 6.5)}>${voted}</text>
+      <text y=${stateY}>${state}</text>
+    </g>
+  `;
 }
 
 /** Shows the last entries of each node, with one column per index, coloured by term. */

@@ -25,7 +25,7 @@ const listeners = new Set();
 let isRedrawScheduled = false;
 
 /** Schedules a redraw. There is at most one per animation frame. */
-function scheduleRedraw() {
+export function scheduleRedraw() {
   if (isRedrawScheduled) return;
   isRedrawScheduled = true;
   const run = () => {
@@ -126,10 +126,10 @@ export async function signIn(user, secret) {
   scheduleRedraw();
 }
 
-/** Calls the API. Throws an error with the server's message on failure. */
-export async function callApi(path, body) {
+/** Calls the API. Throws an error with the server's message and `code` on failure. */
+export async function callApi(path, body, method = "POST") {
   const options = body === undefined ? {} : {
-    method: "POST",
+    method,
     headers: { "content-type": "application/json" },
     body: JSON.stringify(body),
   };
@@ -140,6 +140,8 @@ export async function callApi(path, body) {
     throw new Error("Cannot reach this manager: the connection failed");
   }
   const fields = await response.json();
-  if (fields.status !== "success") throw new Error(fields.message);
+  if (fields.status !== "success") {
+    throw Object.assign(new Error(fields.message), { code: fields.code });
+  }
   return fields;
 }

@@ -10,6 +10,7 @@ import { duration, formatCompact, time } from "./parts.js";
 const MIN_NAME_WIDTH = 74;
 const MAX_NAME_FRACTION = 0.3;
 const ROW_HEIGHT = 26;
+const NAME_HEIGHT = 18;
 const CHART_HEIGHT = 56;
 const GAP = 24;
 const CHARACTER_WIDTH = 7;
@@ -20,7 +21,7 @@ const CHARACTER_WIDTH = 7;
  */
 const DOWN_STATES = new Set(["gone", "silent", "lost"]);
 
-function useWidth() {
+export function useWidth() {
   const box = useRef(null);
   const [width, setWidth] = useState(900);
   useEffect(() => {
@@ -55,13 +56,27 @@ function Box({ x, span, top, height, kind, label, title }) {
   }</g>`;
 }
 
-/** Shortens a name to fit. It keeps the end, which distinguishes servers on the same machine. */
-function shorten(name, availableWidth) {
-  const maximum = Math.floor(availableWidth / CHARACTER_WIDTH) - 1;
-  return name.length <= maximum ? name : `…${name.slice(1 - maximum)}`;
+/** Draws a server's name in full. A name that is wider than the timeline is squeezed. */
+function ServerName({ id, y, right }) {
+  const textLength = id.length * CHARACTER_WIDTH > right ? right : undefined;
+  return html`
+    <text class="name" x="0" y=${y} textLength=${textLength}
+      lengthAdjust="spacingAndGlyphs">${id}</text>
+  `;
 }
 
-function ServerRow({ id, top, states, untilMs, x, right }) {
+/**
+ * Returns the left edge of the rows, and the height of the line above each row that holds the
+ * server's name. That height is 0 if all names fit beside the rows.
+ */
+function layoutOf(servers, width) {
+  const nameWidth = (Math.max(0, ...servers.map((name) => name.length)) + 2) * CHARACTER_WIDTH;
+  return nameWidth > Math.max(MIN_NAME_WIDTH, width * MAX_NAME_FRACTION)
+    ? { left: MIN_NAME_WIDTH, nameHeight: NAME_HEIGHT }
+    : { left: Math.max(MIN_NAME_WIDTH, nameWidth), nameHeight: 0 };
+}
+
+function ServerRow({ id, top, nameHeight, states, untilMs, x, right }) {
   const serverSample = ({ servers, isUnknown }) => isUnknown ? undefined : servers[id];
   const unhealthySpans = spansOf(states, untilMs, (state) => {
     const [serverState = "alive"] = serverSample(state) ?? [];
@@ -79,7 +94,7 @@ function ServerRow({ id, top, states, untilMs, x, right }) {
   );
   const formatSpan = ({ fromMs, untilMs: endMs }) => `${time(fromMs)} to ${time(endMs)}`;
   return html`
-    <text class="name" x="0" y=${top + 17}>${shorten(id, x(0))}<title>${id}</title></text>
+    <${ServerName} id=${id} y=${nameHeight > 0 ? top - 2 : top + 17} right=${right} />
     <line class="grid" x1=${x(0)} x2=${right} y1=${top + ROW_HEIGHT} y2=${top + ROW_HEIGHT} />
     ${unhealthySpans.map((span) =>
       html`
@@ -174,22 +189,17 @@ function OperationsRow({ operations, top, left, right, x }) {
  */
 export function Timeline({ states, acts: actions, fromMs, untilMs, chosenMs, choose }) {
   const [box, width] = useWidth();
-  const names = Object.keys(states.findLast(({ servers }) => servers)?.servers ?? {});
-  const longestName = Math.max(0, ...names.map((name) => name.length));
-  const left = Math.min(
-    Math.max(MIN_NAME_WIDTH, (longestName + 2) * CHARACTER_WIDTH),
-    width * MAX_NAME_FRACTION,
-  );
-  const right = width - 2;
-  const x = (atMs) =>
-    left + Math.min(Math.max((atMs - fromMs) / (untilMs - fromMs), 0), 1) * (right - left);
   const visibleStates = states.filter(({ timeMs }, at) =>
     timeMs < untilMs && (states[at + 1]?.timeMs ?? Infinity) > fromMs
   );
   const servers = [
     ...new Set(visibleStates.toReversed().flatMap((state) => Object.keys(state.servers ?? {}))),
   ];
-  const operationsTop = servers.length * ROW_HEIGHT;
+  const { left, nameHeight } = layoutOf(servers, width);
+  const right = width - 2;
+  const x = (atMs) =>
+    left + Math.min(Math.max((atMs - fromMs) / (untilMs - fromMs), 0), 1) * (right - left);
+  const operationsTop = servers.length * (nameHeight + ROW_HEIGHT);
   const rateTop = operationsTop + ROW_HEIGHT + GAP;
   const lagTop = rateTop + CHART_HEIGHT + GAP;
   const bottom = lagTop + CHART_HEIGHT;
@@ -216,8 +226,8 @@ export function Timeline({ states, acts: actions, fromMs, untilMs, chosenMs, cho
           : time(chosenMs)} onClick=${pick} onKeyDown=${move}>
           ${servers.map((id, at) =>
             html`
-              <${ServerRow} key=${id} id=${id} top=${at *
-                ROW_HEIGHT} states=${visibleStates} untilMs=${untilMs}
+              <${ServerRow} key=${id} id=${id} top=${at * (nameHeight + ROW_HEIGHT) + nameHeight}
+                nameHeight=${nameHeight} states=${visibleStates} untilMs=${untilMs}
                 ...${scaleProps} />
             `
           )}

@@ -1,7 +1,7 @@
 // This module shows a work group: its workers, and the number of jobs in each state by partition.
 
 import { html } from "./preact.js";
-import { ago, Failure, formatInteger, Note, useResponse, Waiting } from "./parts.js";
+import { ago, Failure, formatInteger, linkTo, Note, useResponse, Waiting } from "./parts.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable } from "./table.js";
 
 /**
@@ -26,6 +26,16 @@ const WORKER_COLUMNS = [
 ];
 
 export function Work({ name }) {
+  return html`
+    <section class="card">
+      <div class="row"><h2>${name}</h2>
+        <a class="small" href=${linkTo("jobs", name)}>Show its jobs</a></div>
+      <${Workers} name=${name} />
+    </section>
+  `;
+}
+
+export function Workers({ name }) {
   const { answer: response, failure } = useResponse(
     `/dashboard/work?group=${encodeURIComponent(name)}`,
     2_000,
@@ -34,8 +44,7 @@ export function Work({ name }) {
     return html`<${Waiting} failure=${failure} text="Loading the group …" />`;
   }
   const { workers, lanes: sharePartitions, oldestAtMs } = response;
-  return html`<section class="card"><h2>${name}</h2>
-    <p class="small soft">${
+  return html`<p class="small soft">${
     oldestAtMs === null ? "No job is open." : `The oldest open job was sent ${ago(oldestAtMs)}.`
   }</p>
     <${Failure} text=${failure} />
@@ -45,5 +54,5 @@ export function Work({ name }) {
       : html`<${PlainTable} columns=${WORKER_COLUMNS} rows=${workers} keyOf=${({ worker }) =>
         worker} />`
   }
-  <${PlainTable} columns=${SHARE_PARTITION_COLUMNS} rows=${sharePartitions} keyOf=${partitionLabel} isTall /></section>`;
+  <${PlainTable} columns=${SHARE_PARTITION_COLUMNS} rows=${sharePartitions} keyOf=${partitionLabel} isTall />`;
 }

@@ -1,0 +1,180 @@
+// This module shows one job: a summary with its actions, and its body, headers and failed attempts.
+// Everything that a producer or a worker wrote reaches the page as a text node.
+
+import { html, useMemo, useState } from "./preact.js";
+import { store } from "./store.js";
+import { ago, bytes, duration, formatInteger, formatTimestamp, linkTo } from "./parts.js";
+import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
+import { jsonTokens, printable } from "./job_text.js";
+import { STATES } from "./queue_list.js";
+
+const PREVIEW_CHARACTERS = 300;
+/** The part of a body that is shown until the user asks for all of it. */
+const INITIAL_CHARACTERS = 20_000;
+const MAX_HEX_BYTES = 1_024;
+const DELETED = "(retention or compaction has deleted the message)";
+
+/** Shows a time relative to now, with the exact time as a tooltip. */
+export function RelativeTime({ time }) {
+  const atMs = Date.parse(time);
+  const aheadMs = atMs - Date.now() - store.offsetMs;
+  const text = aheadMs >= 1_000
+    ? `in ${duration(aheadMs)}`
+    : aheadMs < -172_800_000
+    ? `${duration(-aheadMs)} ago`
+    : ago(atMs);
+  return html`<time datetime=${time} title=${formatTimestamp(atMs)}>${text}</time>`;
+}
+
+/** Shows a job. `toggle` expands or collapses it, and is omitted if the job is always expanded. */
+export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
+  const { address, id, state, priority, errors } = job;
+  const retry = () => actions.attempt(() => retryJob(group, job));
+  return html`
+    <li class="job ${state}">
+      <div class="row">
+        <a class="mono address" href=${linkTo(
+          "jobs",
+          group,
+          "job",
+          ...address.split("/"),
+        )}>${address}</a>
+        ${showsState &&
+          html`<span class="badge"><i class="dot ${state}"></i> ${STATES[state]}</span>`}
+        ${id !== null && html`<span class="tag">id ${printable(id)}</span>`}
+        ${priority !== "normal" && html`<span class="tag">${priority} priority</span>`}
+        <${Facts} job=${job} />
+        <span class="row push job-actions">
+          ${toggle &&
+            html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
+          ${state in RETRY_LABELS &&
+            html`<button type="button" onClick=${retry}>${RETRY_LABELS[state]}</button>`}
+          <button type="button" onClick=${() =>
+            actions.open(CancelDialog, { group, job })}>Cancel</button>
+        </span>
+      </div>
+      ${isOpen ? html`<${Details} job=${job} />` : html`
+        <p class="preview mono">${previewOf(bodyOf(job))}</p>
+        ${errors.length > 0 &&
+          html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
+      `}
+    </li>
+  `;
+}
+
+function Facts({ job }) {
+  const { state, attempts } = job;
+  const moment = (label, time) => time !== null && html`${label} <${RelativeTime} time=${time} />`;
+  const facts = [
+    moment("sent", job.time),
+    attempts > 0 && `${formatInteger(attempts)} attempt${attempts === 1 ? "" : "s"}`,
+    state === "delayed" && moment("runs", job.ready_at),
+    state === "dead" && moment("died", job.died_at),
+    job.dead_lettered && "copied to the dead-letter topic",
+  ].filter(Boolean);
+  return html`<span class="small soft facts">${
+    facts.map((fact, at) => html`${at > 0 && " · "}${fact}`)
+  }</span>`;
+}
+
+/** Returns the `text` or the `base64` of a job's or a schedule's body, or neither if it is deleted. */
+export function bodyOf({ message, message_base64: base64, time }) {
+  if (time === null) return {};
+  return base64 === undefined ? { text: message } : { base64 };
+}
+
+export function previewOf({ text, base64 }) {
+  if (typeof text === "string") return printable(text.slice(0, PREVIEW_CHARACTERS)) || "(empty)";
+  return typeof base64 === "string" ? `(${bytes(atob(base64).length)} of binary data)` : DELETED;
+}
+
+function Details({ job }) {
+  const fields = [
+    ...(job.key === null ? [] : [["Key", job.key]]),
+    ...Object.entries(job.headers ?? {}),
+  ];
+  return html`
+    <div class="job-details">
+      <div>
+        <${Body} ...${bodyOf(job)} />
+        ${fields.length > 0 && html`<dl class="headers small">${
+          fields.map(([name, value]) =>
+            html`
+              <dt>${printable(name)}</dt>
+              <dd class="mono">${printable(value)}</dd>
+            `
+          )
+        }</dl>`}
+      </div>
+      <${Attempts} job=${job} />
+    </div>
+  `;
+}
+
+function Body({ text, base64 }) {
+  const [isRaw, setRaw] = useState(false);
+  const [showsAll, setShowsAll] = useState(false);
+  const isText = typeof text === "string";
+  const tokens = useMemo(() => isText ? jsonTokens(text) : null, [text]);
+  const isCut = isText && !showsAll && (tokens === null || isRaw) &&
+    text.length > INITIAL_CHARACTERS;
+  const content = useMemo(() => {
+    if (!isText) return typeof base64 === "string" ? hexOf(base64) : DELETED;
+    if (tokens === null || isRaw) {
+      return printable(isCut ? text.slice(0, INITIAL_CHARACTERS) : text);
+    }
+    return tokens.map(([kind, token]) =>
+      kind === "plain" ? token : html`<span class=${kind}>${printable(token)}</span>`
+    );
+  }, [text, base64, isRaw, isCut]);
+  return html`
+    <div class="row"><h3>Body</h3>
+      ${tokens !== null &&
+        html`<label class="small soft push"><input type="checkbox" checked=${isRaw}
+        onChange=${() => setRaw(!isRaw)} /> As sent</label>`}</div>
+    <pre class="body" tabindex="0">${content}</pre>
+    ${isCut &&
+      html`<button type="button" onClick=${() => setShowsAll(true)}>Show all ${
+        formatInteger(text.length)
+      } characters</button>`}
+  `;
+}
+
+function hexOf(base64) {
+  const raw = atob(base64);
+  const hex = [...raw.slice(0, MAX_HEX_BYTES)]
+    .map((character) => character.charCodeAt(0).toString(16).padStart(2, "0"));
+  return hex.join(" ") + (raw.length > MAX_HEX_BYTES ? ` … (${bytes(raw.length)})` : "");
+}
+
+/** Shows the failed attempts, newest first. Only the newest has its stack expanded. */
+function Attempts({ job: { errors, attempts, state } }) {
+  const failures = attempts - Number(state === "running");
+  const attempt = ({ attempt, time, worker, message, stack }, at) =>
+    html`<li key=${`${attempt} ${time}`}>
+      <p class="small soft"><strong>Attempt ${attempt}</strong> · <${RelativeTime} time=${time} />${
+      worker && ` · ${printable(worker)}`
+    }</p>
+      <p class="error">${printable(message)}</p>
+      ${
+      stack && html`
+        <details open=${at === 0}>
+          <summary class="small">Stack trace</summary>
+          <pre tabindex="0">${printable(stack)}</pre>
+        </details>
+      `
+    }
+    </li>`;
+  return html`
+    <div>
+      <h3>Failed attempts</h3>
+      ${errors.length === 0
+        ? html`<p class="small soft">${
+          failures > 0 ? "No error was kept." : "No attempt has failed."
+        }</p>`
+        : html`<ol class="attempts">${errors.toReversed().map(attempt)}</ol>`}
+      ${errors.length > 0 && errors.length < failures &&
+        html`<p class="small soft">The errors of the other attempts were not kept.</p>`}
+    </div>
+  `;
+}

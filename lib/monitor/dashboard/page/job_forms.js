@@ -1,0 +1,139 @@
+// This module holds the actions that send, retry and cancel jobs, and their dialogs. Each action
+// returns the message that tells the user what happened.
+
+import { html, useRef } from "./preact.js";
+import { callApi } from "./store.js";
+import { formatInteger, linkTo, options } from "./parts.js";
+import { Dialog, Field } from "./dialog.js";
+import { jsonError, parseHeaders, parseSeconds, printable } from "./job_text.js";
+import { groupPath } from "./queues.js";
+
+/** The label of the retry button, for each state in which a job can be retried. */
+export const RETRY_LABELS = { dead: "Retry", delayed: "Run now" };
+
+const countJobs = (count) => `${formatInteger(count)} job${count === 1 ? "" : "s"}`;
+
+/** Retries or cancels the selected jobs, and returns their number. */
+async function changeJobs(group, verb, selection) {
+  const { count } = await callApi(`${groupPath(group)}/jobs/${verb}`, selection);
+  return count;
+}
+
+export async function retryJob(group, { address }) {
+  if (await changeJobs(group, "retry", { address }) > 0) return `Job ${address} is ready to run.`;
+  throw new Error(`Cannot retry job ${address}: it is no longer dead or delayed`);
+}
+
+export function CancelDialog({ group, job: { address, state }, perform, close }) {
+  const cancel = async () => {
+    if (await changeJobs(group, "cancel", { address }) > 0) return `Job ${address} was cancelled.`;
+    throw new Error(`Cannot cancel job ${address}: it has already finished`);
+  };
+  return html`
+    <${Dialog} title=${`Cancel job ${address}?`} action="Cancel the job" isDestructive
+      submit=${() => perform(cancel)} close=${close}>
+      <p>The job is removed from ${group} and cannot be retried.${state === "running" &&
+        " Its worker is told to stop, but may already have done the work."}</p>
+      <//>
+  `;
+}
+
+/** Confirms an action on all jobs that match a filter. `count` is their number, if it is known. */
+export function BulkDialog({ group, verb, filter, count, perform, close }) {
+  const { state, topic, error } = filter;
+  const isRetry = verb === "retry";
+  const run = async () =>
+    `${isRetry ? "Retried" : "Cancelled"} ${countJobs(await changeJobs(group, verb, filter))}.`;
+  const action = isRetry ? RETRY_LABELS[state] : "Cancel the jobs";
+  return html`
+    <${Dialog} title=${`${isRetry ? "Retry" : "Cancel"} ${
+      count === null ? "the matching" : "all"
+    } ${state} jobs?`}
+      action=${action} isDestructive=${!isRetry} submit=${() => perform(run)} close=${close}>
+      <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${error && html`
+        with an error that contains <code>${printable(error)}</code>
+      `}, on all pages${count !== null && ` (${countJobs(count)} at the moment)`}.${" "}
+        ${isRetry ? "They become ready at once." : "Cancelled jobs cannot be retried."}</p>
+      <//>
+  `;
+}
+
+export function TopicField({ topics, value }) {
+  return html`<${Field} label="Topic"><select name="topic">${
+    options(value ? [value] : topics)
+  }</select><//>`;
+}
+
+export function PriorityField({ value = "normal" }) {
+  return html`<${Field} label="Priority"><select name="priority">${
+    ["high", "normal", "low"].map((name) =>
+      html`<option value=${name} defaultSelected=${name === value}>${name}</option>`
+    )
+  }</select><//>`;
+}
+
+/** Shows the fields of a message that jobs and schedules share. `messageOf` reads them. */
+export function MessageFields({ text = "{}", messageKey = "", headers = "" }) {
+  return html`
+    <${Field} label="Body" isWide>
+      <textarea name="text" class="mono" rows="6" spellcheck=${false}
+        defaultValue=${text}></textarea>
+      <//>
+      <label class="small whole"><input type="checkbox" name="isJson"
+      defaultChecked=${jsonError(text) === null} /> Check that the body is JSON</label>
+      <${Field} label="Key"
+        hint="(optional)"><input name="key" autocomplete="off" defaultValue=${messageKey} /><//>
+    <${Field} label="Headers" hint="(optional)">
+      <textarea name="headers" rows="1" placeholder="name: value" defaultValue=${headers}></textarea><//>
+  `;
+}
+
+/** Returns a message from a form's values. JSON is sent as text, so that it arrives as typed. */
+export function messageOf({ text, isJson, key, headers, priority }) {
+  const problem = isJson ? jsonError(text) : null;
+  if (problem !== null) throw new Error(`Cannot read the body as JSON: ${problem}`);
+  return {
+    // Browsers submit the line breaks of a text area as CR LF.
+    text: text.replaceAll("\r\n", "\n"),
+    headers: parseHeaders(headers),
+    ...(priority === "normal" ? {} : { priority }),
+    ...(key === "" ? {} : { key }),
+  };
+}
+
+export function SendDialog({ group, topics, perform, close }) {
+  /** The last request. Its id is reused for the same job, in case its response was lost. */
+  const last = useRef(null);
+  const send = async ({ topic, id, delay, ...values }) => {
+    const message = {
+      ...messageOf(values),
+      ...(id === "" ? {} : { id }),
+      ...(delay.trim() === "" ? {} : { delay_seconds: parseSeconds(delay, "delay") }),
+    };
+    const content = JSON.stringify([topic, message]);
+    if (last.current?.content !== content) {
+      last.current = { content, id: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+    }
+    const path = `/topics/${encodeURIComponent(topic)}/messages`;
+    const { address, duplicate } = await callApi(path, { ...message, request_id: last.current.id });
+    const link = html`<a href=${
+      linkTo("jobs", group, "job", ...address.split("/"))
+    }>${address}</a>`;
+    return duplicate
+      ? html`Nothing was added, because this job was already sent as ${link}.`
+      : html`The job was sent as ${link}.`;
+  };
+  return html`
+    <${Dialog} title="Send a job" action="Send" close=${close}
+      submit=${(values) => perform(() => send(values))}>
+      <div class="controls-grid">
+        <${TopicField} topics=${topics} />
+        <${PriorityField} />
+        <${MessageFields} />
+        <${Field} label="Id"
+          hint="(optional; prevents duplicates)"><input name="id" autocomplete="off" /><//>
+        <${Field} label="Delay" hint="(optional)"><input name="delay" placeholder="30s, 5m, 2h" autocomplete="off" /><//>
+      </div>
+    <//>
+  `;
+}

@@ -1,0 +1,80 @@
+// PURE. This module prepares users' text for display, and parses what users type into the forms.
+
+/** Matches the characters that are invisible or change the direction of the text around them. */
+// deno-lint-ignore no-control-regex
+const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
+
+/** Escapes control characters, so that they can neither hide nor reorder any text. */
+export function printable(text) {
+  return text.replaceAll("\r\n", "\n")
+    .replace(CONTROLS, (control) => `\\u{${control.codePointAt(0).toString(16)}}`);
+}
+
+/** Larger or deeper JSON is shown as it is, because indenting it would stall the page. */
+const MAX_JSON_CHARACTERS = 100_000;
+const MAX_JSON_DEPTH = 32;
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
+
+/**
+ * Returns indented JSON as pairs of a kind (`key`, `string`, `literal` or `plain`) and a text, or
+ * null if the text is not JSON. The tokens are copied, because parsing and printing the value would
+ * round large numbers and drop repeated keys.
+ */
+export function jsonTokens(text) {
+  if (text.length > MAX_JSON_CHARACTERS || jsonError(text) !== null) return null;
+  const tokens = text.match(JSON_TOKEN);
+  const parts = [];
+  let depth = 0;
+  const newLine = () => `\n${"  ".repeat(depth)}`;
+  for (const [at, token] of tokens.entries()) {
+    if (token === "{" || token === "[") {
+      depth += 1;
+      if (depth > MAX_JSON_DEPTH) return null;
+      parts.push(["plain", token + newLine()]);
+    } else if (token === "}" || token === "]") {
+      depth -= 1;
+      parts.push(["plain", newLine() + token]);
+    } else if (token === ",") parts.push(["plain", token + newLine()]);
+    else if (token === ":") parts.push(["plain", ": "]);
+    else if (token.startsWith('"')) parts.push([tokens[at + 1] === ":" ? "key" : "string", token]);
+    else parts.push([/^[{[]/.test(token) ? "plain" : "literal", token]);
+  }
+  return parts;
+}
+
+/** Returns why a text is not JSON, or null if it is. */
+export function jsonError(text) {
+  try {
+    JSON.parse(text);
+    return null;
+  } catch (error) {
+    return error.message;
+  }
+}
+
+const UNIT_SECONDS = { d: 86_400, h: 3_600, m: 60, s: 1 };
+
+/** Parses a duration such as `90s`, `5m`, `2h` or `7d` into seconds. Throws if it is invalid. */
+export function parseSeconds(text, name) {
+  const [, number, unit] = /^(\d+(?:\.\d+)?) *([dhms]?)$/.exec(text.trim()) ?? [];
+  if (number !== undefined) return Math.round(number * UNIT_SECONDS[unit || "s"] * 1_000) / 1_000;
+  throw new Error(`Cannot read the ${name}: write a duration such as 30s, 5m, 2h or 7d`);
+}
+
+/** Formats seconds exactly, in the form that `parseSeconds` reads. */
+export function formatSeconds(seconds) {
+  const [unit, size] = Object.entries(UNIT_SECONDS)
+    .find(([, size]) => seconds >= size && seconds % size === 0) ?? ["s", 1];
+  return `${seconds / size}${unit}`;
+}
+
+/** Parses lines of the form `name: value` into an object. Throws if a line has no name. */
+export function parseHeaders(text) {
+  return Object.fromEntries(
+    text.split(/\r?\n/).filter((line) => line.trim() !== "").map((line) => {
+      const [, name, value] = /^\s*([^:\s][^:]*?)\s*:\s*(.*)$/.exec(line) ?? [];
+      if (name !== undefined) return [name, value];
+      throw new Error("Cannot read the headers: write each on its own line, as name: value");
+    }),
+  );
+}

@@ -1,0 +1,200 @@
+// This module shows the Jobs page: all queues (work groups), or one queue with a tab for each state
+// of its jobs. Its URLs are `#/jobs/GROUP/TAB` and `#/jobs/GROUP/job/TOPIC/PARTITION/OFFSET`.
+
+import { html, useState } from "./preact.js";
+import { callApi } from "./store.js";
+import { duration, Failure, formatInteger, linkTo, Note, Waiting } from "./parts.js";
+import { ClientCommand } from "./findings.js";
+import { JobChart } from "./job_chart.js";
+import { SendDialog } from "./job_forms.js";
+import { JobList, SingleJob } from "./job_list.js";
+import { oldestReadyAgeMs, waitingJobs } from "./queue_health.js";
+import { formatWorkers, HealthBadges, QueueCards, QueueLinks, STATES } from "./queue_list.js";
+import { QueueSettings } from "./queue_settings.js";
+import { groupPath, refreshQueues, useQueues } from "./queues.js";
+import { Schedules } from "./schedules.js";
+import { Workers } from "./work.js";
+
+export function Jobs({ segments: [name = "", ...segments] }) {
+  const { queues, failure } = useQueues();
+  if (queues === null) return html`<${Waiting} failure=${failure} text="Loading the queues …" />`;
+  if (queues.length === 0) {
+    return html`
+      <${Failure} text=${failure} />
+      <${NoQueues} />
+    `;
+  }
+  if (name === "") {
+    return html`
+      <${Failure} text=${failure} />
+      <${QueueCards} queues=${queues} />
+    `;
+  }
+  const queue = queues.find(({ group }) => group === name);
+  return html`
+    <${Failure} text=${failure} />
+    <div class="jobs-page">
+      <${QueueLinks} queues=${queues} chosen=${name} />
+      ${queue === undefined
+        ? html`<${Note} kind="empty">There is no queue ${name}, or you may not consume its topics.<//>`
+        : html`<${Queue} key=${name} queue=${queue} segments=${segments} />`}
+    </div>
+  `;
+}
+
+function NoQueues() {
+  return html`
+    <section class="card">
+      <h2>There are no queues yet</h2>
+      <p
+        class="soft">A queue is a topic with a work group. It is listed here if you may consume its topics.</p>
+      <ol class="steps">
+        <li>
+          <${ClientCommand} words="topic create mail --until-done" />
+        </li>
+        <li>
+          <${ClientCommand} words="group set senders --topic mail" />
+        </li>
+      </ol>
+    </section>
+  `;
+}
+
+/** The tabs that follow those of the job states. */
+const OTHER_TABS = { schedules: "Schedules", workers: "Workers", settings: "Settings" };
+
+/**
+ * Returns the functions with which the views change a queue. `perform` runs an action that returns a
+ * message for the user, and then reloads the views, which depend on `revision`. `attempt` also shows
+ * the action's error. `open` shows a dialog, which thus outlives the job or row that opened it.
+ */
+function useActions(location) {
+  const [notice, setNotice] = useState(null);
+  const [dialog, setDialog] = useState(null);
+  const [revision, setRevision] = useState(0);
+  const perform = async (action) => {
+    try {
+      setNotice({ location, kind: "done", content: await action() });
+    } finally {
+      // A bulk action that fails may have changed some jobs.
+      setRevision((before) => before + 1);
+      void refreshQueues();
+    }
+  };
+  const attempt = (action) =>
+    perform(action).catch((error) =>
+      setNotice({ location, kind: "failed", content: error.message })
+    );
+  const open = (View, properties) => setDialog({ View, properties });
+  const view = html`
+    ${notice?.location === location && html`
+      <div class="notice">
+        <${Note} kind=${notice.kind}>${notice.content}<//>
+            <button type="button" aria-label="Dismiss" onClick=${() =>
+              setNotice(null)}>✕</button></div>
+    `}
+    ${dialog !== null &&
+      html`<${dialog.View} ...${dialog.properties} perform=${perform} close=${() =>
+        setDialog(null)} />`}
+  `;
+  return [{ attempt, open, revision }, view];
+}
+
+function Queue({ queue, segments }) {
+  const { group, counts } = queue;
+  const [actions, actionsView] = useActions(segments.join("/"));
+  // The first tab is chosen once, so that it does not change while the user reads it.
+  const [firstTab] = useState(
+    ["dead", ...Object.keys(STATES)].find((state) => counts[state] > 0) ?? "ready",
+  );
+  const [name, ...address] = segments;
+  const tab = name === "job" || Object.hasOwn({ ...STATES, ...OTHER_TABS }, name) ? name : firstTab;
+  const shared = { queue, actions };
+  const content = {
+    job: () => html`<${SingleJob} ...${shared} address=${address.join("/")} />`,
+    schedules: () => html`<${Schedules} ...${shared} />`,
+    workers: () => html`<${Workers} name=${group} />`,
+    settings: () => html`<${QueueSettings} ...${shared} />`,
+  }[tab] ?? (() => html`<${JobList} key=${tab} ...${shared} state=${tab} />`);
+  return html`
+    <div class="queue-view">
+      <section class="card">
+        <${Heading} ...${shared} />
+        <${JobChart} queue=${queue} />
+        <${Totals} counts=${counts} />
+      </section>
+      <section class="card">
+        <${Tabs} queue=${queue} chosen=${tab} />
+        ${content()}
+      </section>
+      ${actionsView}
+    </div>
+  `;
+}
+
+function Heading({ queue, actions }) {
+  const { group, topics, paused, workers, counts, health } = queue;
+  const togglePause = () =>
+    actions.attempt(async () => {
+      await callApi(`${groupPath(group)}/${paused ? "resume" : "pause"}`, {});
+      return paused
+        ? `${group} delivers jobs again.`
+        : `${group} is paused. Running jobs finish, and no others start.`;
+    });
+  const waitMs = oldestReadyAgeMs(counts);
+  const isUnattended = health.problems.some(({ label }) => label === "no worker");
+  return html`
+    <div class="row queue-heading">
+      <h2>${group}</h2>
+      <${HealthBadges} health=${health} />
+      <span class="row push">
+        <button type="button" onClick=${togglePause}>${paused ? "Resume" : "Pause"}</button>
+        <button type="button" class="main" disabled=${topics.length === 0}
+          onClick=${() => actions.open(SendDialog, { group, topics })}>Send a job</button>
+      </span>
+    </div>
+    <p class="small soft">${topics.length === 1 ? "Topic " : "Topics "}${topics.map((topic, at) =>
+      html`${at > 0 && ", "}<a href=${linkTo("topics", topic)}>${topic}</a>`
+    )} · ${formatWorkers(workers)}${waitMs === null
+      ? ""
+      : ` · longest wait ${duration(waitMs)}`}</p>
+    ${isUnattended && html`<p class="small">No worker takes these jobs. Start one:${" "}
+      <${ClientCommand} words=${`work ${
+      topics.join(" ")
+    } --group ${group}`} rest=" -- COMMAND" /></p>`}
+  `;
+}
+
+const TOTALS = {
+  completed: "completed",
+  failed_attempts: "failed attempts",
+  cancelled: "cancelled",
+  expired: "expired",
+  lost: "lost to retention",
+};
+
+function Totals({ counts }) {
+  const totals = Object.entries(TOTALS).filter(([name], at) => at < 2 || counts[name] > 0);
+  return html`<p class="small soft">Since the queue was created: ${
+    totals.map(([name, label]) => `${formatInteger(counts[name])} ${label}`).join(", ")
+  }.</p>`;
+}
+
+function Tabs({ queue: { group, counts }, chosen }) {
+  // Only ordered groups have blocked jobs.
+  const states = Object.entries(STATES)
+    .filter(([state]) => state !== "blocked" || counts.blocked > 0 || chosen === state);
+  const tab = ([name, title]) => {
+    const count = name === "ready" ? waitingJobs(counts) : counts[name];
+    return html`
+      <a key=${name} class=${name} href=${linkTo("jobs", group, name)}
+        aria-current=${name === chosen ? "true" : undefined}>${title}${count !== undefined &&
+          html`
+            <span class="count ${count > 0 ? "some" : ""}">${formatInteger(count)}</span>
+          `}</a>
+    `;
+  };
+  return html`<nav class="tabs" aria-label="Jobs by state">${
+    [...states, ...Object.entries(OTHER_TABS)].map(tab)
+  }</nav>`;
+}

@@ -1,0 +1,183 @@
+// This module lists queues (work groups): as a table on the overview, as cards on the Jobs page, and
+// as the navigation beside one queue.
+
+import { html, useState } from "./preact.js";
+import { Badge, duration, formatCompact, formatInteger, linkTo, Note } from "./parts.js";
+import { byUrgency, needsAttention, oldestReadyAgeMs, waitingJobs } from "./queue_health.js";
+
+/** The states of a job with their titles, in the order in which they are shown. */
+export const STATES = {
+  ready: "Ready",
+  running: "Running",
+  delayed: "Delayed",
+  blocked: "Blocked",
+  dead: "Dead",
+};
+
+/** The number of rows on the overview. Queues that need attention may take more. */
+const SUMMARY_ROWS = 5;
+const MAX_SUMMARY_ROWS = 12;
+/** The number of cards or links that are drawn. Further queues are found by searching. */
+const MAX_LISTED = 100;
+const MAX_LINKS_WITHOUT_SEARCH = 8;
+
+export function HealthBadges({ health }) {
+  const badges = health.problems.length > 0 ? health.problems : [health];
+  return html`<span class="badges">${
+    badges.map(({ level, label }) => html`<${Badge} key=${label} state=${level}>${label}<//>`)
+  }</span>`;
+}
+
+/** Shows a count as a link to its jobs. */
+function Count({ queue: { group, counts }, state }) {
+  const count = state === "ready" ? waitingJobs(counts) : counts[state];
+  return count === 0
+    ? html`<span class="soft">0</span>`
+    : html`<a href=${linkTo("jobs", group, state)}>${formatInteger(count)}</a>`;
+}
+
+/** Shows the most urgent queues on the overview. */
+export function QueueSummary({ queues }) {
+  const urgent = queues.filter(needsAttention).length;
+  const rows = byUrgency(queues)
+    .slice(0, Math.min(MAX_SUMMARY_ROWS, Math.max(SUMMARY_ROWS, urgent)));
+  const title = urgent === 0
+    ? "No queue needs attention"
+    : `${formatInteger(urgent)} ${urgent === 1 ? "queue needs" : "queues need"} attention`;
+  const figures = [
+    ...["ready", "running", "delayed", "dead"].map((state) => [
+      STATES[state],
+      (queue) => html`<${Count} queue=${queue} state=${state} />`,
+    ]),
+    ["Longest wait", ({ counts }) => duration(oldestReadyAgeMs(counts))],
+    ["Workers", ({ workers }) => formatInteger(workers)],
+  ];
+  const line = (queue) =>
+    html`<tr key=${queue.group}>
+      <th scope="row"><a href=${linkTo("jobs", queue.group)}>${queue.group}</a></th>
+      <td><${HealthBadges} health=${queue.health} /></td>
+      ${
+      figures.map(([name, cell]) => html`<td class="number" data-title=${name}>${cell(queue)}</td>`)
+    }
+    </tr>`;
+  return html`
+    <section class="card queue-summary ${urgent > 0
+      ? rows[0].health.level
+      : ""}" aria-label="Queues">
+      <div class="row"><h2>${title}</h2>
+        <a class="push small" href="#/jobs">${queues.length > rows.length
+          ? `All ${formatInteger(queues.length)} queues`
+          : "Jobs"}</a></div>
+      <table>
+        <thead>
+          <tr><th>Queue</th><th>State</th>${figures.map(([name]) =>
+            html`<th class="number">${name}</th>`
+          )}</tr>
+        </thead>
+        <tbody>${rows.map(line)}</tbody>
+      </table>
+    </section>
+  `;
+}
+
+/** Returns the queues whose name or topics contain the search text, and the search field. */
+function useSearch(queues) {
+  const [text, setText] = useState("");
+  const term = text.trim().toLowerCase();
+  const matches = queues.filter(({ group, topics }) =>
+    [group, ...topics].some((name) => name.toLowerCase().includes(term))
+  );
+  const field = html`
+    <input type="search" aria-label="Search queues" placeholder="Search queues"
+      value=${text} onInput=${(event) => setText(event.target.value)} />
+  `;
+  const rest = matches.length > MAX_LISTED &&
+    html`<p class="small soft">Search to find the other ${
+      formatInteger(matches.length - MAX_LISTED)
+    }.</p>`;
+  return { matches: matches.slice(0, MAX_LISTED), field, rest };
+}
+
+export function QueueCards({ queues }) {
+  const { matches, field, rest } = useSearch(byUrgency(queues));
+  const total = (valueOf) => formatInteger(queues.reduce((sum, queue) => sum + valueOf(queue), 0));
+  return html`
+    <div class="row"><h2>Queues</h2>
+      <span class="small soft">${total(({ counts }) => waitingJobs(counts))} ready,${" "}
+        ${total(({ counts }) => counts.running)} running, ${total(({ counts }) =>
+          counts.dead
+        )} dead</span>
+      <span class="push">${field}</span></div>
+    ${matches.length === 0 && html`<${Note} kind="empty">No queue matches the search.<//>`}
+    <section class="queue-cards" aria-label="Queues">${matches.map((queue) =>
+      html`<${QueueCard} key=${queue.group} queue=${queue} />`
+    )}</section>
+    ${rest}
+  `;
+}
+
+function QueueCard({ queue }) {
+  const { group, topics, workers, counts, health } = queue;
+  const states = Object.keys(STATES).filter((state) => state !== "blocked" || counts.blocked > 0);
+  const waitMs = oldestReadyAgeMs(counts);
+  return html`
+    <article class="card queue-card">
+      <div class="row"><h3><a href=${linkTo("jobs", group)}>${group}</a></h3>
+        <span class="push"><${HealthBadges} health=${health} /></span></div>
+      <p class="small soft">${topics.join(", ")} · ${formatWorkers(workers)}${waitMs === null
+        ? ""
+        : ` · longest wait ${duration(waitMs)}`}</p>
+      <${StateBar} counts=${counts} />
+      <dl class="counts">${states.map((state) =>
+        html`
+          <div key=${state}>
+            <dt><i class="dot ${state}"></i> ${STATES[state]}</dt>
+            <dd>
+              <${Count} queue=${queue} state=${state} />
+            </dd>
+          </div>
+        `
+      )}</dl>
+    </article>
+  `;
+}
+
+export const formatWorkers = (count) => `${formatInteger(count)} worker${count === 1 ? "" : "s"}`;
+
+/** Draws the share of each state. A state with few jobs keeps a visible width. */
+function StateBar({ counts }) {
+  return html`<div class="state-bar" aria-hidden="true">${
+    Object.keys(STATES).filter((state) => counts[state] > 0).map((state) =>
+      html`<i key=${state} class=${state} style=${{ flexGrow: counts[state] }}></i>`
+    )
+  }</div>`;
+}
+
+/** Lists the queues by name, so that a link does not move when a queue's health changes. */
+export function QueueLinks({ queues, chosen }) {
+  const { matches, field, rest } = useSearch(
+    queues.toSorted((left, right) =>
+      left.group.localeCompare(right.group, "en", { numeric: true })
+    ),
+  );
+  return html`
+    <nav class="card queue-links" aria-label="Queues">
+      <a href="#/jobs">← All queues</a>
+      ${queues.length > MAX_LINKS_WITHOUT_SEARCH && field}
+      ${matches.map(({ group, counts, health }) =>
+        html`
+          <a key=${group} class="queue" href=${linkTo("jobs", group)}
+            aria-current=${group === chosen ? "true" : undefined}>
+                    <span class="name">${group}</span>
+                    ${health.problems.length > 0
+                      ? html`<${Badge} state=${health.level}>${health.label}<//>`
+                      : html`<span class="small" title="Ready jobs">${
+                        formatCompact(waitingJobs(counts))
+                      }</span>`}
+                  </a>
+        `
+      )}
+      ${rest}
+    </nav>
+  `;
+}

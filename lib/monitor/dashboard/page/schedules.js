@@ -1,0 +1,141 @@
+// This module lists the cron schedules of a queue's topics, and adds, changes and deletes them.
+
+import { html } from "./preact.js";
+import { callApi } from "./store.js";
+import { Failure, Note, options, useResponse, Waiting } from "./parts.js";
+import { Dialog, Field } from "./dialog.js";
+import { bodyOf, previewOf, RelativeTime } from "./job_card.js";
+import { MessageFields, messageOf, PriorityField, TopicField } from "./job_forms.js";
+
+const POLL_INTERVAL_MS = 5_000;
+
+const schedulesPath = (topic) => `/topics/${encodeURIComponent(topic)}/schedules`;
+const schedulePath = ({ topic, name }) => `${schedulesPath(topic)}/${encodeURIComponent(name)}`;
+
+/** Reads the schedules of all topics. The user may lack the permission for some of the topics. */
+async function readSchedules(topics) {
+  const results = await Promise.all(topics.map((topic) =>
+    callApi(schedulesPath(topic)).then(
+      ({ schedules }) => ({ schedules }),
+      (error) => ({ schedules: [], failure: error.message }),
+    )
+  ));
+  return {
+    schedules: results.flatMap(({ schedules }) => schedules),
+    failure: results.find(({ failure }) => failure)?.failure ?? null,
+  };
+}
+
+export function Schedules({ queue: { topics }, actions }) {
+  const read = () => readSchedules(topics);
+  const { answer } = useResponse(topics.join(), POLL_INTERVAL_MS, read, actions.revision);
+  if (answer === null) return html`<${Waiting} failure=${null} text="Loading the schedules …" />`;
+  const { schedules, failure } = answer;
+  const edit = (schedule) => actions.open(ScheduleDialog, { topics, schedule });
+  return html`
+    <div
+      class="row toolbar"><span class="small soft">A schedule sends a job to its topic at each tick.</span>
+      <button type="button" class="push" onClick=${() => edit(null)}>Add a schedule</button></div>
+    <${Failure} text=${failure} />
+    ${schedules.length === 0
+      ? failure === null &&
+        html`<${Note} kind="empty">The topics of this queue have no schedules.<//>`
+      : html`<ol class="job-list">${
+        schedules.map((schedule) =>
+          html`
+            <${Schedule} key=${schedulePath(schedule)} schedule=${schedule} edit=${() =>
+              edit(schedule)}
+              remove=${() => actions.open(DeleteDialog, { schedule })} />
+          `
+        )
+      }</ol>`}
+  `;
+}
+
+function Schedule({ schedule, edit, remove }) {
+  const { name, topic, cron, zone, next_at: next, last_at: last } = schedule;
+  const moment = (label, time) =>
+    time !== null && html`
+      · ${label} <${RelativeTime} time=${time} />
+    `;
+  return html`
+    <li class="job">
+      <div class="row">
+        <strong>${name}</strong><span class="tag mono">${cron}</span>
+        <span class="small soft facts">${zone} · to ${topic}${moment("next", next)}${moment(
+          "last",
+          last,
+        )}</span>
+        <span class="row push job-actions">
+          ${isEditable(schedule) && html`<button type="button" onClick=${edit}>Edit</button>`}
+          <button type="button" onClick=${remove}>Delete</button></span>
+      </div>
+      <p class="preview mono">${previewOf(bodyOf(schedule))}</p>
+    </li>
+  `;
+}
+
+/** Returns whether the form can hold a schedule's message. Saving would corrupt binary data. */
+function isEditable(schedule) {
+  return typeof bodyOf(schedule).base64 !== "string";
+}
+
+/** Adds a schedule, or changes `schedule` if that is not null. */
+function ScheduleDialog({ topics, schedule, perform, close }) {
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const { name = "", cron = "", zone = localZone, missed = "latest" } = schedule ?? {};
+  const message = schedule === null ? {} : {
+    text: bodyOf(schedule).text ?? "",
+    messageKey: schedule.key ?? "",
+    headers: Object.entries(schedule.headers ?? {}).filter(([name]) => name !== "trilog-priority")
+      .map((header) => header.join(": ")).join("\n"),
+  };
+  const save = async ({ topic, name, cron, zone, missed, ...values }) => {
+    const body = { cron, zone, missed, ...messageOf(values) };
+    if (schedule === null) await refuseExisting(topic, name);
+    await callApi(schedulePath({ topic, name }), body, "PUT");
+    return `Schedule ${name} was saved.`;
+  };
+  return html`
+    <${Dialog} title=${schedule === null ? "Add a schedule" : `Edit schedule ${name}`} action="Save"
+      close=${close} submit=${(values) => perform(() => save(values))}>
+      <div class="controls-grid">
+        <${Field}
+          label="Name"><input name="name" required autocomplete="off" defaultValue=${name}
+          readonly=${schedule !== null} /><//>
+        <${TopicField} topics=${topics} value=${schedule?.topic} />
+        <${Field} label="Cron" hint="(minute hour day month weekday)">
+          <input name="cron" class="mono" required placeholder="0 3 * * *" defaultValue=${cron} /><//>
+        <${Field} label="Time zone"><input name="zone" required list="zones" defaultValue=${zone} />
+          <datalist id="zones">${options(Intl.supportedValuesOf("timeZone"))}</datalist><//>
+        <${MessageFields} ...${message} />
+        <${PriorityField} value=${schedule?.priority ?? "normal"} />
+        <${Field} label="After downtime, send"><select name="missed">
+          <option value="latest" defaultSelected=${missed ===
+            "latest"}>the latest missed tick</option>
+          <option value="all" defaultSelected=${missed ===
+            "all"}>all missed ticks</option></select><//>
+      </div>
+    <//>
+  `;
+}
+
+/** Throws if a schedule exists, because the API would replace it without a word. */
+async function refuseExisting(topic, name) {
+  const { schedules } = await callApi(schedulesPath(topic));
+  if (!schedules.some((schedule) => schedule.name === name)) return;
+  throw new Error(`Cannot add schedule ${name}: it exists. Edit it, or choose another name`);
+}
+
+function DeleteDialog({ schedule, perform, close }) {
+  const remove = async () => {
+    await callApi(schedulePath(schedule), {}, "DELETE");
+    return `Schedule ${schedule.name} was deleted.`;
+  };
+  return html`
+    <${Dialog} title=${`Delete schedule ${schedule.name}?`} action="Delete" isDestructive
+      submit=${() => perform(remove)} close=${close}>
+      <p>It sends no further jobs. The jobs that it has sent stay in the queue.</p>
+      <//>
+  `;
+}

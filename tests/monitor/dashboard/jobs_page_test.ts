@@ -1,0 +1,149 @@
+/** These tests check the calculations of the Jobs page, which need no browser. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { JobActivity } from "../../../lib/monitor/dashboard/job_activity.ts";
+import { barsOf, recordedIntervals } from "../../../lib/monitor/dashboard/page/job_chart.js";
+import {
+  formatSeconds,
+  jsonTokens,
+  parseHeaders,
+  parseSeconds,
+  printable,
+} from "../../../lib/monitor/dashboard/page/job_text.js";
+import { byUrgency, healthOf } from "../../../lib/monitor/dashboard/page/queue_health.js";
+
+function queue(workers: number, counts: object = {}, paused = false) {
+  const none = { ready: 0, unscanned: 0, running: 0, dead: 0, oldest_ready_age_seconds: null };
+  return { paused, workers, counts: { ...none, ...counts } };
+}
+
+const waiting = (seconds: number) => ({ ready: 5_000, oldest_ready_age_seconds: seconds });
+
+Deno.test("a queue with waiting jobs and no worker is never shown as fine", () => {
+  const queues = [
+    queue(0, waiting(1)),
+    queue(0, { unscanned: 7 }),
+    queue(0, waiting(10)),
+    queue(0, { ...waiting(60), dead: 1 }),
+    queue(0, waiting(600), true),
+    queue(2, waiting(600)),
+    queue(2, { dead: 1 }),
+    queue(2, { ...waiting(5), running: 2 }),
+    queue(0),
+  ];
+  assertEquals(queues.map((one) => healthOf(one)).map(({ level, label }) => `${level}: ${label}`), [
+    "idle: waiting",
+    "idle: waiting",
+    "suspect: no worker",
+    "trouble: no worker",
+    "suspect: paused",
+    "suspect: behind",
+    "suspect: dead jobs",
+    "fine: working",
+    "idle: idle",
+  ]);
+});
+
+Deno.test("a queue is failing while most attempts of the last minute fail", () => {
+  const labelOf = (...totals: [seconds: number, completed: number, failed: number][]) =>
+    healthOf(
+      queue(1),
+      totals.map(([seconds, completed, failed]) => ({ atMs: seconds * 1_000, completed, failed })),
+    ).label;
+  assertEquals(labelOf([0, 900, 0], [30, 902, 20]), "failing");
+  assertEquals(labelOf([0, 900, 0], [30, 1_000, 20]), "ready");
+  assertEquals(labelOf([0, 900, 0], [30, 902, 20], [80, 903, 20]), "ready");
+});
+
+Deno.test("the queues that need attention come first, worst first", () => {
+  const queues = { a: queue(1), b: queue(1, { dead: 1 }), c: queue(0), d: queue(0, waiting(90)) };
+  const judged = Object.entries(queues).map(([group, one]) => ({ group, health: healthOf(one) }));
+  assertEquals(byUrgency(judged).map(({ group }: { group: string }) => group), [
+    "d",
+    "b",
+    "a",
+    "c",
+  ]);
+});
+
+Deno.test("indenting JSON changes no number, key or string", () => {
+  const indented = (text: string) => jsonTokens(text)?.map(([, token]) => token).join("") ?? null;
+  assertEquals(
+    indented('{"id":12345678901234567890,"id":1.10,"a":[{},"\\"}: ,"]}'),
+    '{\n  "id": 12345678901234567890,\n  "id": 1.10,\n  "a": [\n    {},\n    "\\"}: ,"\n  ]\n}',
+  );
+  const deep = "[".repeat(1_000) + "]".repeat(1_000);
+  assertEquals(["", "{", "plain text", deep].map(indented), [null, null, null, null]);
+});
+
+Deno.test("control characters in users' text are escaped, and line breaks are kept", () => {
+  assertEquals(printable("a\u202eb\u001b[31m\r\n\tc"), "a\\u{202e}b\\u{1b}[31m\n\tc");
+});
+
+Deno.test("the forms read durations and headers exactly, or refuse them", () => {
+  const read = (text: string) => parseSeconds(text, "delay");
+  assertEquals(["90", " 1.1h", "0.25s", "90d"].map(read), [90, 3_960, 0.25, 7_776_000]);
+  for (const text of ["-1", "5ms", "soon", "1e3"]) assertThrows(() => read(text), Error, "delay");
+  assertEquals([0, 0.5, 90, 7_200].map(formatSeconds), ["0s", "0.5s", "90s", "2h"]);
+  assertEquals(parseHeaders("a: 1\r\n\nurl:http://x"), { a: "1", url: "http://x" });
+  assertThrows(() => parseHeaders("no colon"), Error, "name: value");
+});
+
+const totals = (group: string, completed: number, failedAttempts = 0) => ({
+  group,
+  topic: "mail",
+  completed,
+  failedAttempts,
+});
+
+Deno.test("the history counts each job once, across silent coordinators and recreated groups", () => {
+  const activity = new JobActivity();
+  assertEquals([
+    activity.measure([totals("old", 1_000, 50)], false),
+    activity.measure([totals("old", 1_010, 51), totals("unseen", 700)], true),
+    activity.measure([totals("new", 4), totals("unseen", 700)], false),
+    activity.measure([totals("old", 1_030, 51), totals("new", 4), totals("unseen", 2)], true),
+  ], [
+    {},
+    { jobs: { old: [10, 1] } },
+    { jobs: { new: [4, 0] } },
+    { jobs: { old: [20, 0], unseen: [2, 0] } },
+  ]);
+});
+
+Deno.test("the history adds up the topics of a group, and a deleted topic adds nothing", () => {
+  const activity = new JobActivity();
+  const bulk = (completed: number) => ({ ...totals("senders", completed), topic: "bulk" });
+  activity.measure([totals("senders", 100), bulk(50)], true);
+  assertEquals(activity.measure([totals("senders", 101), bulk(52)], true).jobs, { senders: [3, 0] });
+  assertEquals(activity.measure([totals("senders", 101)], true), {});
+});
+
+Deno.test("a record of many busy groups keeps the busiest and says that it omits others", () => {
+  const activity = new JobActivity();
+  activity.measure([], true);
+  const groups = Array.from({ length: 1_000 }, (_, at) => totals(`group-${at}`, at + 1));
+  const { jobs = {}, moreJobs = 0 } = activity.measure(groups, true);
+  assertEquals([jobs["group-999"], Object.keys(jobs).length + moreJobs], [[1_000, 0], 1_000]);
+  assert(JSON.stringify(jobs).length <= 400);
+});
+
+Deno.test("the chart joins the history and the page's samples, and leaves unknown minutes empty", () => {
+  const minute = (at: number, more: object = {}) => ({ timeMs: at * 60_000, behind: {}, ...more });
+  const moments = [
+    minute(0),
+    { timeMs: 30_000, said: ["fine", "an event between two measurements"] },
+    minute(2, { rate: 1, jobs: { mail: [100, 10] } }),
+    minute(3, { rate: 1, jobs: { other: [5, 0] } }),
+    minute(4, { rate: 1, jobs: { other: [5, 0] }, moreJobs: 1 }),
+    minute(5, { rate: 1, jobs: { mail: [7, 0] } }),
+  ];
+  const samples = [[290, 0], [300, 7], [310, 9]]
+    .map(([seconds, completed]) => ({ atMs: seconds * 1_000, completed, failed: 0 }));
+  const intervals = recordedIntervals(moments, { group: "mail", samples });
+  const bars = barsOf(intervals, { lengthMs: 360_000, stepMs: 60_000 }, 310_000);
+  assertEquals(
+    bars.map(({ isKnown, completed, failed }) => isKnown ? [completed, failed] : null),
+    [[50, 5], [50, 5], [0, 0], null, [7, 0], [2, 0]],
+  );
+});

@@ -1,0 +1,32 @@
+/** These mutants affect what the dashboard shows about servers and queues. */
+
+import type { Mutant } from "./mutant.ts";
+
+const JOBS_PAGE = "tests/monitor/dashboard/jobs_page_test.ts";
+
+export const dashboardMutants: readonly Mutant[] = [
+  {
+    name: "dead-server-is-two-findings",
+    file: "lib/monitor/explain/server_findings.ts",
+    find: "for (const finding of brokerFindings) merged.add(finding);",
+    put: "",
+    breaks: "The brokers of a dead server are reported as further problems.",
+    killers: ["tests/monitor/explain/server_findings_test.ts"],
+  },
+  {
+    name: "queue-without-worker-unnoticed",
+    file: "lib/monitor/dashboard/page/queue_health.js",
+    find: "isUnattended && waitedMs >= BRIEF_WAIT_MS &&",
+    put: "false &&",
+    breaks: "A queue whose jobs wait without a worker needs no attention.",
+    killers: [JOBS_PAGE],
+  },
+  {
+    name: "job-totals-of-silent-coordinator-forgotten",
+    file: "lib/monitor/dashboard/job_activity.ts",
+    find: "...isComplete ? [] : this.totals",
+    put: "...[]",
+    breaks: "After a failover, the chart shows all jobs of a group's life in one minute.",
+    killers: [JOBS_PAGE],
+  },
+];
