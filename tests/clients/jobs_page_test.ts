@@ -128,7 +128,7 @@ async function sendJob(page: Page, api: RetryingClient): Promise<void> {
   await page.click(CONFIRM);
   await page.click(".notice a:text-is('mail/0/30')");
   await page.waitForSelector(`${job(30)}:has-text('runs in 2 h')`);
-  const { message, key, headers, id, priority } = await api.sendWithRetries(
+  const { job: { message, key, headers, id, priority } } = await api.sendWithRetries(
     "GET /groups/senders/jobs/mail/0/30",
   );
   assertEquals([message, key, headers.trace, id, priority], [body, "ann", "7", "w-1", "high"]);
@@ -147,7 +147,7 @@ async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.fill("dialog [name=cron]", "0 4 1 7 *");
   await page.click(CONFIRM);
   await page.waitForSelector(".job:has-text('0 4 1 7 *')");
-  const { zone, message, priority } = await api.sendWithRetries(
+  const { schedule: { zone, message, priority } } = await api.sendWithRetries(
     "GET /topics/mail/schedules/yearly",
   );
   assertEquals([zone, message, priority], ["Europe/Berlin", '{"kind":"report"}', "low"]);

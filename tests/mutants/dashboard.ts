@@ -24,8 +24,8 @@ export const dashboardMutants: readonly Mutant[] = [
   {
     name: "job-totals-of-silent-coordinator-forgotten",
     file: "lib/monitor/dashboard/job_activity.ts",
-    find: "...isComplete ? [] : this.totals",
-    put: "...[]",
+    find: "seenAt - totals.seenAt > MAX_ABSENCES",
+    put: "seenAt - totals.seenAt > 0",
     breaks: "After a failover, the chart shows all jobs of a group's life in one minute.",
     killers: [JOBS_PAGE],
   },

@@ -19,10 +19,17 @@ export interface JobTotals {
  */
 const MAX_CHARACTERS = 400;
 
+/**
+ * The number of complete measurements from which a group may be absent before it counts as deleted.
+ * A coordinator that has just been elected reports nothing until it has loaded its groups.
+ */
+const MAX_ABSENCES = 3;
+
 export class JobActivity {
-  private totals = new Map<string, JobTotals>();
-  /** Whether an unknown group must be new, because the last measurement included all groups. */
-  private knowsAllGroups = false;
+  /** The last totals of each queue. `seenAt` is the value of `completeMeasurements` at that time. */
+  private readonly totals = new Map<string, JobTotals & { readonly seenAt: number }>();
+  /** The number of measurements that included all groups. After one, an unknown group must be new. */
+  private completeMeasurements = 0;
 
   /**
    * Returns the activity since the last call, busiest groups first. `isComplete` is false if some
@@ -38,9 +45,7 @@ export class JobActivity {
     const active = [...increases]
       .filter(([, [completed, failed]]) => completed + failed > 0)
       .sort(([, left], [, right]) => right[0] + right[1] - left[0] - left[1]);
-    const current = queues.map((totals) => [keyOf(totals), totals] as const);
-    this.totals = new Map([...isComplete ? [] : this.totals, ...current]);
-    this.knowsAllGroups ||= isComplete;
+    this.remember(queues, isComplete);
     let characters = 0;
     const recorded = active.filter((entry) =>
       (characters += JSON.stringify(entry).length) <= MAX_CHARACTERS
@@ -51,13 +56,23 @@ export class JobActivity {
     };
   }
 
+  private remember(queues: readonly JobTotals[], isComplete: boolean): void {
+    if (isComplete) this.completeMeasurements += 1;
+    const seenAt = this.completeMeasurements;
+    for (const totals of queues) this.totals.set(keyOf(totals), { ...totals, seenAt });
+    for (const [key, totals] of this.totals) {
+      if (seenAt - totals.seenAt > MAX_ABSENCES) this.totals.delete(key);
+    }
+  }
+
   private increaseOf(totals: JobTotals): readonly [number, number] {
     const { completed, failedAttempts } = totals;
     const before = this.totals.get(keyOf(totals));
-    if (before === undefined) return this.knowsAllGroups ? [completed, failedAttempts] : [0, 0];
+    if (before === undefined && this.completeMeasurements === 0) return [0, 0];
     // The totals fall only if the group or the topic was deleted and created again.
-    const isRecreated = completed < before.completed || failedAttempts < before.failedAttempts;
-    return isRecreated
+    const isNew = before === undefined || completed < before.completed ||
+      failedAttempts < before.failedAttempts;
+    return isNew
       ? [completed, failedAttempts]
       : [completed - before.completed, failedAttempts - before.failedAttempts];
   }

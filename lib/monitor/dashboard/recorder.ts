@@ -12,6 +12,7 @@ import type { Client } from "../../queue/client/client.ts";
 import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
 import { brokerState, isUserPartition } from "../explain/cluster_state.ts";
 import { type Contact, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import { allJobReports } from "../explain/job_reports.ts";
 import { lagsByTopic, lagsOfActiveGroups } from "../explain/lagging.ts";
 import { type CallServer, readContacts } from "../explain/collect_evidence.ts";
 import {
@@ -21,6 +22,7 @@ import {
   withTrends,
 } from "../explain/recent_history.ts";
 import { changedParts, isEvent, longestLags, momentOf } from "./history_records.ts";
+import { JobActivity } from "./job_activity.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 /**
@@ -66,6 +68,7 @@ export class Recorder {
   private behind: RecentHistory["behind"] = null;
   /** The end offsets of the users' partitions at `lastMetricsMs`, by Raft group. */
   private endOffsets: ReadonlyMap<string, number> | null = null;
+  private jobActivity = new JobActivity();
 
   constructor(private readonly options: RecorderOptions) {
     this.callServer = options.client.askServer.bind(options.client);
@@ -81,7 +84,10 @@ export class Recorder {
   private startPoll(): void {
     const term = this.options.term();
     // Another leader may record changes meanwhile, so the next record must be complete.
-    if (term === null) this.lastRecord = null;
+    if (term === null) {
+      this.lastRecord = null;
+      this.jobActivity = new JobActivity();
+    }
     if (term === null || this.isPolling) return;
     this.isPolling = true;
     this.poll(term).catch((thrown) => {
@@ -155,11 +161,25 @@ export class Recorder {
     );
     const elapsedMs = nowMs - this.lastMetricsMs;
     this.lastMetricsMs = nowMs;
+    const jobs = this.measureJobs(status);
     if (before === null) return { behind };
     let messages = 0;
     for (const { raftGroupId, endOffset, epoch } of partitionCount) {
       messages += Math.max(0, messagesBetween(before.get(raftGroupId) ?? 0, endOffset, epoch));
     }
-    return { behind, rate: Number((messages * 1_000 / Math.max(1, elapsedMs)).toPrecision(3)) };
+    const rate = Number((messages * 1_000 / Math.max(1, elapsedMs)).toPrecision(3));
+    return { behind, rate, ...jobs };
+  }
+
+  private measureJobs({ brokers, partitions }: ClusterStatus): Moment {
+    const responding = new Set(
+      brokers.filter(({ id }) => this.contacts.get(id)?.failure === null).map(({ replicaId }) =>
+        replicaId
+      ),
+    );
+    const isComplete = partitions.every((partition) =>
+      isUserPartition(partition) || responding.has(partition.leader ?? "")
+    );
+    return this.jobActivity.measure(allJobReports(this.contacts.values()).queues, isComplete);
   }
 }

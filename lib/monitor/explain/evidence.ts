@@ -141,6 +141,8 @@ export interface Finding {
   readonly advice: string | null;
   /** A command that performs the recommended action, or null if there is none. */
   readonly command: string | null;
+  /** The work group and a short name of its problem, if the group's counts do not show that problem. */
+  readonly queue?: { readonly group: string; readonly label: string };
 }
 
 /** Sorts findings with the most severe first. Findings of equal severity keep their order. */

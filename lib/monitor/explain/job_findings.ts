@@ -23,7 +23,7 @@ export interface JobScope {
   readonly group?: string;
 }
 
-type Statement = Pick<Finding, "level" | "text" | "advice" | "command">;
+type Statement = Pick<Finding, "level" | "text" | "advice" | "command" | "queue">;
 /** Returns a complete `trilog` command for the given arguments. */
 type CommandLine = (args: string) => string;
 type QueueRule = (queue: QueueReport, command: CommandLine) => Statement | null;
@@ -117,6 +117,7 @@ function lostJobs(queue: QueueReport, command: CommandLine): Statement | null {
   if (sinceLossMs >= RECENT_MS) return null;
   return {
     level: "trouble",
+    queue: { group, label: "lost jobs" },
     text: `Group ${group} has lost ${counted(lost, "job")} in ${topic}, most recently ` +
       `${roundedDuration(sinceLossMs)} ago: the messages were deleted before the jobs finished`,
     advice: "Raise or remove the topic's retention limits, which this command shows",
@@ -141,6 +142,7 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
   if (fullPartitions === 0) return null;
   return {
     level: "trouble",
+    queue: { group, label: "full" },
     text: `Group ${group} accepts no new jobs from ${counted(fullPartitions, "partition")} of ` +
       `${topic}: it tracks a million ranges of unfinished jobs in each, which is the limit`,
     advice: "New jobs are accepted as these finish. Cancel dead or delayed jobs that are no " +
@@ -155,6 +157,7 @@ function stuckKey(queue: QueueReport, command: CommandLine): Statement | null {
   if (stuckKeyMs < MAX_WAIT_MS || oldestReadyMs >= MAX_WAIT_MS || queue.isPaused) return null;
   return {
     level: "suspect",
+    queue: { group, label: "stuck key" },
     text: `A key of group ${group} has been stuck for ${roundedDuration(stuckKeyMs)} in ` +
       `${topic}, and ${counted(blocked, "job")} ${blocked === 1 ? "is" : "are"} blocked`,
     advice: "An earlier job with that key keeps failing or is still running. To find it",
@@ -194,6 +197,7 @@ function nearRetention(
   return {
     level: "suspect",
     subject: topic,
+    queue: { group, label: "near retention" },
     text: `Retention may delete jobs in ${topic} before group ${group} has finished them`,
     fact: limit === "time"
       ? `${server} reports that the oldest open job has reached ${percent}% of the retention time`

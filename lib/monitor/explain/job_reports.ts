@@ -20,6 +20,7 @@ export interface QueueReport {
   readonly running: number;
   readonly dead: number;
   readonly unscanned: number;
+  readonly completed: number;
   readonly failedAttempts: number;
   readonly lost: number;
   readonly fullPartitions: number;
@@ -102,6 +103,7 @@ function queueValues(valueOf: (name: string, ...labels: string[]) => number | un
     running: inState("running"),
     dead: inState("dead"),
     unscanned: inState("unscanned"),
+    completed: valueOf("_completed_total") ?? 0,
     failedAttempts: valueOf("_failed_attempts_total") ?? 0,
     lost: valueOf("_lost_total") ?? 0,
     fullPartitions: valueOf("_full_partitions") ?? 0,

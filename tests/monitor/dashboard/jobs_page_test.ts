@@ -11,10 +11,15 @@ import {
   printable,
 } from "../../../lib/monitor/dashboard/page/job_text.js";
 import { byUrgency, healthOf } from "../../../lib/monitor/dashboard/page/queue_health.js";
+import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
+import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
+import { jobReportsIn } from "../../../lib/monitor/explain/job_reports.ts";
+import { cluster } from "../../queue/manager/status_fixture.ts";
+import { gauge } from "./managers.ts";
 
 function queue(workers: number, counts: object = {}, paused = false) {
   const none = { ready: 0, unscanned: 0, running: 0, dead: 0, oldest_ready_age_seconds: null };
-  return { paused, workers, counts: { ...none, ...counts } };
+  return { group: "senders", paused, workers, counts: { ...none, ...counts } };
 }
 
 const waiting = (seconds: number) => ({ ready: 5_000, oldest_ready_age_seconds: seconds });
@@ -53,6 +58,19 @@ Deno.test("a queue is failing while most attempts of the last minute fail", () =
   assertEquals(labelOf([0, 900, 0], [30, 902, 20]), "failing");
   assertEquals(labelOf([0, 900, 0], [30, 1_000, 20]), "ready");
   assertEquals(labelOf([0, 900, 0], [30, 902, 20], [80, 903, 20]), "ready");
+});
+
+Deno.test("a queue also needs attention for the problems that only explain sees", () => {
+  const labels = ["group", "senders", "topic", "mail"];
+  const families = Object.entries({ workers: 1, since_loss_seconds: 5, lost_total: 3 }).map((
+    [name, value],
+  ) => gauge(`trilog_jobs_${name}`, value, labels));
+  const findings = explainJobs(evidenceOf(cluster(), { jobs: jobReportsIn("b1", families) }));
+  assertEquals(healthOf(queue(1), [], findings).problems, [{
+    level: "trouble",
+    label: "lost jobs",
+  }]);
+  assertEquals(healthOf({ ...queue(1), group: "other" }, [], findings).problems, []);
 });
 
 Deno.test("the queues that need attention come first, worst first", () => {
@@ -101,7 +119,7 @@ Deno.test("the history counts each job once, across silent coordinators and recr
   assertEquals([
     activity.measure([totals("old", 1_000, 50)], false),
     activity.measure([totals("old", 1_010, 51), totals("unseen", 700)], true),
-    activity.measure([totals("new", 4), totals("unseen", 700)], false),
+    activity.measure([totals("new", 4), totals("unseen", 700)], true),
     activity.measure([totals("old", 1_030, 51), totals("new", 4), totals("unseen", 2)], true),
   ], [
     {},
@@ -115,7 +133,9 @@ Deno.test("the history adds up the topics of a group, and a deleted topic adds n
   const activity = new JobActivity();
   const bulk = (completed: number) => ({ ...totals("senders", completed), topic: "bulk" });
   activity.measure([totals("senders", 100), bulk(50)], true);
-  assertEquals(activity.measure([totals("senders", 101), bulk(52)], true).jobs, { senders: [3, 0] });
+  assertEquals(activity.measure([totals("senders", 101), bulk(52)], true).jobs, {
+    senders: [3, 0],
+  });
   assertEquals(activity.measure([totals("senders", 101)], true), {});
 });
 

@@ -48,6 +48,35 @@ Deno.test("the record of a quiet minute is short, and an event is recorded at on
   client.close();
 });
 
+Deno.test("each minute's record has the jobs of that minute, and none from another leader's time", async () => {
+  const clock = new VirtualClock();
+  const labels = ["group", "senders", "topic", "mail"];
+  let [completed, term] = [500, 3 as number | null];
+  const client = clientOf(cluster, (address) =>
+    address !== "b1:9101" ? [] : [
+      gauge("trilog_jobs_workers", 1, labels),
+      gauge("trilog_jobs_completed_total", completed, labels),
+      gauge("trilog_jobs_failed_attempts_total", completed / 10, labels),
+    ]);
+  const recorded: Moment["jobs"][] = [];
+  const recorder = new Recorder({
+    clock,
+    logger: silentLogger,
+    client,
+    term: () => term,
+    status: () => Promise.resolve(cluster()),
+    store: (_, seen) => Promise.resolve(recorded.push(JSON.parse(seen).jobs)),
+  });
+  await clock.run(3_000);
+  for (term of [3, null, 5]) {
+    completed += 40;
+    await clock.run(term === 5 ? 3_000 : 62_000);
+  }
+  assertEquals(recorded, [undefined, { senders: [40, 4] }, undefined]);
+  recorder.stop();
+  client.close();
+});
+
 Deno.test("the history is limited in age and size, and survives a restart", () => {
   const managers = clusterOf(1);
   const keep = (seen: string, afterMs = 0) => {

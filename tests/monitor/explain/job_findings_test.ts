@@ -13,6 +13,7 @@ import { cluster, manager } from "../../queue/manager/status_fixture.ts";
 const HEALTHY: QueueReport = {
   ...{ server: "b1", group: "g", topic: "logs", workers: 2, isPaused: false },
   ...{ ready: 0, delayed: 0, blocked: 0, running: 0, dead: 0, unscanned: 0 },
+  completed: 0,
   ...{ failedAttempts: 0, lost: 0, fullPartitions: 0, oldestReadyMs: 0, stuckKeyMs: 0 },
   ...{ sinceDeathMs: Infinity, sinceLossMs: Infinity },
 };

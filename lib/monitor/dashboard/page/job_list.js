@@ -28,7 +28,7 @@ const addressPath = (group, address) =>
 /** Fetches one job as a page of jobs, which is empty if the job is finished or never existed. */
 async function readJob(group, address) {
   try {
-    return { jobs: [await callApi(addressPath(group, address))], next: null };
+    return { jobs: [(await callApi(addressPath(group, address))).job], next: null };
   } catch (error) {
     if (error.code === "no_such_job") return { jobs: [], next: null };
     throw error;

@@ -19,12 +19,21 @@ export const waitingJobs = ({ ready, unscanned }) => ready + unscanned;
 export const oldestReadyAgeMs = ({ oldest_ready_age_seconds: seconds }) =>
   seconds === null ? null : seconds * 1_000;
 
-/** Returns the `level` and `label` of a queue's worst problem, and the labels of all `problems`. */
-export function healthOf({ paused, workers, counts }, samples = []) {
+/**
+ * Returns the `level` and `label` of a queue's worst problem, and all its `problems`. `findings` are
+ * those of `trilog explain`, which sees problems that the counts do not show.
+ */
+export function healthOf({ group, paused, workers, counts }, samples = [], findings = []) {
   const waitedMs = oldestReadyAgeMs(counts) ?? 0;
   // A new coordinator learns of a busy worker only when that worker renews its leases.
   const isUnattended = !paused && workers === 0 && counts.running === 0 && waitingJobs(counts) > 0;
+  const levelsByLabel = new Map(
+    findings.filter(({ queue }) => queue?.group === group).map((
+      { queue, level },
+    ) => [queue.label, level]),
+  );
   const problems = [
+    ...[...levelsByLabel].map(([label, level]) => ({ level, label })),
     isUnattended && waitedMs >= BRIEF_WAIT_MS &&
     { level: waitedMs >= LONG_WAIT_MS ? "trouble" : "suspect", label: "no worker" },
     isFailing(samples) && { level: "trouble", label: "failing" },

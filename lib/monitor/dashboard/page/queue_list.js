@@ -42,7 +42,7 @@ export function QueueSummary({ queues }) {
   const rows = byUrgency(queues)
     .slice(0, Math.min(MAX_SUMMARY_ROWS, Math.max(SUMMARY_ROWS, urgent)));
   const title = urgent === 0
-    ? "No queue needs attention"
+    ? "Queues"
     : `${formatInteger(urgent)} ${urgent === 1 ? "queue needs" : "queues need"} attention`;
   const figures = [
     ...["ready", "running", "delayed", "dead"].map((state) => [
