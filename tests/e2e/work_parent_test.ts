@@ -30,7 +30,7 @@ function isAlive(pid: string): boolean {
 
 onLinux.test("a worker that is forced to exit ends its commands and their children", async (harness) => {
   const withJob = await startServer(harness);
-  const script = "trap '' INT TERM; sleep 600 & echo $$ $!; wait";
+  const script = "trap '' INT TERM; read -r job; sleep 600 & echo $$ $!; wait";
   for (const signal of ["SIGTERM", "SIGKILL"] as const) {
     const worker = harness.start(...await withJob(signal), "--", "sh", "-c", script);
     const pids = (await worker.line("stdout", /^\d+ \d+$/)).text.split(" ");

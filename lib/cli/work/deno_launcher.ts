@@ -46,10 +46,8 @@ export class DenoLauncher implements CommandLauncher {
     const child = spawn(command, variables);
     const { pid } = child;
     this.running.add(pid);
-    this.watchdog?.add(pid);
     // Nothing waits for the input, because a background process may hold the pipe without reading.
-    const writer = child.stdin.getWriter();
-    writer.write(input).then(() => writer.close()).catch(() => {});
+    this.sendInput(child, input).catch(() => {});
     let errorOutput = EMPTY_BYTES;
     const copy = this.copyErrors(child.stderr, (chunk) => {
       errorOutput = concatBytes([errorOutput, chunk]).slice(-ERROR_OUTPUT_BYTES);
@@ -79,6 +77,14 @@ export class DenoLauncher implements CommandLauncher {
     removeEventListener("unload", this.killAll);
     this.reaper?.stop();
     await this.watchdog?.stop();
+  }
+
+  /** The command gets its job only when the watchdog knows it, so no job outlives this process. */
+  private async sendInput({ pid, stdin }: Deno.ChildProcess, input: Uint8Array): Promise<void> {
+    const writer = stdin.getWriter();
+    await this.watchdog?.add(pid);
+    await writer.write(input);
+    await writer.close();
   }
 
   /**

@@ -38,12 +38,13 @@ export class Watchdog {
     }
   }
 
-  add(group: number): void {
-    this.send(`+ ${group}\n`);
+  /** Resolves when the group is certain to be killed if this process dies. */
+  add(group: number): Promise<void> {
+    return this.send(`+ ${group}\n`);
   }
 
   remove(group: number): void {
-    this.send(`- ${group}\n`);
+    void this.send(`- ${group}\n`);
   }
 
   async stop(): Promise<void> {
@@ -51,8 +52,8 @@ export class Watchdog {
     await this.shell.status;
   }
 
-  private send(line: string): void {
+  private send(line: string): Promise<void> {
     // The worker carries on if someone has killed its watchdog.
-    this.writer.write(utf8(line)).catch(() => {});
+    return this.writer.write(utf8(line)).catch(() => {});
   }
 }

@@ -98,12 +98,14 @@ export class JobProcessor {
     timer.cancel();
   }
 
+  /** Runs one loop for each place, and reports the last outcomes when all loops have ended. */
   private async run(concurrency: number): Promise<void> {
     const loops = await Promise.allSettled(Array.from({ length: concurrency }, () => this.loop()));
     await this.worker.stop();
     for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
   }
 
+  /** Handles one job after another until the worker is stopped. */
   private async loop(): Promise<void> {
     for (let job = await this.worker.next(); job !== null; job = await this.worker.next()) {
       await this.runHandler(job);
@@ -141,6 +143,7 @@ export class JobProcessor {
     reported.catch(() => {});
   }
 
+  /** Gives up the handlers that have outlasted the grace period. */
   private releaseRunning(): void {
     const reason = new TrilogError("cancelled", "Cannot finish the job: its worker was stopped");
     for (const [job, endWait] of [...this.running]) {
