@@ -100,7 +100,7 @@ export function tokenCredential(token: string, requiresServerProof: boolean = tr
   const clientKeyHex = CLIENT_TOKEN.exec(token)?.[1];
   const key = clientKeyHex === undefined
     ? clusterKeys(token).client
-    : Uint8Array.fromHex(clientKeyHex);
+    : Uint8Array.from(clientKeyHex.match(/../g)!, (digits) => parseInt(digits, 16));
   return { kind: "client", key, requiresServerProof };
 }
 

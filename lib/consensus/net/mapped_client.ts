@@ -7,6 +7,7 @@
  */
 
 import { unlessAborted } from "../../base/abort.ts";
+import { deferred } from "../../base/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { resolvesWithin } from "../../base/retry.ts";
@@ -164,7 +165,7 @@ export class MappedRpcClient extends RpcClient {
   private async dialCandidates(address: string): Promise<void> {
     const { bootstrap, clock } = this.settings;
     const isFound = () => this.leadsTo(this.routes.get(address) ?? address, address);
-    const found = Promise.withResolvers<void>();
+    const found = deferred<void>();
     const dial = async (candidates: readonly string[]) => {
       await Promise.allSettled(candidates.map(async (candidate) => {
         await this.connect(candidate);

@@ -11,6 +11,7 @@
  */
 
 import type { Timer } from "../../base/clock.ts";
+import { deferred } from "../../base/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { levelOf } from "../../base/levels.ts";
@@ -152,7 +153,7 @@ class RpcLink extends Link {
     if (this.dialBackoff !== null && now < this.dialBackoff.untilMs) {
       return Promise.reject(this.dialBackoff.error);
     }
-    const { promise } = this.connecting ??= Promise.withResolvers();
+    const { promise } = this.connecting ??= deferred();
     if (this.isDown) this.dial(this.address);
     return promise;
   }

@@ -6,6 +6,7 @@
 
 import type { Server, Socket as NodeSocket } from "node:net";
 import { createServer, type TlsOptions } from "node:tls";
+import { deferred } from "../../base/deferred.ts";
 import { limits } from "../../base/limits.ts";
 import type { Address } from "./address.ts";
 import type { Socket } from "./socket.ts";
@@ -66,7 +67,7 @@ export class GuardedTlsListener {
   /** Binds the port, or rejects with the system's error. */
   static async listen(endpoint: Address, certificate: TlsOptions): Promise<GuardedTlsListener> {
     const listener = new GuardedTlsListener(certificate);
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const { promise, resolve, reject } = deferred<void>();
     listener.server.once("error", reject);
     listener.server.listen(endpoint.port, endpoint.hostname, () => resolve());
     await promise;
@@ -77,7 +78,7 @@ export class GuardedTlsListener {
     if (this.isClosed) return Promise.reject(closed());
     const next = this.accepted.shift();
     if (next !== undefined) return Promise.resolve(next);
-    this.waiting ??= Promise.withResolvers();
+    this.waiting ??= deferred();
     return this.waiting.promise;
   }
 

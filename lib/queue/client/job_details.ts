@@ -78,7 +78,7 @@ async function readMessages(
     const end = batches.length === 0 ? 0 : endOffsetOf(batches.at(-1)!);
     const offsets = jobs.map((job) => job.offset).filter((at) => at === offset || at < end);
     const records = new Map<number, BatchRecord | null>(offsets.map((at) => [at, null]));
-    for (const record of batches.values().flatMap((batch) => recordsOf(batch))) {
+    for (const record of recordsOfAll(batches)) {
       if (record.offset > offsets.at(-1)!) break;
       if (records.has(record.offset)) records.set(record.offset, record);
     }
@@ -114,4 +114,9 @@ function detailsOf(job: ListedJob, record: BatchRecord | null): JobDetails {
     headers: headers.map(({ key, value }) => ({ key, value: value?.slice() ?? null })),
     errors,
   };
+}
+
+/** Yields the records of the batches, and decodes each batch only when it is reached. */
+function* recordsOfAll(batches: readonly Uint8Array[]): Generator<BatchRecord, void, undefined> {
+  for (const batch of batches) yield* recordsOf(batch);
 }
