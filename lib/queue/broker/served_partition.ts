@@ -76,9 +76,12 @@ export class ServedPartition extends ServedReplica {
     this.trace = new Trace(clock);
     this.participant = new TransactionParticipant(this, clock);
     const storedIndex = replica.store.lastIndex();
+    let isReplaying = true;
     replica.onApplied((applied) => {
-      if (applied <= storedIndex) this.trace.recordReplayed(machine.endOffset);
-      else this.trace.recordCommitted(machine.endOffset);
+      // The last stored entries are often applied together with the first new ones.
+      if (isReplaying) this.trace.recordReplayed(machine.offsetFrom(storedIndex + 1));
+      isReplaying = applied <= storedIndex;
+      if (!isReplaying) this.trace.recordCommitted(machine.endOffset);
     });
     this.trace.recordReplayed(machine.endOffset);
   }
