@@ -2,6 +2,7 @@
 
 import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";
+import { jobFailureMutants } from "./job_failures.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { jobIdMutants } from "./job_ids.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...addressMutants,
   ...operationsMutants,
   ...dashboardMutants,
+  ...jobFailureMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...ticketMutants,

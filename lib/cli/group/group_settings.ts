@@ -40,7 +40,7 @@ export const setFlags = {
     help: "existing topic to which dead jobs are copied",
     completion: "topic",
   },
-  noDeadLetters: { type: "boolean", help: "stop copying dead jobs to a topic" },
+  clearDeadLetters: { type: "boolean", help: "stop copying dead jobs to a topic" },
   keepDead: { type: "duration", help: "how long a job stays listed after it was dead-lettered" },
   ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
   unordered: { type: "boolean", help: "run jobs regardless of their keys" },
@@ -77,10 +77,10 @@ export function changePause(action: "pause" | "resume") {
 }
 
 function optionsOf(flags: SetFlags): JobGroupOptions {
-  const { rate, concurrency, backoff, ordered, unordered, deadLetters, noDeadLetters } = flags;
+  const { rate, concurrency, backoff, ordered, unordered, deadLetters, clearDeadLetters } = flags;
   if (ordered && unordered) throw conflict("--ordered", "--unordered");
-  if (deadLetters !== undefined && noDeadLetters) {
-    throw conflict("--dead-letters", "--no-dead-letters");
+  if (deadLetters !== undefined && clearDeadLetters) {
+    throw conflict("--dead-letters", "--clear-dead-letters");
   }
   const [backoffMs, longestBackoffMs] = backoff === undefined ? [] : backoffOf(backoff);
   return {
@@ -89,7 +89,7 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
     backoffMs,
     longestBackoffMs,
     leaseMs: flags.lease,
-    deadLetters: noDeadLetters ? null : deadLetters,
+    deadLetters: clearDeadLetters ? null : deadLetters,
     ordered: ordered || unordered ? ordered : undefined,
     timeoutMs: flags.timeout,
     rate: rate === undefined ? undefined : rateOf(rate),

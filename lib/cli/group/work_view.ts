@@ -158,13 +158,15 @@ function partitionLines(
   counts: GroupJobCounts | null,
 ): string[] {
   const countsByName = new Map(counts?.partitions.map((one) => [partitionLabel(one), one.counts]));
-  const titles = ["PARTITION", "OPEN", "RUNNING", "DELAYED", "DEAD", "FINISHED", "END"];
+  // The total of finished jobs includes dead-lettered ones, which the counts show as dead.
+  const finishedTitle = counts === null ? "FINISHED" : "COMPLETED";
+  const titles = ["PARTITION", "OPEN", "RUNNING", "DELAYED", "DEAD", finishedTitle, "END"];
   return tableLines(
     ["TOPIC", ...titles.map(right)],
     sharePartitions.map((progress) => {
       const { topic, partition, open, taken, finished, end } = progress;
-      const { delayed, dead } = countsByName.get(partitionLabel(progress)) ?? progress;
-      return [topic, partition, ...[open, taken, delayed, dead, finished, end].map(groupedNumber)];
+      const { delayed, dead, completed } = countsByName.get(partitionLabel(progress)) ?? { ...progress, completed: finished };
+      return [topic, partition, ...[open, taken, delayed, dead, completed, end].map(groupedNumber)];
     }),
   );
 }

@@ -16,9 +16,10 @@ import { PartitionReads } from "./partition_reads.ts";
 type PartitionClient = Pick<PartitionRequests, "partitionRequest">;
 
 const REQUEST_TIMEOUT_MS = 5_000;
-const CONCURRENT_READS = 16;
-/** Jobs whose offsets are at most this far apart are read together. */
+const CONCURRENT_READS = 8;
+/** A read continues beyond its first batch if the next job is at most this many offsets away. */
 const NEARBY_OFFSETS = 64;
+const MIN_RUN_JOBS = 8;
 const READ_BYTES = 256 * 1024;
 /** A page ends early once its messages have this size, so that its memory is bounded. */
 const PAGE_BYTES = 8 * 1024 * 1024;
@@ -34,7 +35,7 @@ export async function readDetails(
   jobs: readonly ListedJob[],
 ): Promise<JobDetails[]> {
   const details = new Map<ListedJob, JobDetails>();
-  const runs = nearbyRuns(jobs).values();
+  const runs = runsOf(jobs).values();
   let bytes = 0;
   const readRuns = async () => {
     for (const run of runs) {
@@ -53,16 +54,14 @@ export async function readDetails(
   return jobs.slice(0, firstUnread < 0 ? jobs.length : firstUnread).map((job) => details.get(job)!);
 }
 
-function nearbyRuns(jobs: readonly ListedJob[]): ListedJob[][] {
-  const runs: ListedJob[][] = [];
-  for (const job of jobs) {
-    const last = runs.at(-1)?.at(-1);
-    const isNearby = last?.raftGroupId === job.raftGroupId &&
-      job.offset - last.offset <= NEARBY_OFFSETS;
-    if (isNearby) runs.at(-1)!.push(job);
-    else runs.push([job]);
-  }
-  return runs;
+/**
+ * Divides jobs into runs that are read concurrently. A run is read in order, so that jobs in the
+ * same batch share one read.
+ */
+function runsOf(jobs: readonly ListedJob[]): ListedJob[][] {
+  const length = Math.max(MIN_RUN_JOBS, Math.ceil(jobs.length / CONCURRENT_READS));
+  const runs = Map.groupBy(jobs, (job, at) => `${job.raftGroupId} ${Math.floor(at / length)}`);
+  return [...runs.values()];
 }
 
 /** Returns the messages of the first jobs that one read covers, with null for deleted messages. */
@@ -74,7 +73,8 @@ async function readMessages(
   const options = () => ({ deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } });
   try {
     const reads = new PartitionReads(client, jobs[0], options);
-    const { batches } = await reads.fetch(offset, jobs.length > 1 ? READ_BYTES : 1);
+    const isNextNearby = jobs.length > 1 && jobs[1].offset - offset <= NEARBY_OFFSETS;
+    const { batches } = await reads.fetch(offset, isNextNearby ? READ_BYTES : 1);
     const end = batches.length === 0 ? 0 : endOffsetOf(batches.at(-1)!);
     const offsets = jobs.map((job) => job.offset).filter((at) => at === offset || at < end);
     const records = new Map<number, BatchRecord | null>(offsets.map((at) => [at, null]));

@@ -162,6 +162,7 @@ export class JobGroup {
     }
   }
 
+  /** Retries or cancels the job with an address, or the jobs with an id. */
   private async changeOne(action: Action, reference: JobReference): Promise<number> {
     let count = 0;
     for (const position of await this.positionsOf(reference)) {
@@ -183,6 +184,7 @@ export class JobGroup {
     return count;
   }
 
+  /** Retries or cancels the jobs that match a filter, one page at a time. */
   private async changeAll(action: Action, filter: JobFilter): Promise<number> {
     const query = queryOf(filter);
     if (Object.values(query).every((condition) => condition === null)) {
@@ -228,10 +230,12 @@ export class JobGroup {
     );
   }
 
+  /** Returns the state of a job, or null if it is finished or does not exist. */
   private async find(position: JobPosition): Promise<ListedJob | null> {
     return (await this.call(getJobMethod, position)).job;
   }
 
+  /** Sends a request about this group to its coordinator. */
   private async call<Request extends PartitionRequest & { readonly group: string }, Result>(
     method: Method<Request, Result>,
     fields: Omit<Request, keyof PartitionRequest | "group">,

@@ -10,18 +10,27 @@ export type JobState = "ready" | "delayed" | "blocked" | "running" | "dead";
 
 /** The number of a group's jobs in each state, and the totals since the group was created. */
 export interface JobCounts {
+  /** The number of jobs that could start now. */
   readonly ready: number;
+  /** The number of jobs that are scheduled for later or wait for a retry. */
   readonly delayed: number;
+  /** The number of jobs that wait for an earlier job with their key. */
   readonly blocked: number;
+  /** The number of jobs that workers hold. */
   readonly running: number;
+  /** The number of dead jobs, including dead-lettered ones that are still listed. */
   readonly dead: number;
   /** The number of messages that the group has not read yet, so that their state is unknown. */
   readonly unscanned: number;
   /** How long the oldest ready job has been ready, or null if no job is ready. */
   readonly oldestReadyAgeMs: number | null;
+  /** The total of the jobs that workers have completed. */
   readonly completed: number;
+  /** The total of the failed attempts. */
   readonly failedAttempts: number;
+  /** The total of the cancelled jobs. */
   readonly cancelled: number;
+  /** The total of the jobs that expired before they could run. */
   readonly expired: number;
   /** The number of jobs whose messages retention deleted before they were finished. */
   readonly lost: number;
@@ -35,7 +44,9 @@ export interface JobAttempt {
   readonly atMs: number;
   /** The name and host of the worker, or an empty string if they are unknown. */
   readonly worker: string;
+  /** The message of the error. */
   readonly message: string;
+  /** The stack trace, or the end of a command's standard error. */
   readonly stack: string | null;
 }
 
@@ -45,19 +56,25 @@ export interface JobDetails {
   readonly address: string;
   /** The id with which the job was enqueued, if it has one. */
   readonly id: string | null;
+  /** The state of the job. */
   readonly state: JobState;
+  /** The priority with which the job was enqueued. */
   readonly priority: "high" | "normal" | "low";
   /** The number of attempts so far, including a running one. */
   readonly attempts: number;
   /** The time at which a delayed job becomes ready, or since which a job has been ready. */
   readonly readyAtMs: number | null;
+  /** The time at which a dead job died. */
   readonly diedAtMs: number | null;
   /** Whether the job is dead and has been copied to the dead-letter topic. */
   readonly isDeadLettered: boolean;
   /** The timestamp of the message, or null if retention or compaction has deleted the message. */
   readonly timestampMs: number | null;
+  /** The key of the message. */
   readonly key: Uint8Array | null;
+  /** The value of the message. */
   readonly value: Uint8Array | null;
+  /** The headers of the message. */
   readonly headers: readonly RecordHeader[];
   /** The first failed attempt and the last nine, oldest first. */
   readonly errors: readonly JobAttempt[];
@@ -65,7 +82,9 @@ export interface JobDetails {
 
 /** The conditions that a job must meet. */
 export interface JobFilter {
+  /** The state of the job. */
   readonly state?: JobState | undefined;
+  /** The topic of the job. */
   readonly topic?: string | undefined;
   /** A text that the message or the stack of one of the job's errors contains, in any case. */
   readonly error?: string | undefined;
@@ -81,6 +100,7 @@ export interface JobListOptions extends JobFilter {
 
 /** A page of jobs, ordered by address. */
 export interface JobPage {
+  /** The jobs of this page. */
   readonly jobs: JobDetails[];
   /** The value of `after` for the next page, or null if this is the last page. */
   readonly next: string | null;
@@ -91,17 +111,25 @@ export type JobReference = string | { readonly id: string };
 
 /** A limit on how many jobs of a group start within a period. */
 export interface JobRate {
+  /** The number of jobs, which is at least 1. */
   readonly limit: number;
+  /** The length of the period, in milliseconds. */
   readonly periodMs: number;
 }
 
-/** The settings of a work group. {@link WorkOptions} describes those that workers can set too. */
+/** The settings of a work group. Durations are in milliseconds. */
 export interface JobGroupSettings {
+  /** The number of times that a failed job is retried. */
   readonly retries: number;
+  /** The delay before the first retry, which doubles with each further one. */
   readonly backoffMs: number;
+  /** The maximum delay between retries. */
   readonly longestBackoffMs: number;
+  /** How long a worker keeps its jobs without contacting the coordinator. */
   readonly leaseMs: number;
+  /** The topic that receives copies of dead jobs, or null if there is none. */
   readonly deadLetters: string | null;
+  /** Whether jobs with the same key run one at a time, in order. */
   readonly ordered: boolean;
   /** The time after which a running attempt fails, or 0 if there is no limit. */
   readonly timeoutMs: number;
@@ -124,6 +152,7 @@ export interface JobWorker {
   readonly worker: string;
   /** The name of the application. */
   readonly client: string;
+  /** The address from which the worker has connected. */
   readonly host: string;
   /** The number of jobs that the worker holds. */
   readonly jobs: number;
@@ -135,16 +164,22 @@ export interface JobWorker {
 
 /** A work group in a list. */
 export interface JobGroupSummary {
+  /** The name of the group. */
   readonly group: string;
+  /** The topics that the group consumes, sorted by name. */
   readonly topics: readonly string[];
+  /** Whether the delivery of jobs is paused. */
   readonly isPaused: boolean;
   /** The number of workers. */
   readonly workers: number;
+  /** The number of jobs in each state, and the totals. */
   readonly counts: JobCounts;
 }
 
 /** A work group with its settings and workers. */
 export interface JobGroupDescription extends Omit<JobGroupSummary, "workers"> {
+  /** The settings and limits. */
   readonly settings: JobGroupSettings;
+  /** The connected workers. */
   readonly workers: readonly JobWorker[];
 }

@@ -206,3 +206,34 @@ Deno.test("group describe counts the delayed jobs that no worker has read", asyn
     await world.cluster.run(10_000);
   }
 });
+
+Deno.test("client.jobs: a page of large jobs ends early, and a deleted topic's jobs disappear", async () => {
+  const { world, jobs, enqueue } = await start();
+  for (let at = 0; at < 12; at += 1) await enqueue(new Uint8Array(1_000_000).fill(at));
+  const seen: number[] = [];
+  for (let after: string | undefined;;) {
+    const page = await world.settle(jobs.list({ after }));
+    assert(page.jobs.length < 12);
+    seen.push(...page.jobs.map(({ value }) => value![0]));
+    if (page.next === null) break;
+    after = page.next;
+  }
+  assertEquals(seen, Array.from({ length: 12 }, (_, at) => at));
+  await world.settle(world.client.deleteTopic("mail"));
+  const stale = await world.settle(jobs.list({ after: "mail/0/10" }));
+  assertEquals(stale.jobs.filter(({ value }) => value !== null), []);
+  await world.createTopic("mail");
+  await enqueue("new");
+  await world.settle(jobs.configure({ topics: ["mail"] }));
+  const { jobs: listed } = await world.settle(jobs.list());
+  assertEquals(listed.map(({ address, value }) => [address, textOf(value!)]), [["mail/0/0", "new"]]);
+});
+
+Deno.test("client.jobs: the jobs of an added partition are found without a worker", async () => {
+  const { world, jobs, values } = await start();
+  await world.settle(world.client.alterTopic("mail", { partitions: 3 }));
+  const producer = world.client.producer();
+  for (const partition of [1, 2]) await world.settle(producer.send("mail", { value: "new", partition }));
+  assertEquals(await world.settle(jobs.cancel("mail/1/0")), 1);
+  assertEquals(await values(), ["new"]);
+});

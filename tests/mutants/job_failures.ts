@@ -1,0 +1,83 @@
+/** These mutants affect the errors of jobs, their redrive, and the limits of work groups. */
+
+import type { Mutant } from "./mutant.ts";
+
+const FOLDER = "lib/queue/coordinator/work_groups";
+const FAILURES = ["tests/queue/work_groups/failures_test.ts"];
+const LIMITS = ["tests/queue/work_groups/limits_test.ts"];
+
+export const jobFailureMutants: readonly Mutant[] = [
+  {
+    name: "error-recorded-twice",
+    file: `${FOLDER}/failure_records.ts`,
+    find: "if (recorded.has(`${number}/${offset}`)) continue;",
+    put: "",
+    breaks: "A report that arrives twice in one round is stored as two attempts.",
+    killers: FAILURES,
+  },
+  {
+    name: "errors-overflow-their-entry",
+    file: `${FOLDER}/coordinator.ts`,
+    find: "splice(0, countFitting(this.newRequests))",
+    put: "splice(0)",
+    breaks: "Errors are lost when many workers report failures at once.",
+    killers: FAILURES,
+  },
+  {
+    name: "retry-ignores-the-stamp",
+    file: `${FOLDER}/job_actions.ts`,
+    find: " && jobs.mark === expected.stamp",
+    put: "",
+    breaks: "A repeated request revives a job that has died again.",
+    killers: FAILURES,
+  },
+  {
+    name: "letter-finishes-a-retried-job",
+    file: `${FOLDER}/dead_letters.ts`,
+    find: 'return job?.state === "dead" && job.mark === mark;',
+    put: "return true;",
+    breaks: "A job that is retried while its letter is sent never runs.",
+    killers: FAILURES,
+  },
+  {
+    name: "letter-keeps-its-expiry",
+    file: `${FOLDER}/dead_letter_message.ts`,
+    find: "[EXPIRES_HEADER, NOT_BEFORE_HEADER,",
+    put: "[NOT_BEFORE_HEADER,",
+    breaks: "A dead letter expires before anyone has seen it.",
+    killers: FAILURES,
+  },
+  {
+    name: "ordered-group-cancels-a-running-job",
+    file: `${FOLDER}/job_actions.ts`,
+    find: 'state === "running" && settings.ordered',
+    put: "false",
+    breaks: "Two jobs with the same key run at the same time.",
+    killers: ["tests/queue/work_groups/job_group_test.ts"],
+    filter: "except in an ordered group",
+  },
+  {
+    name: "concurrency-ignores-the-current-round",
+    file: `${FOLDER}/group_limits.ts`,
+    find: "let running = this.uncommitted.get(name) ?? 0;",
+    put: "let running = 0;",
+    breaks: "Workers that ask at the same moment exceed the concurrency limit.",
+    killers: LIMITS,
+  },
+  {
+    name: "rate-is-full-after-a-failover",
+    file: `${FOLDER}/group_limits.ts`,
+    find: "new RateLimit(0, this.nowMs)",
+    put: "new RateLimit(settings.rateLimit, this.nowMs)",
+    breaks: "Each failover allows another period's jobs at once.",
+    killers: LIMITS,
+  },
+  {
+    name: "rate-allows-a-double-burst",
+    file: `${FOLDER}/rate_limit.ts`,
+    find: "rateLimit - this.recentCount));",
+    put: "rateLimit));",
+    breaks: "Twice the limit starts within one period.",
+    killers: LIMITS,
+  },
+];
