@@ -12,7 +12,8 @@ processes.test("errors, limits and a pause survive when all brokers are killed (
   await cluster.runOk(["produce", "t", "--id", "w-42"], "welcome\n");
   await cluster.runOk(["produce", "t", "--delay", "1h"], "later\n");
   const failing = ["sh", "-c", "echo connection timeout >&2; exit 3"];
-  await cluster.runOk(["work", "t", "--group", "g", "--max", "1", "--", ...failing]);
+  const work = ["work", "t", "--group", "g", "--max", "1", "--bootstrap", cluster.bootstrap];
+  await harness.runOk([...work, "--", ...failing]);
   await cluster.runOk(["group", "pause", "g"]);
 
   for (const broker of cluster.brokers) await broker.process.kill();

@@ -165,7 +165,8 @@ function partitionLines(
     ["TOPIC", ...titles.map(right)],
     sharePartitions.map((progress) => {
       const { topic, partition, open, taken, finished, end } = progress;
-      const { delayed, dead, completed } = countsByName.get(partitionLabel(progress)) ?? { ...progress, completed: finished };
+      const { delayed, dead, completed } = countsByName.get(partitionLabel(progress)) ??
+        { ...progress, completed: finished };
       return [topic, partition, ...[open, taken, delayed, dead, completed, end].map(groupedNumber)];
     }),
   );

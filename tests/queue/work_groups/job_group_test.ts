@@ -2,11 +2,13 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { workLines } from "../../../lib/cli/group/work_view.ts";
 import { jobLines, jobRow, jobTable } from "../../../lib/cli/job/job_view.ts";
 import { type JobListOptions, PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { describeWork, jobCountsOf } from "../../../lib/queue/client/work_groups.ts";
+import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 
 const HOUR_MS = 3_600_000;
@@ -211,7 +213,8 @@ Deno.test("client.jobs: a page of large jobs ends early, and a deleted topic's j
   const { world, jobs, enqueue } = await start();
   for (let at = 0; at < 12; at += 1) await enqueue(new Uint8Array(1_000_000).fill(at));
   const seen: number[] = [];
-  for (let after: string | undefined;;) {
+  let after: string | undefined;
+  while (true) {
     const page = await world.settle(jobs.list({ after }));
     assert(page.jobs.length < 12);
     seen.push(...page.jobs.map(({ value }) => value![0]));
@@ -226,14 +229,38 @@ Deno.test("client.jobs: a page of large jobs ends early, and a deleted topic's j
   await enqueue("new");
   await world.settle(jobs.configure({ topics: ["mail"] }));
   const { jobs: listed } = await world.settle(jobs.list());
-  assertEquals(listed.map(({ address, value }) => [address, textOf(value!)]), [["mail/0/0", "new"]]);
+  assertEquals(listed.map(({ address, value }) => [address, textOf(value!)]), [[
+    "mail/0/0",
+    "new",
+  ]]);
 });
 
 Deno.test("client.jobs: the jobs of an added partition are found without a worker", async () => {
   const { world, jobs, values } = await start();
-  await world.settle(world.client.alterTopic("mail", { partitions: 3 }));
-  const producer = world.client.producer();
-  for (const partition of [1, 2]) await world.settle(producer.send("mail", { value: "new", partition }));
+  const growAndSend = async (partition: number) => {
+    await world.settle(world.client.alterTopic("mail", { partitions: partition + 1 }));
+    await world.settle(world.client.producer().send("mail", { value: "new", partition }));
+  };
+  await growAndSend(1);
   assertEquals(await world.settle(jobs.cancel("mail/1/0")), 1);
-  assertEquals(await values(), ["new"]);
+  await growAndSend(2);
+  await world.cluster.run(15_000);
+  assertEquals([await values(), (await world.settle(jobs.counts())).ready], [["new"], 1]);
+});
+
+Deno.test("client.jobs: a slow restore is not overtaken by the search for added partitions", async () => {
+  const { world, jobs } = await start(2);
+  await world.settle(world.client.producer().send("mail", { value: "bad", partition: 1 }));
+  await work(world);
+  const file = await world.backUp();
+  const target = await World.start(2);
+  const { client, done } = target.startRestore(file);
+  const send = client.partitionRequest.bind(client);
+  client.partitionRequest = async (...request) => {
+    if (request[2].name === restoreJobsMethod.name) await sleep(client.clock, 10_000);
+    return await send(...request);
+  };
+  await target.settle(done);
+  const restored = await target.settle(target.client.jobs("senders").list());
+  assertEquals(restored, await world.settle(jobs.list({ state: "dead" })));
 });

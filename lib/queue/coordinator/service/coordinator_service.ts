@@ -66,6 +66,7 @@ import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
 import { verifyPartition } from "./transaction_status.ts";
 import type { StoredOffsetTables } from "./offset_cleaning.ts";
 import { jobsPage, serveCoordinatorBackups } from "./backup_service.ts";
+import { followAllTopics } from "./added_partitions.ts";
 import { serveJobs } from "./job_service.ts";
 import { serveTransactions } from "./transaction_service.ts";
 import {
@@ -103,6 +104,8 @@ const REQUEST_MS = 5_000;
 const CLOSE_MS = 2_500;
 /** The interval between checks for leaderships that have begun or ended. */
 const CHECK_INTERVAL_MS = 200;
+/** The interval between checks for partitions that work groups do not have yet. */
+const TOPIC_CHECK_INTERVAL_MS = 2_000;
 
 /** The coordinators of one coordinator partition during one term as its leader. */
 interface Leadership {
@@ -118,6 +121,7 @@ interface Leadership {
 export class CoordinatorService {
   private readonly leaderships = new Map<CoordinatorPartition, Leadership>();
   private readonly checkTimer: Timer;
+  private nextTopicCheckMs = 0;
   private readonly scanBudget: ScanBudget;
   private readonly jobMetrics: JobMetrics;
 
@@ -369,6 +373,7 @@ export class CoordinatorService {
    * ticks that are due.
    */
   private checkLeaderships(): void {
+    if (this.options.clock.monotonicMs() >= this.nextTopicCheckMs) void this.followTopics();
     for (const [coordinatorPartition, { term, scheduler }] of this.leaderships) {
       if (!coordinatorPartition.leadsIn(term)) this.stopCoordinators(coordinatorPartition);
       else scheduler.step();
@@ -381,6 +386,16 @@ export class CoordinatorService {
       // This fails if the replica loses the leadership meanwhile, which is harmless.
       this.leadership(coordinatorPartition).catch(() => {});
     }
+  }
+
+  private async followTopics(): Promise<void> {
+    const { clock, queue } = this.options;
+    this.nextTopicCheckMs = Infinity;
+    for (const [{ machine, replica }, { work }] of [...this.leaderships]) {
+      if (work === null || replica.level < THIRD_LEVEL) continue;
+      await followAllTopics({ queue, machine, registration: work.registration });
+    }
+    this.nextTopicCheckMs = clock.monotonicMs() + TOPIC_CHECK_INTERVAL_MS;
   }
 
   private stopCoordinators(coordinatorPartition: CoordinatorPartition): void {

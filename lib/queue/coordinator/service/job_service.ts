@@ -37,6 +37,7 @@ import {
   type SearchContext,
   selectJobs,
 } from "../work_groups/job_search.ts";
+import { followTopic } from "./added_partitions.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import { WorkPermissions } from "./work_permissions.ts";
@@ -149,7 +150,9 @@ async function getJob({ queue }: JobServiceOptions, group: GroupCall, position: 
   const { sharePartitions } = group.current().group;
   if (!sharePartitions.values().some((one) => one.topic === topic)) return null;
   if (group.sharePartition(position) === undefined) {
-    await group.coordinator.registration.addPartitions(group.name, topic);
+    await queue.latestMetadata();
+    const { partition: { machine }, coordinator: { registration } } = group;
+    await followTopic({ queue, machine, registration }, group.name, topic);
   }
   const sharePartition = group.sharePartition(position);
   if (sharePartition === undefined) return null;

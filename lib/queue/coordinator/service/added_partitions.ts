@@ -1,0 +1,44 @@
+/**
+ * This module adds the new partitions of a topic to the work groups that consume it. Workers cause
+ * that too, but the jobs of a group without workers must also be counted and listed.
+ */
+
+import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import { restoredTopicsMethod } from "../../protocol/mod.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { GroupRegistration } from "../work_groups/group_registration.ts";
+
+export interface TopicFollower {
+  readonly queue: Client;
+  readonly machine: GroupMachine;
+  readonly registration: GroupRegistration;
+}
+
+/** Adds the partitions that the cached metadata shows and a group lacks. It needs feature level 3. */
+export async function followTopic(
+  { queue, machine, registration }: TopicFollower,
+  group: string,
+  topic: string,
+): Promise<void> {
+  const { partitions } = await queue.topic(topic);
+  const hasOnlySome = () => {
+    const known = partitions.filter(({ raftGroupId }) =>
+      machine.group(group)?.sharePartitions.has(raftGroupId)
+    );
+    return known.length > 0 && known.length < partitions.length;
+  };
+  if (!hasOnlySome()) return;
+  // A restore adds the partitions one by one, and could not restore a partition that is there.
+  const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
+  const isBeingRestored = topics.some((restored) => restored.topic === topic && !restored.isOpen);
+  if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);
+}
+
+/** Calls {@link followTopic} for all groups. It ignores failures, because it is called regularly. */
+export async function followAllTopics(follower: TopicFollower): Promise<void> {
+  for (const { name, sharePartitions } of follower.machine.list()) {
+    for (const topic of new Set(sharePartitions.values().map(({ topic }) => topic))) {
+      await followTopic(follower, name, topic).catch(() => {});
+    }
+  }
+}
