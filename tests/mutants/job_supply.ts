@@ -39,6 +39,14 @@ export const jobSupplyMutants: readonly Mutant[] = [
     killers: [`${TESTS}/fairness_test.ts`],
   },
   {
+    name: "short-list-loses-its-share",
+    file: `${CODE}/partition_jobs.ts`,
+    find: "this.order === null && !queue.due.isComplete",
+    put: "false",
+    breaks: "With large requests, high jobs get less than their share.",
+    killers: [`${TESTS}/fairness_test.ts`],
+  },
+  {
     name: "unreadable-jobs-keep-their-turn",
     file: `${CODE}/partition_jobs.ts`,
     find: '< MAX_TURN_WAIT_MS ? "loading"',

@@ -39,6 +39,20 @@ Deno.test("busy priorities share deliveries 16:4:1 across partitions, and a high
   }
 });
 
+Deno.test("the shares also hold for large requests among interleaved priorities", async () => {
+  const world = new WorkWorld();
+  world.pageRecords = 15_000;
+  for (let at = 0; at < 15_000; at += 1) {
+    world.produce(0, null, { "trilog-priority": PRIORITIES[at % 3] });
+  }
+  world.createGroup();
+  await world.run(1_000);
+  const worker = new TestWorker(world, "a");
+  const jobs: WorkJob[] = [];
+  while (jobs.length < 4_200) jobs.push(...await worker.take(4_200 - jobs.length));
+  assertEquals(sharesOf(jobs), [3_200, 800, 200]);
+});
+
 Deno.test("an unknown priority is normal, and a failed job keeps its priority", async () => {
   const world = new WorkWorld({ backoffMs: 0 });
   for (const priority of ["urgent", "high"]) {

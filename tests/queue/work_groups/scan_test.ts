@@ -95,6 +95,14 @@ Deno.test("a new coordinator resumes the scan at the end of the table, whatever 
   }
 });
 
+Deno.test("a scan whose entries are refused does not read without a pause", async () => {
+  const world = filled(70);
+  world.fault = () => "lost";
+  world.createGroup();
+  await world.run(10_000);
+  assert(world.reads <= 25, `${world.reads}`);
+});
+
 Deno.test("jobs that retention deletes count as lost without any worker", async () => {
   const world = filled(10);
   world.produce(0, null, { "trilog-not-before": "3600000" });

@@ -171,8 +171,8 @@ export function decodeChanges(bytes: Uint8Array, level: number = THIRD_LEVEL): C
     const untilMs = hasTime(kind) ? previous.untilMs += reader.varlong() : 0;
     const isRange = from >= 0 && from < to && Number.isSafeInteger(to);
     if (!isRange || delivery < 0 || untilMs < 0) throw malformed("a number is out of range");
-    const change = { kind, from, to, delivery, untilMs };
-    changes.push(kind === "admit" ? { ...change, priority: readPriority(reader) } : change);
+    if (kind !== "admit") changes.push({ kind, from, to, delivery, untilMs });
+    else changes.push({ kind, from, to, delivery, untilMs, priority: readPriority(reader) });
   }
   return changes;
 }

@@ -30,7 +30,8 @@ export class JobPicker {
     for (const partition of partitions) {
       partition.open(round);
       for (const queue of partition.queues) {
-        if (queue.due.peek(round) !== null) this.candidates[queue.number].push(queue);
+        const mayHaveJobs = !queue.due.isComplete || queue.due.peek(round) !== null;
+        if (mayHaveJobs) this.candidates[queue.number].push(queue);
       }
     }
     this.candidates.forEach((queues, number) => {

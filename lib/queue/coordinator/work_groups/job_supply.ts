@@ -143,7 +143,8 @@ export class JobSupply implements JobSource {
     this.isInRound = false;
     this.partitions.clear();
     this.active.clear();
-    this.reviewedMs = -Infinity;
+    // The scans pause until the next review, because the next entry may well fail too.
+    this.reviewedMs = this.options.clock.monotonicMs();
   }
 
   /** Returns the end offset of a partition as far as the scan knows it. */

@@ -124,7 +124,7 @@ export class PartitionJobs {
 
   /**
    * Returns the message of the next job of a queue. Returns `loading` if it is worth waiting for
-   * that message, and null if the queue cannot supply a job in this round.
+   * that job, and null if the queue cannot supply a job in this round.
    */
   peek(queue: JobQueue, round: Round): BatchRecord | "loading" | null {
     for (let offset = queue.due.peek(round); offset !== null; offset = queue.due.peek(round)) {
@@ -140,7 +140,8 @@ export class PartitionJobs {
       queue.due.shift();
     }
     queue.uncachedSinceMs = null;
-    return null;
+    // The next round lists the further jobs of this queue, which keeps its share until then.
+    return this.order === null && !queue.due.isComplete ? "loading" : null;
   }
 
   onCommitted(change: Change): void {

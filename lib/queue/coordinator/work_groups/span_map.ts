@@ -217,10 +217,10 @@ export class SpanMap {
       const chunk = this.chunks[chunkIndex];
       if (chunk === undefined || chunk.starts[at] >= last) break;
       if (chunk.starts[at] <= first || chunk.hasValues(at, current.tag, current.mark)) continue;
-      yield { ...current, to: chunk.starts[at] };
+      yield { from: current.from, to: chunk.starts[at], tag: current.tag, mark: current.mark };
       current = { from: chunk.starts[at], tag: chunk.tags[at], mark: chunk.marks[at] };
     }
-    yield { ...current, to: last };
+    yield { from: current.from, to: last, tag: current.tag, mark: current.mark };
   }
 
   /**

@@ -47,6 +47,11 @@ export { type JobRange, type JobState, STATES } from "./job_states.ts";
 const MAX_SPANS = 1_000_000;
 
 const OPEN = classesOf("waiting", "taken", "blocked", "lent");
+const NEW_TAGS = {
+  high: tagOf({ ...NEW_JOB, priority: "high" }),
+  normal: tagOf(NEW_JOB),
+  low: tagOf({ ...NEW_JOB, priority: "low" }),
+};
 const NO_TOTALS: JobTotals = {
   uncompleted: 0,
   failedAttempts: 0,
@@ -256,7 +261,7 @@ export class WorkTable {
     const followsTable = from <= this.next && to > this.next;
     if (kind === "admit") return followsTable ? this.admit(change, context) : undefined;
     if (followsTable && EXTENDING_KINDS.has(kind)) {
-      this.append(to, tagOf(NEW_JOB), 0);
+      this.append(to, NEW_TAGS.normal, 0);
       this.touchedEnd = to;
     }
     for (const span of [...this.jobs.spans(from, to)]) {
@@ -314,7 +319,7 @@ export class WorkTable {
   }
 
   private admit({ to, untilMs, priority = "normal" }: Change, { timeMs }: ChangeContext): void {
-    this.append(to, tagOf({ ...NEW_JOB, priority }), untilMs);
+    this.append(to, NEW_TAGS[priority], untilMs);
     if (untilMs > timeMs) this.touchedEnd = to;
   }
 
