@@ -47,6 +47,14 @@ export const jobSupplyMutants: readonly Mutant[] = [
     killers: [`${TESTS}/fairness_test.ts`],
   },
   {
+    name: "first-queue-gets-every-read",
+    file: `${CODE}/partition_jobs.ts`,
+    find: "this.readOrder.push(...this.readOrder.splice(this.readOrder.indexOf(wanted.due), 1));",
+    put: "",
+    breaks: "After one slow read, only high jobs are delivered.",
+    killers: [`${TESTS}/fairness_test.ts`],
+  },
+  {
     name: "unreadable-jobs-keep-their-turn",
     file: `${CODE}/partition_jobs.ts`,
     find: '< MAX_TURN_WAIT_MS ? "loading"',

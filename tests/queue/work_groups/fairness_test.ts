@@ -53,6 +53,15 @@ Deno.test("the shares also hold for large requests among interleaved priorities"
   assertEquals(sharesOf(jobs), [3_200, 800, 200]);
 });
 
+Deno.test("no priority starves when reads are slower than the workers", async () => {
+  const world = await withPriorities(1);
+  world.readMs = 300;
+  const worker = new TestWorker(world, "a");
+  const jobs: WorkJob[] = [];
+  while (jobs.length < 63) jobs.push(...await worker.take(100));
+  assert(sharesOf(jobs).every((share) => share >= 3), `${sharesOf(jobs)}`);
+});
+
 Deno.test("an unknown priority is normal, and a failed job keeps its priority", async () => {
   const world = new WorkWorld({ backoffMs: 0 });
   for (const priority of ["urgent", "high"]) {

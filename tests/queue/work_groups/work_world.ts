@@ -67,6 +67,8 @@ export class WorkWorld extends VirtualTime {
   reads = 0;
   /** The maximum number of messages that one read returns. */
   pageRecords = 7;
+  /** The time that a read takes at least. */
+  readMs = 1;
   /** A partition whose reads fail. */
   unreadablePartition: number | null = null;
   readonly warnings: string[] = [];
@@ -159,7 +161,7 @@ export class WorkWorld extends VirtualTime {
       const from = Math.max(offset, this.startOffset);
       return records.slice(from, from + this.pageRecords);
     };
-    await sleep(this.clock, 1);
+    await sleep(this.clock, this.readMs);
     for (let left = 10; left > 0 && kept().length === 0; left -= 1) await sleep(this.clock, 10);
     return {
       records: kept(),

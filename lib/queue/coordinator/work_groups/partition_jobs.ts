@@ -52,6 +52,11 @@ export class PartitionJobs {
   readonly sharePartition: SharePartition;
   readonly scan: PartitionScan;
   readonly queues: readonly JobQueue[];
+  /**
+   * The queues, with the one that was read last at the end. If reads are slower than workers, all
+   * queues lack messages at once, and a fixed order would starve all but the first.
+   */
+  private readonly readOrder: DueJobs[];
   private readonly cache = new MessageCache();
   private readonly order: OrderedJobs | null;
   private preparedIn: Round | null = null;
@@ -79,6 +84,7 @@ export class PartitionJobs {
         return { number, owner: this, due, servedAt: 0, uncachedSinceMs: null };
       })
     );
+    this.readOrder = this.queues.map(({ due }) => due);
   }
 
   get isOrdered(): boolean {
@@ -114,8 +120,11 @@ export class PartitionJobs {
   close(round: Round): void {
     this.prepare(round);
     const isRequested = this.requestedIn === round;
-    const wantedOffset = isRequested ? this.nextUncached() : null;
-    this.load(wantedOffset ?? this.order?.wantedOffset ?? null);
+    const wanted = this.nextUncached();
+    if (isRequested && wanted !== null && this.load(wanted.offset)) {
+      this.readOrder.push(...this.readOrder.splice(this.readOrder.indexOf(wanted.due), 1));
+    }
+    this.load(this.order?.wantedOffset ?? null);
     this.cache.evict(this.sharePartition.table.first);
     const enough = 2 * this.scan.pageLength;
     const listed = this.queues.reduce((sum, { due }) => sum + due.size(enough), 0);
@@ -196,13 +205,15 @@ export class PartitionJobs {
    * Protects the pages of the next jobs from eviction, and returns the offset to read next. That
    * offset belongs to the queue whose next jobs are covered by the fewest pages.
    */
-  private nextUncached(): number | null {
+  private nextUncached(): { due: DueJobs; offset: number } | null {
     let wanted = null;
-    for (const { due } of this.queues) {
+    for (const due of this.readOrder) {
       const uncached = this.firstUncached(due);
-      if (uncached !== null && uncached.pages < (wanted?.pages ?? Infinity)) wanted = uncached;
+      if (uncached !== null && uncached.pages < (wanted?.pages ?? Infinity)) {
+        wanted = { due, ...uncached };
+      }
     }
-    return wanted?.offset ?? null;
+    return wanted;
   }
 
   private firstUncached(due: DueJobs): { offset: number; pages: number } | null {
@@ -222,11 +233,11 @@ export class PartitionJobs {
     return null;
   }
 
-  /** Reads the messages from an offset on, unless a read is running or has just failed. */
-  private load(offset: number | null): void {
+  /** Starts a read unless one is running or has just failed, and returns whether it has. */
+  private load(offset: number | null): boolean {
     const { clock, messages, onRead, onFailed } = this.options;
-    if (offset === null || this.isLoading || this.cache.keep(offset) !== null) return;
-    if (clock.monotonicMs() < this.loadFailedAtMs + READ_RETRY_DELAY_MS) return;
+    if (offset === null || this.isLoading || this.cache.keep(offset) !== null) return false;
+    if (clock.monotonicMs() < this.loadFailedAtMs + READ_RETRY_DELAY_MS) return false;
     this.isLoading = true;
     messages.read(this.sharePartition, offset).then((fetched) => {
       this.isLoading = false;
@@ -238,5 +249,6 @@ export class PartitionJobs {
       this.loadFailedAtMs = clock.monotonicMs();
       onFailed(thrown);
     });
+    return true;
   }
 }
