@@ -24,6 +24,14 @@ export const restMutants: readonly Mutant[] = [
     killers: [LONG_POLL],
   },
   {
+    name: "shared-port-breaks-keep-alive",
+    file: "lib/queue/http/system_server.ts",
+    find: "{ get: () => !server.closing }",
+    put: "{ get: () => false }",
+    breaks: "The second request on a connection to a server's shared port gets no response.",
+    killers: ["tests/queue/http/shared_port_test.ts"],
+  },
+  {
     name: "request-id-ignores-content",
     file: "lib/queue/http/message_routes.ts",
     find: "request_id, contentOf(given))",

@@ -16,6 +16,7 @@ import { type Components, type Schema, text, word } from "./schema.ts";
 
 const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and event streams. " +
   "The parameters of every route may be given in a JSON body or in the query string. " +
+  "Operations with x-lenient also accept numbers and flags as strings, and null as omitted. " +
   "A cluster without a token and without users needs no login.";
 
 /** The statuses of failures that every route may return. */
@@ -45,6 +46,7 @@ export function openApiDocument(isOpen: (route: string) => boolean): JsonFields 
         operationId: route.operation,
         summary: route.does[0].toUpperCase() + route.does.slice(1),
         tags: [tag],
+        ...route.isLenient && { "x-lenient": true },
         ...isOpen(name) && { security: [] },
         ...describeRequest(method, route, components),
         responses: describeResponses(route, isOpen(name), components),

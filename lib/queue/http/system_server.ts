@@ -61,8 +61,8 @@ export interface HttpServerOptions {
 interface AdoptedConnection {
   readonly ended: Promise<void>;
   /**
-   * The time since which the connection has been idle, or null if it had a request at the last
-   * check.
+   * The time since which the connection has been idle, or null if it has had a request at or since
+   * the last check.
    */
   idleSinceMs: number | null;
 }
@@ -112,6 +112,11 @@ export class HttpServer {
     const server = new HttpServer(options, null);
     // Node starts checking for slow requests only after this event.
     server.server.emit("listening");
+    // The runtime closes each connection after its response unless the server is listening, although
+    // the response has promised to keep it open. The client's next request would then fail.
+    Object.defineProperty(server.server, "listening", { get: () => !server.closing });
+    // The runtime's idle timer works only on its own sockets, so `closeIdle` replaces it.
+    server.server.keepAliveTimeout = 0;
     server.scheduleCheck();
     return server;
   }
@@ -241,6 +246,8 @@ export class HttpServer {
   /** Reads a request immediately, and answers it after all earlier requests on its connection. */
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!this.connections.acceptsRequest(request.socket)) return;
+    const adopted = this.adoptedConnections.get(request.socket);
+    if (adopted !== undefined) adopted.idleSinceMs = null;
     const disconnected = new AbortController();
     const { promise: ended, resolve } = Promise.withResolvers<void>();
     const end = () => {

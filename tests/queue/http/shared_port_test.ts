@@ -2,24 +2,28 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import type { Clock } from "../../../lib/base/clock.ts";
+import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
+import { parseAddress } from "../../../lib/consensus/net/address.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";
 import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 /** Starts a node whose port also serves HTTP. It stops at the end of the block. */
-function nodeWithHttp(arrivalMs = 60_000) {
+function nodeWithHttp(arrivalMs = 60_000, clock: Clock = systemClock) {
   const seen: HttpRequest[] = [];
   const handle = (request: HttpRequest) => {
     seen.push(request);
     return Promise.resolve(success({ path: request.path, body: displayText(request.body) }));
   };
   const node = new TestNode();
-  const server = HttpServer.withoutListener({ clock: systemClock, handle, arrivalMs });
+  const server = HttpServer.withoutListener({ clock, handle, arrivalMs });
   node.mux.register(new HttpAdapter(server));
   const close = () => server.close().then(() => node.close());
-  return { node, seen, [Symbol.asyncDispose]: close };
+  return { node, seen, server, [Symbol.asyncDispose]: close };
 }
 
 Deno.test("HTTP and our own protocol share a port", async () => {
@@ -33,6 +37,25 @@ Deno.test("HTTP and our own protocol share a port", async () => {
   assert(seen[0].from.startsWith("127.0.0.1:"), seen[0].from);
   using client = newClient();
   assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
+});
+
+Deno.test("a connection stays open between requests, until it has been idle for long", async () => {
+  const clock = new VirtualClock();
+  await using door = nodeWithHttp(60_000, clock);
+  using socket = await Deno.connect(parseAddress(door.node.address));
+  const buffer = new Uint8Array(4_096);
+  for (const path of ["/a", "/b", "/c", "/d"]) {
+    await socket.write(utf8(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`));
+    for (let text = ""; !text.includes(`"path":"${path}"`);) {
+      const count = await socket.read(buffer);
+      assert(count !== null, `the connection is open for ${path}`);
+      text += displayText(buffer.subarray(0, count));
+    }
+    await clock.run(limits.httpIdleMs / 2);
+  }
+  await until(() => door.server.isIdle([...door.server["adoptedConnections"].keys()][0]), "idle");
+  await clock.run(2 * limits.httpIdleMs);
+  assertEquals(await socket.read(buffer), null);
 });
 
 Deno.test("a request that does not arrive in time is refused, and its connection is released", async () => {
