@@ -12,6 +12,11 @@ import schemathesis
 
 EXISTING = {"topic": "mail", "group": "senders"}
 SCHEDULE = {"cron": "0 3 * * *", "zone": "Europe/Berlin"}
+# These refusals of valid requests depend on the state of the cluster, which no schema can describe.
+STATE_DEPENDENT = re.compile(
+    '"code":"(fenced|wrong_topic)"|partitions cannot be removed|may be deleted before it is due'
+    "|its own dead-letter topic|registered only for partition"
+)
 
 
 def call(method, path, **body):
@@ -39,7 +44,10 @@ def is_lenient_form(value):
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """Lenient routes accept these forms on purpose, although their description omits them."""
+    """Returns False for the differences between the server and its description that are intended."""
+    if type(failure).__name__ == "RejectedPositiveData":
+        return not STATE_DEPENDENT.search(response.text)
+    # Lenient routes accept further forms of their parameters.
     if type(failure).__name__ != "AcceptedNegativeData":
         return True
     if not case.operation.definition.raw.get("x-lenient"):

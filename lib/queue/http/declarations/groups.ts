@@ -1,6 +1,7 @@
 /** PURE. This module declares the routes that manage work groups and their jobs. */
 
 import { limits } from "../../../base/limits.ts";
+import { MAX_DELAY_MS } from "../../protocol/delays.ts";
 import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs.ts";
 import {
   confirmation,
@@ -50,20 +51,20 @@ export const jobCounts = record("JobCounts", {
 
 const rate = object("Rate", {
   limit: required(integer(1), "The number of jobs that may start in each period."),
-  period_seconds: withDefault(seconds(1), 1, "The length of the period."),
+  period_seconds: withDefault(seconds(1, MAX_DELAY_MS), 1, "The length of the period."),
 });
 
 const settings = {
   retries: required(whole, "How often a failed job is retried before it becomes dead."),
   backoff_seconds: required(delay, "The delay before the first retry, which then doubles."),
   longest_backoff_seconds: required(delay, "The maximum delay between retries."),
-  lease_seconds: required(seconds(1_000), "How long a silent worker keeps its jobs."),
+  lease_seconds: required(seconds(1_000, MAX_DELAY_MS), "How long a silent worker keeps its jobs."),
   dead_letters: required(nullable(topicName), "The topic that gets copies of dead jobs, if any."),
   ordered: required(flag, "Whether jobs with the same key run one at a time, in order."),
-  timeout_seconds: required(seconds(), "How long an attempt may run. 0 means no limit."),
+  timeout_seconds: required(delay, "How long an attempt may run. 0 means no limit."),
   rate: required(nullable(rate), "The rate limit of all workers together, if any."),
   concurrency: required(nullable(whole), "The maximum number of running jobs, if any. 0 pauses."),
-  keep_dead_seconds: required(seconds(), "How long a dead-lettered job stays listed."),
+  keep_dead_seconds: required(delay, "How long a dead-lettered job stays listed."),
 };
 const groupSettings = record("GroupSettings", settings);
 
