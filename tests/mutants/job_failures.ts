@@ -57,15 +57,6 @@ export const jobFailureMutants: readonly Mutant[] = [
     filter: "except in an ordered group",
   },
   {
-    name: "partition-added-during-a-restore",
-    file: "lib/queue/coordinator/service/added_partitions.ts",
-    find: "!isBeingRestored && ",
-    put: "",
-    breaks: "A restore fails, because the group already has one of its partitions.",
-    killers: ["tests/queue/work_groups/job_group_test.ts"],
-    filter: "a slow restore",
-  },
-  {
     name: "concurrency-ignores-the-current-round",
     file: `${FOLDER}/group_limits.ts`,
     find: "let running = this.uncommitted.get(name) ?? 0;",

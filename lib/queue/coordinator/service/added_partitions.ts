@@ -28,7 +28,7 @@ export async function followTopic(
     return known.length > 0 && known.length < partitions.length;
   };
   if (!hasOnlySome()) return;
-  // A restore adds the partitions one by one, and could not restore a partition that is there.
+  // A restore adds the partitions itself. Until it ends, a read of them would wait for its timeout.
   const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
   const isBeingRestored = topics.some((restored) => restored.topic === topic && !restored.isOpen);
   if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);
