@@ -1,9 +1,9 @@
 /**
- * This module declares `trilog user` and its subcommands, which add, list and remove users and
- * change their passwords.
+ * This module declares `trilog user` and its subcommands, which add, list and remove users,
+ * change their passwords and print their SQS keys.
  */
 
-import { addUser, changePassword, listUsers, removeUser } from "../lib/cli/user/users.ts";
+import { addUser, changePassword, listUsers, removeUser, showKey } from "../lib/cli/user/users.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
 import { newPasswordFlags } from "../lib/cli/credentials/new_password.ts";
@@ -63,9 +63,20 @@ const password = defineCommand({
   run: changePassword,
 });
 
+const key = managersCommand({
+  name: "key",
+  summary: "print the keys with which a user signs SQS requests",
+  details: "The keys have the user's permissions. They stay the same until the user's password\n" +
+    "or the cluster's token changes. Users can print their own keys, and an\n" +
+    "administrator can print anyone's.",
+  examples: ["trilog user key shop", "trilog user key shop --json"],
+  positionals: userName,
+  run: showKey,
+});
+
 export const command = defineCommand({
   name: "user",
   summary: "add, list and remove users, and change their passwords",
   examples: ["trilog user add root --admin", "trilog user list"],
-  subcommands: [add, list, remove, password],
+  subcommands: [add, list, remove, password, key],
 });

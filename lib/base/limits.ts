@@ -231,12 +231,19 @@ export const limits = {
 
   /** The size of one HTTP request body. It fits the largest message plus JSON escapes. */
   httpBodyBytes: 2 * MIB,
+  /** The size of an SQS request body. Some SDKs escape a character such as `<` as six bytes. */
+  sqsBodyBytes: 6 * MIB + 256 * KIB,
   /** The total size of the bodies of all HTTP requests that are being received or handled. */
   httpBodiesBytes: 64 * MIB,
   /** The size of the request line and headers of an HTTP request. */
   httpHeaderBytes: 16 * KIB,
-  /** The number of open HTTP connections. One address may use at most half of them. */
-  httpConnections: 1_024,
+  /** The number of open HTTP connections. Each long poll occupies one. */
+  httpConnections: 3_072,
+  /**
+   * The number of HTTP connections that one address must leave to others, unless that is more than
+   * half of them. The clients behind a load balancer all have its address.
+   */
+  httpConnectionsOfOthers: 512,
   /** The number of pipelined requests that wait on one HTTP connection. */
   httpPipelined: 32,
   /** The total size of the HTTP responses that clients have not read yet. */

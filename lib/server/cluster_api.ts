@@ -1,9 +1,9 @@
 /**
- * This module builds the HTTP API and the dashboard of a queue cluster. They run inside a server as
- * a client of the whole cluster.
+ * This module builds the HTTP API, the SQS API and the dashboard of a queue cluster. They run inside
+ * a server as a client of the whole cluster.
  */
 
-import { clientToken, tokenCredential } from "../consensus/net/keys.ts";
+import { clientToken, clusterKeys, tokenCredential } from "../consensus/net/keys.ts";
 import { LoginAttempts } from "../consensus/net/login_attempts.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
 import type { Access } from "../queue/access/access.ts";
@@ -11,8 +11,11 @@ import { Client } from "../queue/client/client.ts";
 import { Managers } from "../queue/client/managers.ts";
 import { Admission } from "../queue/http/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
-import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
+import type { BodyRules, HttpRequest, HttpResponse, RequestHead } from "../queue/http/message.ts";
 import { metadataMethod, metricsMethod } from "../queue/protocol/mod.ts";
+import { ACTIONS } from "../queue/sqs/actions/mod.ts";
+import { isSqsRequest } from "../queue/sqs/recognition.ts";
+import { SqsService } from "../queue/sqs/service.ts";
 import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
 
@@ -35,6 +38,8 @@ export interface ClusterApiOptions {
   readonly hostNames: readonly string[];
   /** Whether the dashboard may change anything. */
   readonly operations: boolean;
+  /** Whether the server uses TLS. */
+  readonly isEncrypted?: boolean;
 }
 
 /** The readiness probe. Any linearizable read would do, and this one has a short response. */
@@ -43,6 +48,7 @@ const PROBE = { topics: [], consistency: "linearizable" } as const;
 export class ClusterApi {
   private readonly client: Client;
   private readonly api: HttpApi;
+  private readonly sqs: SqsService;
 
   constructor(options: ClusterApiOptions) {
     const { process, managers } = options;
@@ -56,12 +62,29 @@ export class ClusterApi {
       newRequestId: newIdentity,
       sockets: process.sockets,
     });
-    this.api = newApi(this.client, options, name);
+    const shared = sharedOptions(options);
+    this.api = newApi(this.client, options, shared, name);
+    this.sqs = new SqsService({
+      ...shared,
+      actions: ACTIONS,
+      client: this.client,
+      clock,
+      access: options.access,
+      peerKey: clusterKeys(token).peer,
+      address: options.listen ?? process.address,
+      isEncrypted: options.isEncrypted ?? false,
+      count: (route, status, durationMs) => this.api.counts.count(route, status, durationMs),
+    });
   }
 
   /** Handles a request. Never rejects. */
   handle(request: HttpRequest): Promise<HttpResponse> {
-    return this.api.handle(request);
+    return isSqsRequest(request) ? this.sqs.handle(request) : this.api.handle(request);
+  }
+
+  /** See `HttpServerOptions.bodyRules`. */
+  bodyRules(head: RequestHead): BodyRules | null {
+    return this.sqs.bodyRules(head);
   }
 
   close(): void {
@@ -69,23 +92,32 @@ export class ClusterApi {
   }
 }
 
-function newApi(client: Client, options: ClusterApiOptions, name: string): HttpApi {
-  const { process, access, managers, listen, hostNames, operations } = options;
+/** Returns what both APIs need. */
+function sharedOptions({ process, managers, listen, hostNames }: ClusterApiOptions) {
   const { token, logger, clock, random, openToClients = token === "" } = process.options;
-  // This client authenticates as a server of the cluster and states on whose behalf it acts.
-  const managersClient = new Managers(process.caller, clock, random, managers);
-  const admission = new Admission({
-    token: openToClients ? "" : clientToken(token),
-    access,
-    attempts: new LoginAttempts(clock),
-  });
   const addresses = [process.address, process.bound, ...managers, ...listen ? [listen] : []];
+  return {
+    logger,
+    // This client authenticates as a server of the cluster and states on whose behalf it acts.
+    managers: new Managers(process.caller, clock, random, managers),
+    clientToken: openToClients ? "" : clientToken(token),
+    hostNames: new Set([...addresses.map(hostOf), ...hostNames.map((name) => name.toLowerCase())]),
+  };
+}
+
+function newApi(
+  client: Client,
+  options: ClusterApiOptions,
+  { logger, managers, clientToken, hostNames }: ReturnType<typeof sharedOptions>,
+  name: string,
+): HttpApi {
+  const { process: { options: { clock } }, access, operations } = options;
   return new HttpApi({
     queue: client,
-    managers: managersClient,
+    managers,
     logger,
-    admission,
-    hostNames: new Set([...addresses.map(hostOf), ...hostNames.map((name) => name.toLowerCase())]),
+    admission: new Admission({ token: clientToken, access, attempts: new LoginAttempts(clock) }),
+    hostNames,
     pages: dashboardRoutes({
       client,
       clock,
@@ -97,7 +129,7 @@ function newApi(client: Client, options: ClusterApiOptions, name: string): HttpA
     observation: {
       name,
       ready: options.ready ?? (async (deadlineMs) => {
-        await managersClient.request(metadataMethod, PROBE, deadlineMs);
+        await managers.request(metadataMethod, PROBE, deadlineMs);
       }),
       isRegistered: options.isRegistered,
       metrics: async (address, deadlineMs) => {

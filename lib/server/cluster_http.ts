@@ -27,13 +27,14 @@ export class ClusterHttp {
   constructor(options: HttpSettings & ClusterApiOptions) {
     const { process, listen, isShared, maxConnections } = options;
     const { logger, onFatal } = process.options;
-    const api = this.api = new ClusterApi(options);
+    const api = this.api = new ClusterApi({ ...options, isEncrypted: options.tls !== null });
     const handle = api.handle.bind(api);
+    const bodyRules = api.bodyRules.bind(api);
     this.service = listen === undefined
       ? null
-      : new HttpService({ ...options, listen, logger, onFatal }, handle);
+      : new HttpService({ ...options, listen, logger, onFatal, bodyRules }, handle);
     this.shared = isShared
-      ? HttpServer.withoutListener({ clock: systemClock, handle, maxConnections })
+      ? HttpServer.withoutListener({ clock: systemClock, handle, bodyRules, maxConnections })
       : null;
     if (this.shared !== null) process.mux.register(new HttpAdapter(this.shared));
   }

@@ -5,7 +5,7 @@ import type { Logger } from "../base/logger.ts";
 import { systemClock } from "../base/system_clock.ts";
 import type { Certificate } from "../consensus/net/tls.ts";
 import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
-import { HttpServer } from "../queue/http/system_server.ts";
+import { HttpServer, type HttpServerOptions } from "../queue/http/system_server.ts";
 import { hostOf } from "./cluster_api.ts";
 
 /** A server's certificate, which can be reloaded while the server runs. */
@@ -15,7 +15,7 @@ export interface ServedCertificate {
   onRenewal(use: (certificate: Certificate) => void): void;
 }
 
-export interface HttpServiceOptions {
+export interface HttpServiceOptions extends Pick<HttpServerOptions, "bodyRules"> {
   /** The `host:port` to bind. Port 0 selects a free port. */
   readonly listen: string;
   /** The TLS certificate, or null for plain HTTP. */
@@ -49,13 +49,13 @@ export class HttpService {
   private async listen(
     handle: (request: HttpRequest) => Promise<HttpResponse>,
   ): Promise<HttpServer | null> {
-    const { listen, logger, maxConnections, tls, onFatal } = this.options;
+    const { listen, logger, maxConnections, tls, onFatal, bodyRules } = this.options;
     try {
       const host = hostOf(listen).replace(/^\[(.*)\]$/, "$1");
       const port = Number(listen.slice(listen.lastIndexOf(":") + 1));
       const certificate = tls?.certificate;
       const options = { host, port, clock: systemClock, handle, maxConnections, certificate };
-      const server = await HttpServer.listen(options);
+      const server = await HttpServer.listen({ ...options, bodyRules });
       tls?.onRenewal((certificate) => server.renewCertificate(certificate));
       logger.info("serving HTTP", { address: server.address });
       return server;

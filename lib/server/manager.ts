@@ -84,6 +84,7 @@ export function startManager(
     clock,
     logger,
     access,
+    token: options.token,
     levels: node.levels,
     homes: brokerClient,
   };

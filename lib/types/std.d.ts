@@ -148,6 +148,10 @@ declare module "@std/streams" {
   export class TextLineStream extends TransformStream<string, string> {}
 }
 
+declare module "@std/html/entities" {
+  export function escape(text: string): string;
+}
+
 declare module "@std/text/levenshtein-distance" {
   export function levenshteinDistance(left: string, right: string): number;
 }

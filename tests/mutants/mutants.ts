@@ -16,6 +16,7 @@ import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
 import { restMutants } from "./rest.ts";
+import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobIdMutants,
   ...permissionMutants,
   ...restMutants,
+  ...sqsWireMutants,
   ...transactionMutants,
   ...addressMutants,
   ...operationsMutants,

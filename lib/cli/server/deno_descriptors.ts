@@ -78,7 +78,8 @@ export function shareDescriptors(limit: number, withHttp: boolean): DescriptorSh
     : Math.min(Math.floor(limit * 0.6), limits.defaultPartitions * 1.2);
   // The runtime needs descriptors for its own files, timers and signals.
   const remaining = limit - 48 - outgoingConnections - files;
-  const http = withHttp ? Math.min(Math.floor(remaining / 3), limits.httpConnections) : 0;
+  const httpShare = Math.max(Math.floor(remaining / 3), remaining - limits.connections);
+  const http = withHttp ? Math.min(httpShare, limits.httpConnections) : 0;
   return {
     files,
     connections: Math.min(remaining - http, limits.connections),

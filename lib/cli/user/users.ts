@@ -13,6 +13,7 @@ import {
   listUsersMethod,
   removeUserMethod,
   setPasswordMethod,
+  userKeyMethod,
   whoamiMethod,
 } from "../../queue/protocol/mod.ts";
 import { printError, printResult, printResults, type Terminal } from "../../terminal/terminal.ts";
@@ -78,6 +79,16 @@ export async function changePassword(
     await printResult(output, { user }, `changed the password of user ${user}`);
     return 0;
   });
+}
+
+/** Prints a user's SQS keys as the environment variables that Amazon's SDKs read. */
+export async function showKey(
+  { args: { name: user }, ...output }: Invocation<unknown, RequiredArgs<"name">>,
+  callManager: ManagerCall,
+): Promise<void> {
+  const { secretKey } = await callManager(userKeyMethod, { user });
+  const lines = [`AWS_ACCESS_KEY_ID=${user}`, `AWS_SECRET_ACCESS_KEY=${secretKey}`];
+  await printResult(output, { accessKeyId: user, secretAccessKey: secretKey }, lines);
 }
 
 /** Grants or revokes a permission. In a `Grant`, the field `right` is the permission. */

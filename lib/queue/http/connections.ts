@@ -3,8 +3,8 @@
  * number of connections in total and per address, the pending requests per connection, and unread
  * responses.
  *
- * A connection with more than 32 pending requests is closed. One address may use at most half of
- * the connections. At the limit, the connection that has been idle longest is closed. Unread
+ * A connection with more than 32 pending requests is closed. One address must leave some of the
+ * connections to others. At the limit, the connection that has been idle longest is closed. Unread
  * responses may take 32 MiB in total.
  */
 
@@ -31,9 +31,13 @@ export class Connections<Socket extends Closable> {
   /** The open connections, ordered by the time of their last response, oldest first. */
   private readonly open = new Map<Socket, Connection>();
   private unreadBytes = 0;
+  private readonly maxPerAddress: number;
 
-  /** `maxConnections` is the maximum number of open connections. One address may use half of them. */
-  constructor(private readonly maxConnections: number) {}
+  /** `maxConnections` is the maximum number of open connections. */
+  constructor(private readonly maxConnections: number) {
+    const forOthers = Math.min(Math.floor(maxConnections / 2), limits.httpConnectionsOfOthers);
+    this.maxPerAddress = maxConnections - forOthers;
+  }
 
   get size(): number {
     return this.open.size;
@@ -50,7 +54,7 @@ export class Connections<Socket extends Closable> {
   add(socket: Socket): void {
     const all = [...this.open.keys()];
     const sameAddress = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
-    const candidates = sameAddress.length >= Math.ceil(this.maxConnections / 2) ? sameAddress : all;
+    const candidates = sameAddress.length >= this.maxPerAddress ? sameAddress : all;
     if (candidates === sameAddress || all.length >= this.maxConnections) {
       const idle = candidates.find((other) => this.open.get(other)!.requests === 0);
       if (idle === undefined) return void socket.destroy();

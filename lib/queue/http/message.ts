@@ -30,12 +30,24 @@ export interface HttpRequest {
     readonly "accept-language"?: string | undefined;
     readonly cookie?: string | undefined;
     readonly "last-event-id"?: string | string[] | undefined;
+    readonly "x-amz-date"?: string | undefined;
+    readonly "x-amz-target"?: string | undefined;
+    readonly "x-forwarded-proto"?: string | undefined;
   };
   readonly body: Uint8Array;
   /** Aborted when the client stops waiting for the response. */
   readonly signal: AbortSignal;
   /** Returns whether the server is waiting for its last requests before it stops. */
   readonly isServerStopping?: () => boolean;
+}
+
+/** The part of a request that arrives before its body. */
+export type RequestHead = Pick<HttpRequest, "method" | "path" | "query" | "headers">;
+
+/** How the body of a request is limited, and how a body that cannot be read is refused. */
+export interface BodyRules {
+  readonly maxBytes: number;
+  refuse(error: TrilogError): HttpResponse;
 }
 
 export interface HttpResponse {

@@ -16,7 +16,14 @@ import { formatAddress } from "../../consensus/net/address.ts";
 import type { Certificate } from "../../consensus/net/tls.ts";
 import { limitHandshakes } from "../../consensus/net/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
-import { failure, type HttpRequest, type HttpResponse, unreadableRequestError } from "./message.ts";
+import {
+  type BodyRules,
+  failure,
+  type HttpRequest,
+  type HttpResponse,
+  type RequestHead,
+  unreadableRequestError,
+} from "./message.ts";
 
 /** How often connections are checked for requests that take too long to arrive. */
 const SLOW_REQUEST_CHECK_MS = 500;
@@ -29,6 +36,11 @@ const LISTENER_CHECK_MS = 2_000;
  */
 const MAX_BODY_CHUNKS = 32 * 1024;
 const CHUNK_OVERHEAD_BYTES = 200;
+
+/** The maximum number of concurrent TLS handshakes, which count as connections. */
+const MAX_HANDSHAKES = 256;
+
+const DEFAULT_BODY_RULES: BodyRules = { maxBytes: limits.httpBodyBytes, refuse: failure };
 
 /** The address to listen on. */
 interface ListenAddress {
@@ -43,6 +55,8 @@ export interface HttpServerOptions {
   readonly clock: Clock;
   /** Answers a request. It must not reject. */
   readonly handle: (request: HttpRequest) => Promise<HttpResponse>;
+  /** Returns the rules for a request of another API on this port, or null for the usual ones. */
+  readonly bodyRules?: ((head: RequestHead) => BodyRules | null) | undefined;
   /**
    * The maximum number of open connections. Defaults to `limits.httpConnections`. See
    * {@link Connections}.
@@ -93,7 +107,9 @@ export class HttpServer {
   ) {
     this.certificate = options.certificate ?? null;
     const { certificate, maxConnections = limits.httpConnections } = options;
-    this.maxHandshakes = certificate === undefined ? 0 : Math.ceil(maxConnections / 4);
+    this.maxHandshakes = certificate === undefined
+      ? 0
+      : Math.min(MAX_HANDSHAKES, Math.ceil(maxConnections / 4));
     this.connections = new Connections(maxConnections - this.maxHandshakes);
     this.server = this.newServer();
   }
@@ -261,14 +277,16 @@ export class HttpServer {
       this.bodiesBytes += bytes;
       return this.bodiesBytes <= limits.httpBodiesBytes;
     };
-    const body = bodyOf(request, reserve);
+    const head = headOf(request);
+    const rules = this.options.bodyRules?.(head) ?? DEFAULT_BODY_RULES;
+    const body = bodyOf(request, rules.maxBytes, reserve);
     // A rejection is reported when this request is answered. Until then the promise needs a
     // handler.
     body.catch(() => {});
     const answer = async () => {
       try {
         const answer = await this.options.handle({
-          ...requestOf(request, await body, disconnected.signal),
+          ...requestOf(request, head, await body, disconnected.signal),
           isServerStopping: () => this.closing,
         });
         const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
@@ -280,7 +298,7 @@ export class HttpServer {
         // Abort a response that has already started, so that the client does not mistake it for a
         // complete one.
         if (response.headersSent) response.destroy();
-        else this.send(response, failure(toTrilogError(thrown)));
+        else this.send(response, rules.refuse(toTrilogError(thrown)));
       }
       await ended;
       this.connections.sent(request.socket);
@@ -345,24 +363,38 @@ export class HttpServer {
   }
 }
 
-function requestOf(request: IncomingMessage, body: Uint8Array, signal: AbortSignal): HttpRequest {
-  const hosts = request.headersDistinct.host ?? [];
-  if (hosts.length > 1) throw unreadableRequestError("it has more than one Host");
+function requestOf(
+  request: IncomingMessage,
+  head: RequestHead,
+  body: Uint8Array,
+  signal: AbortSignal,
+): HttpRequest {
+  const isHost = (text: string, at: number) =>
+    at % 2 === 0 && text.length === 4 && text.toLowerCase() === "host";
+  if (request.rawHeaders.filter(isHost).length > 1) {
+    throw unreadableRequestError("it has more than one Host");
+  }
+  const { remoteAddress = "", remotePort = 0 } = request.socket;
+  return {
+    ...head,
+    from: formatAddress({ hostname: remoteAddress, port: remotePort }),
+    body,
+    signal,
+  };
+}
+
+function headOf(request: IncomingMessage): RequestHead {
   // A proxy may send an absolute URL, whose host then takes precedence (RFC 9112, section 3.2.2).
-  const [, authority = hosts[0], target] = /^(?:https?:\/\/([^/?]*))?(.*)$/is.exec(
+  const [, authority = request.headers.host, target] = /^(?:https?:\/\/([^/?]*))?(.*)$/is.exec(
     request.url ?? "",
   )!;
   const url = target.startsWith("/") || target === "*" ? target : `/${target}`;
   const queryStart = url.indexOf("?");
-  const { remoteAddress = "", remotePort = 0 } = request.socket;
   return {
-    from: formatAddress({ hostname: remoteAddress, port: remotePort }),
     method: request.method ?? "",
     path: queryStart < 0 ? url : url.slice(0, queryStart),
     query: queryStart < 0 ? "" : url.slice(queryStart + 1),
     headers: { ...request.headers, host: authority },
-    body,
-    signal,
   };
 }
 
@@ -373,6 +405,7 @@ function requestOf(request: IncomingMessage, body: Uint8Array, signal: AbortSign
  */
 function bodyOf(
   request: IncomingMessage,
+  maxBytes: number,
   reserve: (bytes: number) => boolean,
 ): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
@@ -383,11 +416,11 @@ function bodyOf(
       reject(unreadableRequestError(reason, code));
     };
     const tooLarge = () =>
-      fail(`its body exceeds the limit of ${limits.httpBodyBytes} bytes`, "message_too_large");
-    if (Number(request.headers["content-length"] ?? 0) > limits.httpBodyBytes) return tooLarge();
+      fail(`its body exceeds the limit of ${maxBytes} bytes`, "message_too_large");
+    if (Number(request.headers["content-length"] ?? 0) > maxBytes) return tooLarge();
     request.on("data", (chunk: Uint8Array) => {
       size += chunk.length;
-      if (size > limits.httpBodyBytes) return tooLarge();
+      if (size > maxBytes) return tooLarge();
       if (chunks.length === MAX_BODY_CHUNKS) {
         return fail(`its body comes in more than ${MAX_BODY_CHUNKS} pieces`);
       }

@@ -59,6 +59,8 @@ export interface ManagerOptions {
    * whenever a change to users is applied.
    */
   readonly access?: Access;
+  /** The cluster token, from which the secret keys of users are derived. */
+  readonly token?: string;
   /**
    * The maximum number of partitions that clients may create, across all topics. The default is
    * `limits.defaultPartitions`.
@@ -110,7 +112,7 @@ export class Manager {
     const { maxPartitions = limits.defaultPartitions, groupRetentionMs = 0 } = options;
     const gate = new PermissionGate({ ...context, access, maxPartitions });
     const gatedContext = { ...context, rpc, gate };
-    this.users = new UserService({ ...gatedContext, access });
+    this.users = new UserService({ ...gatedContext, access, token: options.token ?? "" });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
     const coordinatorPartitions = options.homes ?? null;
     this.groups = new LevelOneGroups(

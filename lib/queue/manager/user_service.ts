@@ -8,11 +8,14 @@ import { ChangeNotifier } from "../../base/change_notifier.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
+import { clusterKeys } from "../../consensus/net/keys.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { MAX_ITERATIONS } from "../../consensus/net/scram.ts";
-import { type Access, CLUSTER } from "../access/access.ts";
+import { type Access, CLUSTER, principalName } from "../access/access.ts";
+import { secretKeyOf } from "../access/secret_keys.ts";
 import {
   addUser,
+  existingUser,
   recordAuditEntries,
   removeUser,
   setGrant,
@@ -30,6 +33,7 @@ import {
   removeUserMethod,
   setPasswordMethod,
   userDirectoryMethod,
+  userKeyMethod,
   whoamiMethod,
 } from "../protocol/users.ts";
 import { serve } from "../protocol/calls.ts";
@@ -42,6 +46,8 @@ export interface UserServiceOptions extends GatedContext {
    * marks it as ready once the users are known.
    */
   readonly access: Access;
+  /** The cluster token, or "" if the cluster has none. */
+  readonly token: string;
 }
 
 /** The delay between attempts to find out whether the cluster has users. */
@@ -67,6 +73,7 @@ export class UserService {
     if (access.ready || areUsersKnown) this.loadUsers();
     else void this.awaitUsers();
     this.serveAll();
+    serve(options.rpc, userKeyMethod, ({ user }, call: Call) => this.revealKey(user, call));
   }
 
   /** Releases the brokers that are waiting for changes to users. */
@@ -96,6 +103,18 @@ export class UserService {
         await sleep(clock, RETRY_DELAY_MS);
       }
     }
+  }
+
+  /** The key lets its holder act as the user, so the audit log records who has seen it. */
+  private async revealKey(user: string, call: Call): Promise<{ secretKey: string }> {
+    const { leadership, machine, gate, token } = this.options;
+    const { principal, from } = call;
+    await leadership.barrier(call);
+    if (principal.kind !== "user" || principal.name !== user) gate.require(call, "admin", CLUSTER);
+    const { verifiers } = existingUser(machine.state, "read the key of", user);
+    const entry = { who: principalName(principal), from, act: `read the key of user ${user}` };
+    await leadership.run(recordAuditEntries, { acts: [{ timeMs: 0, ...entry, outcome: "done" }] });
+    return { secretKey: secretKeyOf(clusterKeys(token).peer, user, verifiers) };
   }
 
   private serveAll(): void {

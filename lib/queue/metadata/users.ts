@@ -157,7 +157,7 @@ export function detachedUser(user: UserRecord): UserRecord {
   };
 }
 
-function existingUser(state: MetadataView, action: string, name: string): UserRecord {
+export function existingUser(state: MetadataView, action: string, name: string): UserRecord {
   const user = state.users.get(name);
   if (user !== undefined) return user;
   const nameSuffix = isValidName(name) ? ` ${name}` : "";

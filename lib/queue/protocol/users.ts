@@ -91,6 +91,11 @@ export const whoamiMethod = queryMethod("manager.whoami", {
   required: t.flag,
 });
 
+/** Returns the secret key with which a user signs SQS requests. It is derived and never stored. */
+export const userKeyMethod = readMethod("manager.user_key", { user: t.text }, {
+  secretKey: t.text,
+});
+
 /** Returns all users with their password verifiers, for brokers and backups. */
 export const userDirectoryMethod = readMethod("manager.user_directory", {
   /** The version that the caller already has, or 0 if it has none. */

@@ -40,7 +40,6 @@ export const SQS_ERRORS = {
   ServiceUnavailable: [503, "ServiceUnavailable"],
   TooManyEntriesInBatchRequest: [400, `${LEGACY}TooManyEntriesInBatchRequest`],
   UnknownOperationException: [404, "UnknownOperationException"],
-  UnrecognizedClientException: [403, "InvalidClientTokenId"],
   UnsupportedOperation: [400, `${LEGACY}UnsupportedOperation`],
 } as const;
 

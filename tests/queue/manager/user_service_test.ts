@@ -99,7 +99,7 @@ function userService(
 ): UserService {
   const context = { machine, clock, access, logger: silentLogger, leadership: fake as Leadership };
   const gate = new PermissionGate({ ...context, maxPartitions: 1 });
-  return new UserService({ ...context, gate, rpc: { handle: () => {} } });
+  return new UserService({ ...context, gate, token: "", rpc: { handle: () => {} } });
 }
 
 Deno.test("any manager refuses a request that the user has no permission for, and records it", async () => {

@@ -141,6 +141,7 @@ const clusterRows: readonly Row[] = [
     granted: true,
   }),
   row(CLUSTER, protocol.removeUserMethod, { user: "x" }),
+  row(CLUSTER, protocol.userKeyMethod, { user: "root" }, { note: "a login for one's own key" }),
   row(CLUSTER, protocol.listUsersMethod, linearizable),
   row(CLUSTER, protocol.auditMethod, linearizable),
   row(CLUSTER, protocol.userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),

@@ -1,0 +1,167 @@
+/**
+ * This module answers SQS requests. It handles everything that actions have in common, which is
+ * browsers, authentication, dialects, timeouts, errors and metrics.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import type { Logger } from "../../base/logger.ts";
+import { withTimeout } from "../../base/retry.ts";
+import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
+import { delegated, type ManagerRequests } from "../access/delegation.ts";
+import type { Client } from "../client/client.ts";
+import { checkChange, checkHost } from "../http/browsers.ts";
+import {
+  type BodyRules,
+  type HttpRequest,
+  type HttpResponse,
+  requestError,
+  type RequestHead,
+} from "../http/message.ts";
+import type { ActionContext, ActionName, Actions } from "./action.ts";
+import { Authentication, type AuthenticationOptions } from "./authentication.ts";
+import type { Dialect } from "./dialect.ts";
+import { toSqsError } from "./errors.ts";
+import { jsonDialect } from "./json_dialect.ts";
+import { queryDialect } from "./query_dialect.ts";
+import { mayBeSqsRequest } from "./recognition.ts";
+import { ALGORITHM, signatureOf } from "./signature.ts";
+
+export interface SqsServiceOptions extends AuthenticationOptions {
+  readonly actions: Actions;
+  readonly client: Client;
+  /** The connection to the managers, with the permissions of a server. */
+  readonly managers: ManagerRequests;
+  readonly logger: Logger;
+  /** The server's own address, for requests without a usable `Host`. */
+  readonly address: string;
+  /** Whether the server uses TLS. */
+  readonly isEncrypted: boolean;
+  /** See `HttpRouterOptions`. */
+  readonly hostNames: ReadonlySet<string>;
+  /** Records a request in the metrics. */
+  readonly count: (route: string, status: number, durationMs: number) => void;
+}
+
+const ACCOUNT = "000000000000";
+const DEFAULT_REGION = "us-east-1";
+const REGION = /^[\w-]{1,64}$/;
+const HOST = /^[\w.:[\]-]{1,260}$/;
+
+/** SDKs make only three attempts, so each one waits long enough to outlast a failover. */
+const ACTION_MS = 2 * limits.responseMs;
+/** This is more than the longest poll, and less than the 30 s after which Java's SDK gives up. */
+const RECEIVE_MS = 28_000;
+
+export class SqsService {
+  private readonly authentication: Authentication;
+  private requestIdPrefix: string | null = null;
+  private requests = 0;
+
+  constructor(private readonly options: SqsServiceOptions) {
+    this.authentication = new Authentication(options);
+  }
+
+  /** Returns the rules for the body of a request, or null if it cannot be an SQS request. */
+  bodyRules(head: RequestHead): BodyRules | null {
+    if (!mayBeSqsRequest(head)) return null;
+    return {
+      maxBytes: limits.sqsBodyBytes,
+      refuse: (error) => dialectOf(head).failure(toSqsError(error), this.newRequestId()),
+    };
+  }
+
+  /** Answers a request. It never rejects. */
+  async handle(request: HttpRequest): Promise<HttpResponse> {
+    const { clock, count, logger, hostNames } = this.options;
+    const startMs = clock.monotonicMs();
+    const dialect = dialectOf(request);
+    const requestId = this.newRequestId();
+    let action: ActionName | undefined;
+    let response: HttpResponse;
+    try {
+      refuseBrowsers(request, hostNames);
+      const context = this.contextOf(request, dialect);
+      const call = dialect.read(request, context.baseUrl);
+      action = call.action;
+      response = dialect.success(action, await this.run(action, call.input(), context), requestId);
+    } catch (thrown) {
+      const error = toSqsError(thrown);
+      if (error.exception === "InternalFailure") {
+        const fields = { action: action ?? "", requestId, reason: error.message };
+        logger.error("An SQS request failed with an internal error", fields);
+      }
+      response = dialect.failure(error, requestId);
+    }
+    count(`SQS ${action ?? "other"}`, response.status, clock.monotonicMs() - startMs);
+    return response;
+  }
+
+  private run(action: ActionName, input: unknown, context: ActionContext): Promise<unknown> {
+    const { actions, clock } = this.options;
+    const output: Promise<unknown> = actions[action](input as never, context);
+    return withTimeout(clock, action === "ReceiveMessage" ? RECEIVE_MS : ACTION_MS, output, () => {
+      const message = "Cannot determine the outcome of the request: it timed out";
+      return new TrilogError("outcome_unknown", message);
+    });
+  }
+
+  private contextOf(request: HttpRequest, dialect: Dialect): ActionContext {
+    const { access, client, clock, managers } = this.options;
+    const signature = signatureOf(request);
+    const principal = this.authentication.principalOf(request, signature);
+    const login = new AuthenticatedLogin(access, principal);
+    const { from, signal, isServerStopping = () => false } = request;
+    const region = signature?.region ?? "";
+    return {
+      client,
+      clock,
+      principal,
+      from,
+      managers: delegated(managers, principal, from),
+      accessKey: signature?.accessKey ?? "",
+      baseUrl: this.baseUrlOf(request),
+      account: ACCOUNT,
+      region: REGION.test(region) ? region : DEFAULT_REGION,
+      dialect: dialect.name,
+      signal,
+      isServerStopping,
+      authorize(permission, topic) {
+        if (!login.isValid) throw requestError("unauthorized", "its key is no longer valid");
+        access.authorize(principal, permission, topic);
+      },
+      allows: (permission, topic) => login.isValid && access.allows(principal, permission, topic),
+    };
+  }
+
+  /** Some SDKs send requests to the URL of a queue, so that URL must work for this caller. */
+  private baseUrlOf({ headers }: HttpRequest): string {
+    const { address, isEncrypted } = this.options;
+    const { host = "", "x-forwarded-proto": forwarded = "" } = headers;
+    const isHttps = forwarded === "" ? isEncrypted : forwarded.startsWith("https");
+    return `${isHttps ? "https" : "http"}://${HOST.test(host) ? host : address}`;
+  }
+
+  private newRequestId(): string {
+    this.requestIdPrefix ??= this.options.client.newRequestId();
+    return `${this.requestIdPrefix}-${++this.requests}`;
+  }
+}
+
+function dialectOf({ headers }: RequestHead): Dialect {
+  return headers["x-amz-target"] === undefined ? queryDialect : jsonDialect;
+}
+
+/**
+ * Refuses requests that a web page may have made. A browser's user agent alone is no reason, because
+ * Celery sends one. Browsers send `Origin` with every POST, so only a GET needs further checks, and
+ * a page of another site cannot add an `Authorization` header to one.
+ */
+function refuseBrowsers({ method, headers }: HttpRequest, hostNames: ReadonlySet<string>): void {
+  if (headers.origin !== undefined || headers["sec-fetch-site"] !== undefined) {
+    throw requestError("refused_origin", "web pages may not use the SQS API");
+  }
+  if (method !== "GET") return;
+  checkHost(headers, hostNames);
+  if (!headers.authorization?.startsWith(ALGORITHM)) checkChange(method, headers);
+}

@@ -1,0 +1,49 @@
+/** These mutants affect how SQS requests are authenticated, read and answered. */
+
+import type { Mutant } from "./mutant.ts";
+
+const SIGNATURE = "tests/queue/sqs/signature_test.ts";
+const WIRE = "tests/queue/sqs/wire_test.ts";
+
+export const sqsWireMutants: readonly Mutant[] = [
+  {
+    name: "sqs-key-outlives-password",
+    file: "lib/queue/sqs/authentication.ts",
+    find: "cached?.verifiers === verifiers",
+    put: "cached !== undefined",
+    breaks: "A secret key keeps working after the user's password has changed.",
+    killers: [SIGNATURE],
+  },
+  {
+    name: "sqs-signature-never-expires",
+    file: "lib/queue/sqs/signature.ts",
+    find: "nowMs - signedMs <= lifetimeMs",
+    put: "lifetimeMs > 0",
+    breaks: "A captured request can be sent again at any later time.",
+    killers: [SIGNATURE],
+  },
+  {
+    name: "sqs-action-not-signed",
+    file: "lib/queue/sqs/signature.ts",
+    find: '!names.includes("x-amz-target")',
+    put: "false",
+    breaks: "A captured request can be sent again as another action.",
+    killers: [SIGNATURE],
+  },
+  {
+    name: "sqs-image-purges-queue",
+    file: "lib/queue/sqs/service.ts",
+    find: "checkChange(method, headers);",
+    put: "return;",
+    breaks: "An image on a web page deletes the messages of an open cluster.",
+    killers: [WIRE],
+  },
+  {
+    name: "sqs-carriage-return-literal",
+    file: "lib/queue/sqs/query_dialect.ts",
+    find: '"&#xD;"',
+    put: "found",
+    breaks: "XML parsers change the line ends of a message, so that its digest is wrong.",
+    killers: [WIRE],
+  },
+];
