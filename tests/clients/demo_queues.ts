@@ -27,7 +27,7 @@ async function sendMail(job: Job): Promise<void> {
  * has a schedule, and `webhooks` is healthy.
  */
 export async function startDemoQueues(harness: Harness, bootstrap: string): Promise<void> {
-  const client = await Client.connect({ bootstrap: bootstrap.split(","), name: "shop" });
+  const client = await Client.connect({ bootstrap: bootstrap.split(",") });
   for (const [group, topic] of Object.entries(QUEUES)) {
     await client.createTopic(topic, { untilDone: true });
     await client.jobs(group).configure({ topics: [topic], retries: 2, backoffMs: 1_000 });
@@ -38,7 +38,7 @@ export async function startDemoQueues(harness: Harness, bootstrap: string): Prom
     await client.enqueue("mail", { to: `${name}@example.com`, order: 1 }, { delayMs: 86_400_000 });
   }
   const workers = [
-    client.process("mail", { group: "senders", concurrency: 4 }, sendMail),
+    client.process("mail", { group: "senders", name: "mailer", concurrency: 4 }, sendMail),
     client.process("hooks", { group: "webhooks" }, () => sleep(300)),
   ];
   let isRunning = true;

@@ -85,6 +85,16 @@ async function readDeadJobs(page: Page): Promise<void> {
   assertEquals((await page.textContent(".body"))!.length, 100_000);
 }
 
+/** Follows the link from a dead letter to its job. */
+async function followDeadLetter(page: Page, api: RetryingClient, url: string): Promise<void> {
+  await api.sendWithRetries("POST /topics", { name: "mail.dead" });
+  await api.sendWithRetries("PUT /groups/senders", { dead_letters: "mail.dead" });
+  await page.goto(`${url}/topics/mail.dead`);
+  await page.check("label:has-text('Follow') input");
+  await page.click("text=Show or retry this job");
+  await page.waitForSelector(".job:has-text('copied to the dead-letter topic') >> text=Retry");
+}
+
 async function retryAndCancel(page: Page): Promise<void> {
   await page.fill("input[name=error]", "timeout");
   await page.press("input[name=error]", "Enter");
@@ -177,6 +187,7 @@ inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, p
   await page.waitForSelector(
     ".job-chart svg[aria-label^='1 completed jobs and 1 failed attempts']",
   );
+  await followDeadLetter(page, api, url);
   assertEquals(errors, []);
 });
 

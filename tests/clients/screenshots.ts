@@ -22,8 +22,14 @@ const PLOT_MS = 20_000;
 /** The time for which the chart of jobs collects data. A queue without a worker is red by then. */
 const JOBS_PLOT_MS = 140_000;
 
+/** An expression that replaces the temporary directory in the first command with a typical one. */
+const SHORTEN_DIRECTORY = `{
+  const text = document.querySelector(".command code").firstChild;
+  text.data = text.data.replace(/--data .*/, "--data /srv/b2");
+}`;
+
 async function shrink(path: string): Promise<void> {
-  const args = ["--force", "--strip", "--speed", "1", "--output", path, "32", path];
+  const args = ["--force", "--strip", "--speed", "1", "--output", path, "96", path];
   const pngquant = findProgram("pngquant");
   if (pngquant !== null) await new Deno.Command(pngquant, { args }).output();
 }
@@ -63,7 +69,7 @@ async function shoot(
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
-  await cluster.createTopic("orders", 24);
+  await cluster.createTopic("orders", 4);
   await cluster.createTopic("payments", 8);
   const lines = (count: number) =>
     Array.from({ length: count }, (_, at) => `{"order":${at + 1},"item":"apples","count":3}`);
@@ -95,23 +101,38 @@ await withHarness(async (harness) => {
   await jobs.click("button:text-is('5 min')");
   const openedMs = nowMs();
   await sleep(PLOT_MS);
-  await shoot(browser, "topic", at("topics/orders/0"), ".messages pre");
+  await shoot(
+    browser,
+    "topic",
+    at("topics/orders/0"),
+    ".messages pre",
+    (page) => page.setViewportSize({ ...SIZE, height: 900 }),
+  );
   await shoot(browser, "groups", at("groups/billing"), "section:nth-of-type(2) table");
   await shoot(browser, "raft", at("raft/orders/0"), ".node.leader", () => sleep(2_000));
   await shoot(browser, "operations", at("operations"), "form", async (page) => {
     const lead = "section:has-text('Choose a leader')";
+    await page.selectOption(`${lead} select[name=topic]`, "orders");
     await page.fill(`${lead} input[name=partition]`, "0");
     await page.click(`${lead} form button`);
     await page.waitForSelector(".plan");
   });
-  await sleep(Math.max(0, openedMs + JOBS_PLOT_MS - nowMs()));
+  if (["overview", "jobs"].some(isWanted)) {
+    await sleep(Math.max(0, openedMs + JOBS_PLOT_MS - nowMs()));
+  }
   await shoot(browser, "overview", at(""), ".queue-summary.trouble");
   if (isWanted("jobs")) {
     await jobs.click("text=Details");
     await save(jobs, "jobs");
   }
   cluster.brokers[1].process.signal("SIGKILL");
-  await shoot(browser, "outage", at(""), ".headline h2:has-text('Broker b2')");
+  await shoot(
+    browser,
+    "outage",
+    at(""),
+    ".headline h2:has-text('Broker b2')",
+    (page) => page.evaluate(SHORTEN_DIRECTORY),
+  );
   await shoot(browser, "history", at("history"), ".timeline .down", async (page) => {
     await page.focus(".timeline svg");
     await page.keyboard.press("ArrowLeft");

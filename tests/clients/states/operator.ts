@@ -91,7 +91,7 @@ async function outage(
   ]);
   await camera.shoot(page, "operator-07-two-down", headlineWith("Writes have stopped"));
   await go("servers/b2");
-  await camera.shoot(page, "operator-08-broker", "h2:has-text('Its partitions')");
+  await camera.shoot(page, "operator-08-broker", "h2:has-text('Partitions')");
   await go("operations");
   await page.click("form:has(select[name=broker]) button");
   await camera.shoot(page, "operator-09-refusal", ".plan, .note.failed");
@@ -100,7 +100,7 @@ async function outage(
   await cluster.ready();
   await cluster.allOk();
   second.process.signal("SIGSTOP");
-  await camera.shoot(page, "operator-10-paused", ".headline:has-text('stopped or hangs')");
+  await camera.shoot(page, "operator-10-paused", ".headline:has-text('suspended or hung')");
   second.process.signal("SIGCONT");
 }
 

@@ -44,7 +44,7 @@ Deno.test("a queue with waiting jobs and no worker is never shown as fine", () =
     "suspect: paused",
     "suspect: behind",
     "suspect: dead jobs",
-    "fine: working",
+    "fine: active",
     "idle: idle",
   ]);
 });
@@ -56,8 +56,8 @@ Deno.test("a queue is failing while most attempts of the last minute fail", () =
       totals.map(([seconds, completed, failed]) => ({ atMs: seconds * 1_000, completed, failed })),
     ).label;
   assertEquals(labelOf([0, 900, 0], [30, 902, 20]), "failing");
-  assertEquals(labelOf([0, 900, 0], [30, 1_000, 20]), "ready");
-  assertEquals(labelOf([0, 900, 0], [30, 902, 20], [80, 903, 20]), "ready");
+  assertEquals(labelOf([0, 900, 0], [30, 1_000, 20]), "active");
+  assertEquals(labelOf([0, 900, 0], [30, 902, 20], [80, 903, 20]), "active");
 });
 
 Deno.test("a queue also needs attention for the problems that only explain sees", () => {

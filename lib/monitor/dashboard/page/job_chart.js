@@ -102,7 +102,8 @@ export function JobChart({ queue }) {
 /** Returns a round, even number that is at least `value`. */
 function scaleFor(value) {
   const power = 10 ** Math.floor(Math.log10(Math.max(1, value)));
-  return [2, 4, 6, 8, 10].map((factor) => factor * power).find((scale) => scale >= value);
+  const factors = power < 10 ? [2, 4, 6, 8, 10] : [1.2, 1.6, 2, 3, 4, 6, 8, 10];
+  return factors.map((factor) => Math.round(factor * power)).find((scale) => scale >= value);
 }
 
 function Bars({ bars, range, label }) {

@@ -50,9 +50,9 @@ export function BulkDialog({ group, verb, filter, count, perform, close }) {
       count === null ? "the matching" : "all"
     } ${state} jobs?`}
       action=${action} isDestructive=${!isRetry} submit=${() => perform(run)} close=${close}>
-      <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${error && html`
-        with an error that contains <code>${printable(error)}</code>
-      `}, on all pages${count !== null && ` (${countJobs(count)} at the moment)`}.${" "}
+      <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${error &&
+        ` with an error that contains "${printable(error)}"`}, on all pages${count !== null &&
+        ` (${countJobs(count)} at the moment)`}.${" "}
         ${isRetry ? "They become ready at once." : "Cancelled jobs cannot be retried."}</p>
       <//>
   `;

@@ -7,6 +7,7 @@ import {
   Failure,
   formatInteger,
   formatTimestamp,
+  linkTo,
   Note,
   options,
   parseTime,
@@ -80,6 +81,17 @@ export function Messages({ topic, partition }) {
   }</section>`;
 }
 
+/** Links a dead letter to its job, whose page shows the errors and can retry it. */
+function deadJobLink(headers) {
+  const [group, ...address] = ["group", "topic", "partition", "offset"].map((part) =>
+    headers.findLast(([name]) => name === `trilog-dead-${part}`)?.[1]?.text
+  );
+  if ([group, ...address].includes(undefined)) return null;
+  return html`<a class="small" href=${
+    linkTo("jobs", group, "job", ...address)
+  }>Show or retry this job</a>`;
+}
+
 function MessageTable({ messages, form }) {
   const header = ([name, content]) =>
     html`<div class="small soft mono">${name}: ${formatContent(content, "text")}</div>`;
@@ -89,7 +101,8 @@ function MessageTable({ messages, form }) {
     ["Key", ({ key }) => formatContent(key, form), "mono"],
     [
       "Value",
-      ({ value, headers }) => html`<pre>${formatContent(value, form)}</pre>${headers.map(header)}`,
+      ({ value, headers }) =>
+        html`<pre>${formatContent(value, form)}</pre>${headers.map(header)}${deadJobLink(headers)}`,
     ],
   ];
   return html`<${PlainTable} kind="messages" columns=${columns} rows=${messages} keyOf=${(

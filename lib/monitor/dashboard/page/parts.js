@@ -94,8 +94,9 @@ const BADGE_STYLES = {
   stalled: "trouble",
   trouble: "trouble",
   unknown: "unknown",
+  idle: "idle",
 };
-const SIGNS = { fine: "✓", suspect: "!", trouble: "✕", unknown: "?" };
+const SIGNS = { fine: "✓", suspect: "!", trouble: "✕", unknown: "?", idle: "○" };
 
 export function Badge({ state, children }) {
   const style = BADGE_STYLES[state] ?? "";

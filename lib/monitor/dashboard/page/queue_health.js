@@ -42,7 +42,7 @@ export function healthOf({ group, paused, workers, counts }, samples = [], findi
     counts.dead > 0 && { level: "suspect", label: "dead jobs" },
   ].filter(Boolean).sort((left, right) => rankOf(right) - rankOf(left));
   const normal = workers > 0 || counts.running > 0
-    ? { level: "fine", label: counts.running > 0 ? "working" : "ready" }
+    ? { level: "fine", label: "active" }
     : { level: "idle", label: isUnattended ? "waiting" : "idle" };
   return { ...problems[0] ?? normal, problems };
 }

@@ -55,9 +55,7 @@ export function Schedules({ queue: { topics }, actions }) {
 function Schedule({ schedule, edit, remove }) {
   const { name, topic, cron, zone, next_at: next, last_at: last } = schedule;
   const moment = (label, time) =>
-    time !== null && html`
-      · ${label} <${RelativeTime} time=${time} />
-    `;
+    time !== null && [` · ${label} `, html`<${RelativeTime} time=${time} />`];
   return html`
     <li class="job">
       <div class="row">

@@ -161,7 +161,8 @@ const GROUP_COLUMNS = [
   {
     title: "Group",
     value: ({ id }) => id,
-    cell: (id) => html`<a href=${linkTo("groups", id)}>${id}</a>`,
+    cell: (id, { state }) =>
+      html`<a href=${linkTo(state === "work" ? "jobs" : "groups", id)}>${id}</a>`,
   },
   { title: "Members", value: ({ members }) => members, cell: formatInteger, number: true },
   {

@@ -30,12 +30,13 @@ export function Work({ name }) {
     <section class="card">
       <div class="row"><h2>${name}</h2>
         <a class="small" href=${linkTo("jobs", name)}>Show its jobs</a></div>
-      <${Workers} name=${name} />
+      <${Workers} name=${name} withPartitions />
     </section>
   `;
 }
 
-export function Workers({ name }) {
+/** Shows a group's workers, and the counts of each partition if `withPartitions`. */
+export function Workers({ name, withPartitions = false }) {
   const { answer: response, failure } = useResponse(
     `/dashboard/work?group=${encodeURIComponent(name)}`,
     2_000,
@@ -54,5 +55,8 @@ export function Workers({ name }) {
       : html`<${PlainTable} columns=${WORKER_COLUMNS} rows=${workers} keyOf=${({ worker }) =>
         worker} />`
   }
-  <${PlainTable} columns=${SHARE_PARTITION_COLUMNS} rows=${sharePartitions} keyOf=${partitionLabel} isTall />`;
+  ${
+    withPartitions &&
+    html`<${PlainTable} columns=${SHARE_PARTITION_COLUMNS} rows=${sharePartitions} keyOf=${partitionLabel} isTall />`
+  }`;
 }
