@@ -12,10 +12,10 @@ import schemathesis
 
 EXISTING = {"topic": "mail", "group": "senders"}
 SCHEDULE = {"cron": "0 3 * * *", "zone": "Europe/Berlin"}
-# These refusals of valid requests depend on the state of the cluster, which no schema can describe.
+# These refusals depend on the cluster's state or compare two values, which no schema can describe.
 STATE_DEPENDENT = re.compile(
     '"code":"(fenced|wrong_topic)"|partitions cannot be removed|may be deleted before it is due'
-    "|its own dead-letter topic|registered only for partition"
+    "|its own dead-letter topic|registered only for partition|longest backoff is shorter"
 )
 
 

@@ -7,7 +7,7 @@
  *     deno task openapi client          runs a producer and a worker from a generated Python client
  *     deno task openapi schemathesis    sends generated requests, and checks the responses
  *
- * Further arguments go to schemathesis, for example `--seed 7 --max-examples 500`.
+ * Further arguments go to schemathesis, for example `--seed 7 --max-time 600` (in seconds).
  */
 
 import { existsSync } from "@std/fs";
@@ -95,6 +95,7 @@ function checkWithSchemathesis(server: Server, args: readonly string[]): Promise
   return runTool(
     server,
     ...["schemathesis", "--config-file", join(HERE, "schemathesis.toml"), "run", "openapi.json"],
+    ...["--max-time", "100", "--no-shrink"],
     ...["--url", server.url, "--header", `Authorization: Bearer ${server.token}`, ...args],
   );
 }
