@@ -91,6 +91,7 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   message_too_large: 413,
   // These errors are not retryable, but they are not the request's fault either.
   overloaded: 503,
+  unavailable: 503,
   internal: 500,
   corrupt: 500,
   disk_failed: 500,

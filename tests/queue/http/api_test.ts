@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import type { Declaration } from "../../../lib/queue/http/declaration.ts";
@@ -133,6 +133,9 @@ Deno.test("each error has its HTTP status, and a temporary one has a Retry-After
     assertEquals(response.message, "Cannot test: it fails");
     assertEquals(response.headers["retry-after"], http === 503 ? "1" : undefined);
   }
+  // A stopping server has closed its own client, but another server can answer.
+  api.queue.failure = new ClientClosedError("s1:9001");
+  assertEquals((await api.ask("GET /topics")).http, 503);
 });
 
 Deno.test("an internal error is answered too", async () => {
