@@ -171,10 +171,11 @@ export class JobPrefetcher {
   private async leave(): Promise<void> {
     if (this.leasedJobs.size > 0) return;
     this.checkTimer?.cancel();
-    // Without this request, the group would list the worker until its lease expires.
-    if (this.isConnected) {
-      await (this.leaving ??= this.sendRequest(NO_JOBS, [], [], LEAVE_TIMEOUT_MS));
-    }
+    if (!this.isConnected && !this.isFetching) return;
+    // Without this request, the group would list the worker until its lease expires. With a sequence
+    // number, it also releases the jobs of a response that is still on its way.
+    const request = { ...NO_JOBS, sequence: this.isFetching ? this.sequence + 1 : 0 };
+    await (this.leaving ??= this.sendRequest(request, [], [], LEAVE_TIMEOUT_MS));
   }
 
   /** Resolves when all outcomes have been reported, or when no coordinator was found in time. */

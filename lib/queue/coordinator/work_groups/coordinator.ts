@@ -436,6 +436,8 @@ export class WorkGroupCoordinator {
   private releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
     const { held, results, sequence } = request;
     if (held === null || sequence === 0) return;
+    // The waiting request of a worker that is leaving must not get a job in this round either.
+    if (request.maxJobs === 0 && held.length === 0) worker.hasLeft = true;
     const reported = new Set(
       [...held, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
     );
