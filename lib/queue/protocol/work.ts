@@ -197,7 +197,8 @@ export const workMethod = omittingLaterFields(method("groups.work", {
   results: t.list(workResult),
   /**
    * The sequence number among the worker's requests for jobs, or 0 if it requests none. A retry
-   * with the same number gets the same jobs.
+   * with the same number gets the same jobs. A worker that leaves sends the next number if a request
+   * is still pending, which releases the jobs of that request.
    */
   sequence: t.whole,
   /** The maximum number of jobs to return. The next field limits their size in bytes. */
@@ -299,6 +300,8 @@ export type JobTotals = t.Decoded<typeof jobTotals>;
 const savedJobDetails = t.record({
   priority: t.word(...PRIORITIES),
   isSuspect: t.flag,
+  /** Whether the jobs were released or revived. Such a job holds its key without any attempt. */
+  wasDelivered: t.flag,
   /** Whether the jobs stay listed as dead, although they were dead-lettered and count as finished. */
   isCopied: t.flag,
 });

@@ -5,11 +5,17 @@
  * The locks are not replicated. A new coordinator recovers them before it delivers anything, by
  * reading first the running jobs and then the other jobs up to the last one that was started or
  * blocked. A job that its producer has delayed takes no lock until it is due.
+ *
+ * Feature level 2 does not record that a released job was delivered, and stores a blocked job as
+ * waiting without a due time. While such jobs remain, the recovery also reads the delayed jobs before
+ * them, and their headers show which ones the producer has delayed.
  */
 
+import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
 import type { Change } from "./changes.ts";
 import type { DueJobs } from "./due_jobs.ts";
+import { timeIn } from "./job_headers.ts";
 import { classesOf, classesOfQueues, type JobRange } from "./job_states.ts";
 import { KeyLocks } from "./key_locks.ts";
 import type { MessageCache } from "./message_cache.ts";
@@ -41,6 +47,8 @@ export class OrderedJobs {
   private recoveryPasses: number[] | null = null;
   private recoveredTo = 0;
   private recoveryEnd = 0;
+  /** The offset after the last job that may have been blocked at feature level 2. */
+  private secondLevelEnd = 0;
   /**
    * The running jobs whose keys are unknown, because compaction or retention has removed their
    * messages. No job is delivered until they stop running.
@@ -152,11 +160,15 @@ export class OrderedJobs {
   }
 
   private planRecovery(): number[] {
-    const filter = { classes: STARTED, maxMark: Infinity };
     const { table } = this.sharePartition;
-    for (let jobs = table.find(filter); jobs !== null; jobs = table.find(filter, jobs.to)) {
-      this.recoveryEnd = jobs.to;
-    }
+    const endOfJobs = (classes: number, maxMark: number) => {
+      let end = 0;
+      const next = () => table.find({ classes, maxMark }, end);
+      for (let jobs = next(); jobs !== null; jobs = next()) end = jobs.to;
+      return end;
+    };
+    this.secondLevelEnd = Math.min(endOfJobs(QUEUED, 0), table.touchedTo);
+    this.recoveryEnd = Math.max(endOfJobs(STARTED, Infinity), this.secondLevelEnd);
     return this.recoveryEnd > 0 ? [RUNNING, QUEUED] : [];
   }
 
@@ -170,7 +182,7 @@ export class OrderedJobs {
         this.recoveredTo = 0;
         continue;
       }
-      const isDelayed = jobs.state === "waiting" && !jobs.wasDelivered && jobs.mark > round.nowMs;
+      const isDelayed = seemsDelayed(jobs, round) && jobs.from >= this.secondLevelEnd;
       for (let offset = jobs.from; offset < jobs.to && !isDelayed; offset += 1) {
         if (!this.recoverLock(offset, jobs, round)) return;
         this.recoveredTo = offset + 1;
@@ -180,10 +192,12 @@ export class OrderedJobs {
   }
 
   /** Recovers the lock of one job. Returns false if that is not possible in this round. */
-  private recoverLock(offset: number, { state }: JobRange, round: Round): boolean {
+  private recoverLock(offset: number, jobs: JobRange, round: Round): boolean {
+    const { state } = jobs;
     if (this.locks.holds(offset)) return true;
     const found = this.keyAt(offset, round);
     if (found === undefined) return false;
+    if (seemsDelayed(jobs, round) && this.isDelayedByProducer(offset)) return true;
     const key = found === "missing" ? null : found;
     if (state === "taken" || state === "lent") {
       this.locks.acquireForRunning(offset, key);
@@ -195,4 +209,14 @@ export class OrderedJobs {
     }
     return true;
   }
+
+  /** Returns whether a cached message has the header of a delay. */
+  private isDelayedByProducer(offset: number): boolean {
+    const found = this.cache.find(offset)!;
+    return typeof found === "string" || timeIn(found, NOT_BEFORE_HEADER) > 0;
+  }
+}
+
+function seemsDelayed({ state, wasDelivered, mark }: JobRange, { nowMs }: Round): boolean {
+  return state === "waiting" && !wasDelivered && mark > nowMs;
 }

@@ -12,10 +12,12 @@ const ATTEMPTS_MODULUS = 2 ** 30;
 export function savedJobsOf(jobs: JobRange): SavedJobs {
   const { from, to, state, attempts, mark, priority, isSuspect } = jobs;
   const isCopied = state === "copied";
-  const hasDetails = priority !== "normal" || isSuspect || isCopied;
+  // An attempt implies a delivery, so most jobs need no details for that.
+  const wasDelivered = jobs.wasDelivered && attempts === 0;
+  const hasDetails = priority !== "normal" || isSuspect || wasDelivered || isCopied;
   const common = {
     count: to - from,
-    details: hasDetails ? { priority, isSuspect, isCopied } : null,
+    details: hasDetails ? { priority, isSuspect, wasDelivered, isCopied } : null,
   };
   // The outcome of a running job is unknown, so its current attempt does not count.
   if (state === "taken") {
@@ -36,5 +38,6 @@ export function restoredJob({ state, attempts, details }: SavedJobs): JobPropert
     attempts: attempts % ATTEMPTS_MODULUS,
     priority: details?.priority ?? "normal",
     isSuspect: details?.isSuspect ?? false,
+    wasDelivered: details?.wasDelivered ?? false,
   };
 }
