@@ -50,16 +50,18 @@ export class VirtualCluster extends VirtualTime {
 
   /**
    * Starts a cluster and waits until all brokers are registered. `maxLevel` is the highest feature
-   * level that the servers support.
+   * level that the servers support. `prepare` is called before they start.
    */
   static async start(
     seed: number,
     overrides: Partial<DeploymentOptions> = {},
     maxLevel?: number,
+    prepare?: (cluster: VirtualCluster) => void,
   ): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(seed, overrides);
     const { deployment } = cluster;
     for (const machine of deployment.machines) machine.maxLevel = maxLevel ?? machine.maxLevel;
+    prepare?.(cluster);
     deployment.start();
     const { length } = deployment.brokers.filter(({ lifecycle }) => lifecycle !== "spare");
     const areKnown = () => deployment.metadata?.brokers.size === length;

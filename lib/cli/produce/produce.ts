@@ -5,10 +5,9 @@
 
 import { unlessAborted } from "../../base/abort.ts";
 import { utf8 } from "../../base/bytes.ts";
-import { sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { systemClock } from "../../base/system_clock.ts";
 import { detectUtf16, textChunks } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
 import { compressions } from "../../queue/batch/compression.ts";
@@ -24,7 +23,7 @@ import { readLineBatches } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { clockOf, withClient } from "../shared/queue_client.ts";
 import { ReceiptFile } from "../verify/deno_receipt_file.ts";
 import { receiptLine } from "../verify/receipts.ts";
 import {
@@ -131,17 +130,24 @@ export function produceLines(
     throw new TrilogError("usage", `Cannot use --receipts: ${reason}`);
   }
   const schedule = scheduleOf(flags);
-  const toMessage = withSchedule(readerOf(flags, terminal), schedule, () => systemClock.wallMs());
+  const toMessage = withSchedule(
+    readerOf(flags, terminal),
+    schedule,
+    () => clockOf(flags).wallMs(),
+  );
   return withClient(flags, async (client) => {
-    const conflict = retentionConflict(await client.topic(args.topic), delayOf(schedule));
+    const conflict = retentionConflict(
+      await client.topic(args.topic),
+      delayOf(schedule, clockOf(flags).wallMs()),
+    );
     if (conflict !== null) printError(terminal, `warning: ${conflict}`);
     const batches = readLineBatches(inputOf(flags, terminal), maxLineBytes(flags));
     if (flags.id !== undefined) {
       const message = await readOnlyMessage(batches, toMessage, signal);
       const { id, uniqueFor: uniqueForMs = DEFAULT_UNIQUE_FOR_MS, timeout: deadlineMs, receipts } =
         flags;
-      const delayMs = delayOf(schedule);
-      const dueAtMs = delayMs > 0 ? systemClock.wallMs() + delayMs : 0;
+      const delayMs = delayOf(schedule, clockOf(flags).wallMs());
+      const dueAtMs = delayMs > 0 ? clockOf(flags).wallMs() + delayMs : 0;
       const options = { id, uniqueForMs, dueAtMs, deadlineMs, receipts };
       await produceUnique(client, args.topic, message, options, { terminal, json });
       return 0;
@@ -156,7 +162,7 @@ export function produceLines(
     await producer.prepare(args.topic);
     const progress = new Progress({
       terminal,
-      clock: systemClock,
+      clock: client.clock,
       verb: "produced",
       silent: json,
       summaryOnly: terminal.stdinIsTerminal,
@@ -165,7 +171,7 @@ export function produceLines(
     const deliveries = new Deliveries(producer, progress, json ? terminal : null, flags.receipts);
     await progress.during(async () => {
       await deliveries.sendAll(batches, args.topic, toMessage, signal)
-        .finally(() => deliveries.finish());
+        .finally(() => deliveries.finish(client.clock));
       if (flags.keySeparator !== undefined && !json) deliveries.warnAboutMissingKeys(terminal);
       deliveries.throwFailure();
     });
@@ -226,15 +232,18 @@ function scheduleOf(flags: ProduceFlags): Schedule {
   if (!("timeMs" in time)) throw refusal(`--at ${at}: the time ${time.fault}`);
   const schedule = { delayMs, atMs: time.timeMs, ttlMs, priority, id };
   if (id !== undefined) validJobId(id);
-  validDelayMs(at === undefined ? "--delay" : "the delay until --at", delayOf(schedule));
+  validDelayMs(
+    at === undefined ? "--delay" : "the delay until --at",
+    delayOf(schedule, clockOf(flags).wallMs()),
+  );
   validDelayMs("--ttl", ttlMs ?? 0);
   validDelayMs("--unique-for", uniqueFor ?? 0);
   return schedule;
 }
 
 /** Returns the time until a message that is read now will be due. */
-function delayOf({ delayMs, atMs }: Schedule): number {
-  return delayMs ?? Math.max(0, (atMs ?? 0) - systemClock.wallMs());
+function delayOf({ delayMs, atMs }: Schedule, nowMs: number): number {
+  return delayMs ?? Math.max(0, (atMs ?? 0) - nowMs);
 }
 
 /** Sends messages, counts their acknowledgements, and records the first failure. */
@@ -302,10 +311,10 @@ class Deliveries {
   }
 
   /** Waits for the responses to the messages in flight. */
-  async finish(): Promise<void> {
+  async finish(clock: Clock): Promise<void> {
     const stopped = this.producer.stop();
     if (this.failure === null) await stopped;
-    else await Promise.race([stopped, sleep(systemClock, DRAIN_TIMEOUT_MS)]);
+    else await Promise.race([stopped, sleep(clock, DRAIN_TIMEOUT_MS)]);
     this.receipts?.close();
     await this.lastWrite;
   }

@@ -1,18 +1,29 @@
 /** This module connects the commands that are clients of the queue to a cluster. */
 
 import { unlessAborted } from "../../base/abort.ts";
-import type { Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
 import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { Client } from "../../queue/client/client.ts";
+import { Client, type ClientOptions } from "../../queue/client/client.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
 
 /** How long a command waits without a response before it prints what it is waiting for. */
 const NOTICE_MS = 2_000;
+
+/** The flags of a client command. No command line sets `runtime`. */
+export interface ClientFlags extends QueueFlags {
+  /** Replaces the system's clock, randomness and network, so that a command can be simulated. */
+  readonly runtime?: Required<Pick<ClientOptions, "clock" | "random" | "newRequestId" | "sockets">>;
+}
+
+/** Returns the clock of a command that needs one before it has a client. */
+export function clockOf({ runtime }: ClientFlags): Clock {
+  return runtime?.clock ?? systemClock;
+}
 
 /** The options for waiting for a cluster that is not available yet. */
 export interface ConnectOptions {
@@ -29,12 +40,13 @@ export interface ConnectOptions {
  * aborts while it is connecting.
  */
 export async function withClient<T>(
-  flags: QueueFlags,
+  flags: ClientFlags,
   run: (client: Client) => Promise<T>,
   { connectMs, terminal = null, signal }: ConnectOptions = {},
 ): Promise<T> {
-  const options = { bootstrap: flags.bootstrap, ...clientAccess(flags), name: "trilog" };
-  const noticeTimer = terminal && systemClock.after(NOTICE_MS, () => {
+  const { bootstrap, runtime } = flags;
+  const options = { bootstrap, ...clientAccess(flags), name: "trilog", ...runtime };
+  const noticeTimer = terminal && clockOf(flags).after(NOTICE_MS, () => {
     printError(terminal, `waiting for the managers at ${listed(flags.bootstrap)}`);
   });
   const connecting = Client.connect(options, connectMs);

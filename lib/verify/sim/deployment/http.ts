@@ -4,7 +4,7 @@
  * replaced, because it runs on the real event loop, which the virtual clock does not control.
  */
 
-import { concatBytes, textOf, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, displayText, textOf, utf8 } from "../../../base/bytes.ts";
 import {
   type OtherConnection,
   type OtherProtocol,
@@ -24,12 +24,18 @@ export class SimHttpAdapter implements OtherProtocol {
   }
 
   async serve(connection: OtherConnection): Promise<void> {
-    const { socket, firstBytes, signal } = connection;
+    const { socket, firstBytes } = connection;
     connection.admit({ kind: "anonymous" });
     const { first: startLine, headers, body } = await receive(socket, firstBytes);
-    const [method, path] = startLine.split(" ");
+    const [method, target] = startLine.split(" ");
+    const [path, query = ""] = target.split("?");
     const from = socket.remote;
-    const response = await this.handle({ from, method, path, query: "", headers, body, signal });
+    // The client sends nothing more, so this read ends when the client closes the connection.
+    const closed = new AbortController();
+    const abort = () => closed.abort();
+    socket.read(new Uint8Array(1)).then(abort, abort);
+    const signal = AbortSignal.any([connection.signal, closed.signal]);
+    const response = await this.handle({ from, method, path, query, headers, body, signal });
     await send(socket, `HTTP/1.1 ${response.status} -`, {}, response.body);
   }
 }
@@ -41,12 +47,23 @@ export async function post(
   path: string,
   fields: JsonFields,
 ): Promise<{ readonly status: number; readonly fields: JsonFields }> {
+  const { status, text } = await request(sockets, address, `POST ${path}`, JSON.stringify(fields));
+  return { status, fields: JSON.parse(text) };
+}
+
+/** Sends a request such as `GET /topics`, and resolves with the status and body of the response. */
+export async function request(
+  sockets: Sockets,
+  address: string,
+  route: string,
+  json: string,
+): Promise<{ readonly status: number; readonly text: string }> {
   const socket = await sockets.connect(address);
   try {
     const headers = { host: address, "content-type": "application/json" };
-    await send(socket, `POST ${path} HTTP/1.1`, headers, JSON.stringify(fields));
+    await send(socket, `${route} HTTP/1.1`, headers, json);
     const { first: startLine, body } = await receive(socket, new Uint8Array());
-    return { status: Number(startLine.split(" ")[1]), fields: JSON.parse(textOf(body)) };
+    return { status: Number(startLine.split(" ")[1]), text: textOf(body) };
   } finally {
     socket.close();
   }
@@ -67,20 +84,24 @@ async function send(
 
 /** Reads one HTTP message. Rejects if the stream ends before the message does. */
 async function receive(socket: Socket, firstBytes: Uint8Array) {
-  let bytes = firstBytes;
-  for (;;) {
-    const head = textOf(bytes).split(HEADER_END)[0];
-    const [startLine, ...lines] = head.split("\r\n");
-    const headers: Record<string, string> = Object.fromEntries(
-      lines.map((line) => line.split(": ") as [string, string]),
-    );
-    const start = head.length + HEADER_END.length;
-    const end = start + Number(headers["content-length"]);
-    // `end` is NaN until the headers are complete.
-    if (bytes.length >= end) return { first: startLine, headers, body: bytes.subarray(start, end) };
+  const chunks = [firstBytes];
+  let length = firstBytes.length;
+  const readChunk = async () => {
     const chunk = new Uint8Array(CHUNK_BYTES);
     const count = await socket.read(chunk);
     if (count === null) throw new Error("the stream ended within a message");
-    bytes = concatBytes([bytes, chunk.subarray(0, count)]);
-  }
+    chunks.push(chunk.subarray(0, count));
+    length += count;
+  };
+  const received = () => displayText(concatBytes(chunks));
+  while (!received().includes(HEADER_END)) await readChunk();
+  const [head] = received().split(HEADER_END);
+  const [startLine, ...lines] = head.split("\r\n");
+  const headers: Record<string, string> = Object.fromEntries(
+    lines.map((line) => line.split(": ") as [string, string]),
+  );
+  const start = head.length + HEADER_END.length;
+  const end = start + Number(headers["content-length"]);
+  while (length < end) await readChunk();
+  return { first: startLine, headers, body: concatBytes(chunks).subarray(start, end) };
 }

@@ -1,0 +1,127 @@
+/**
+ * This module defines the interface of a driver, which uses a work group through one of the
+ * product's entry points. To add an entry point, implement it and list it in `drivers.ts`.
+ */
+
+import { displayText } from "../../../../lib/base/bytes.ts";
+import type { ClientProcess } from "../../../../lib/verify/sim/deployment/clients.ts";
+import type {
+  Counts,
+  Job,
+  JobRequest,
+  ListedJob,
+  Outcome,
+  Schedule,
+  Settings,
+} from "../model/history.ts";
+
+export const TOPIC = "jobs";
+export const GROUP = "workers";
+export const DEAD_LETTERS = "dead";
+export const TICKS = "ticks";
+/** The wall clock's time when a simulation begins. */
+export const WALL_START_MS = Date.UTC(2024, 0, 1);
+
+export interface DriverContext {
+  readonly program: ClientProcess;
+  readonly addresses: readonly string[];
+  /** Whether the cluster is at feature level 3. Otherwise drivers use only the released calls. */
+  readonly hasThirdLevel: () => boolean;
+}
+
+/** A job as a worker receives it. */
+export interface Delivery {
+  readonly body: string;
+  readonly address: string;
+  readonly attempt: number;
+  /** Aborted when the worker learns that it has lost the job. */
+  readonly signal: AbortSignal;
+  /** Reports the outcome. It is `doubtful` if an error leaves its effect open. */
+  report(outcome: Outcome): Promise<"accepted" | "doubtful" | "refused">;
+}
+
+export type Handler = (delivery: Delivery) => Promise<void>;
+
+/** The settings that a starting worker can set for its group. */
+export type WorkerSettings = Partial<
+  Pick<Settings, "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs" | "ordered">
+>;
+
+export interface WorkerOptions {
+  readonly concurrency: number;
+  readonly settings?: WorkerSettings;
+  readonly idleMs?: number;
+  /** Aborted to stop the worker, which first finishes its running jobs. */
+  readonly stop: AbortSignal;
+}
+
+export type SettingsChange = Partial<Omit<Settings, "hasDeadLetters" | "ordered">>;
+
+/** The commands of feature level 3. Those that change jobs resolve with the number of jobs. */
+export interface Operator {
+  configure(change: SettingsChange): Promise<unknown>;
+  setPaused(isPaused: boolean): Promise<unknown>;
+  act(kind: "retry" | "cancel", target: { address: string } | { id: string }): Promise<number>;
+  revive(): Promise<number>;
+  list(): Promise<ListedJob[]>;
+  setSchedule(name: string, cron: string, missed: Schedule["missed"]): Promise<unknown>;
+  deleteSchedule(name: string): Promise<unknown>;
+}
+
+export type Sent = Pick<Job, "result" | "address">;
+
+export interface Driver {
+  readonly mayPrefetch: boolean;
+  /** Returns the nearest request that the entry point can express. */
+  adaptJob(job: JobRequest): JobRequest;
+  /** Returns the nearest outcome that the entry point can express. */
+  adaptOutcome(outcome: Outcome): Outcome;
+  /** Sends a job. Rejects if it is unknown whether the job was stored. */
+  send(job: JobRequest): Promise<Sent>;
+  /** Runs a worker. Resolves when it has stopped or exited. */
+  work(options: WorkerOptions, handle: Handler): Promise<void>;
+  /** Returns the counts of each view that the entry point offers. */
+  counts(): Promise<Record<string, Counts>>;
+  readonly operator: Operator | null;
+}
+
+export const REFUSED: Sent = { result: "refused", address: null };
+
+export function stored(partition: unknown, offset: unknown): Sent {
+  return { result: "stored", address: addressOf(partition, offset) };
+}
+
+export function addressOf(partition: unknown, offset: unknown): string {
+  return `${TOPIC}/${partition}/${offset}`;
+}
+
+export function bodyOf({ name, bytes }: JobRequest): string {
+  return name.padEnd(bytes, ".");
+}
+
+export function nameIn(body: string | Uint8Array | null): string {
+  const start = typeof body === "string"
+    ? body
+    : displayText(body?.slice(0, 20) ?? Uint8Array.of());
+  return /^\w*/.exec(start)![0];
+}
+
+/** Returns the headers with which any producer can set the times and the priority of a job. */
+export function headersOf({ delayMs, ttlMs, priority }: JobRequest, wallMs: number) {
+  const header = (key: string, value: unknown) => [{ key, value: String(value) }];
+  return [
+    ...delayMs === 0 ? [] : header("trilog-not-before", wallMs + delayMs),
+    ...ttlMs === null ? [] : header("trilog-expires", wallMs + delayMs + ttlMs),
+    ...priority === "normal" ? [] : header("trilog-priority", priority),
+  ];
+}
+
+/** Picks the counts from a view whose keys are those of the client library. */
+export function countsIn(view: Counts): Counts {
+  const { ready, delayed, blocked, running, dead, unscanned, ...counters } = view as Required<
+    Counts
+  >;
+  const { completed, failedAttempts, cancelled, expired, lost } = counters;
+  const states = { ready, delayed, blocked, running, dead, unscanned };
+  return { ...states, completed, failedAttempts, cancelled, expired, lost };
+}

@@ -1,0 +1,200 @@
+/**
+ * This module is the model of one job's life. It defines the states of a job and the transitions
+ * that the documentation allows. A transition returns several states if the history does not
+ * determine its result.
+ */
+
+import type { Action, History, Interval, Job, Outcome, Run } from "./history.ts";
+
+/** `forgotten` is a dead job that was copied at feature level 2, which does not keep it listed. */
+type Phase =
+  | "absent"
+  | "waiting"
+  | "running"
+  | "dead"
+  | "forgotten"
+  | "done"
+  | "cancelled"
+  | "expired";
+
+export interface State {
+  readonly phase: Phase;
+  readonly attempts: number;
+  /** When the job entered the phase or, if it is waiting, when it becomes due. */
+  readonly since: Interval;
+  readonly run: Run | null;
+  /** The bounds for the number of the job's dead letters, excluding that of a current death. */
+  readonly minLetters: number;
+  readonly maxLetters: number;
+  /** The message of the last failure, if it must be stored. */
+  readonly error: string | null;
+}
+
+/** Due times are rounded up by at most this much, to whole seconds or to 1,024 ms. */
+const ROUNDING_MS = 1_024;
+/** The time in which a dead job is copied to the dead-letter topic while no server is failing. */
+const COPY_MS = 1_000;
+/** How long a request whose outcome is unknown may still take effect. */
+const LATE_MS = 2_000;
+
+export function isOpen({ phase }: State): boolean {
+  return phase === "waiting" || phase === "running";
+}
+
+export function stateText({ phase, attempts, since }: State): string {
+  return `${phase} (${attempts} attempts, ${Math.round(since.fromMs)}..${Math.round(since.toMs)})`;
+}
+
+/** The transitions of one job. */
+export class Transitions {
+  constructor(private readonly history: History, private readonly job: Job) {}
+
+  initial(): State[] {
+    const { sent, delayMs, result } = this.job;
+    const storedMs = this.history.effectiveMs(sent.toMs + (result === "unknown" ? LATE_MS : 0));
+    const since = { fromMs: sent.fromMs + delayMs - 1, toMs: storedMs + roundedUp(delayMs) };
+    const empty = { attempts: 0, since, run: null, minLetters: 0, maxLetters: 0, error: null };
+    const phases: Phase[] = result === "stored"
+      ? ["waiting"]
+      : result === "unknown"
+      ? ["waiting", "absent"]
+      : ["absent"];
+    return phases.map((phase) => ({ ...empty, phase }));
+  }
+
+  /** Returns the states after a run has ended. */
+  afterRun(state: State, run: Run): State[] {
+    if (run.outcome === null) return this.afterLostLease(state, run);
+    const reported = { fromMs: run.toMs, toMs: this.history.effectiveMs(run.toMs) };
+    const lost = this.leaseEndMs(run) === Infinity ? [] : this.afterLostLease(state, run);
+    return [...this.afterOutcome(state, run.outcome, reported), ...lost];
+  }
+
+  /** Returns the earliest time at which a run may lose its lease, or Infinity if it must keep it. */
+  leaseEndMs(run: Run): number {
+    const { history } = this;
+    const { worker, fromMs, toMs } = run;
+    const effectiveMs = history.effectiveMs(toMs);
+    const timeouts = history.settingsDuring(history.deliveredMs(run), effectiveMs)
+      .map(({ timeoutMs }) => timeoutMs || Infinity);
+    const timeoutMs = fromMs + Math.min(...timeouts) - 50;
+    return Math.min(
+      run.isDoubtful ? fromMs : Infinity,
+      worker.killedMs <= effectiveMs ? worker.killedMs : Infinity,
+      timeoutMs <= effectiveMs ? timeoutMs : Infinity,
+    );
+  }
+
+  /** Returns the states after the lease of a run has expired, or the run has timed out. */
+  afterLostLease(state: State, run: Run): State[] {
+    const { history } = this;
+    const fromMs = Math.min(this.leaseEndMs(run), run.toMs);
+    const hazards = history.hazardsDuring(fromMs, history.effectiveMs(run.toMs));
+    const toMs = Math.max(
+      history.effectiveMs(run.toMs),
+      ...hazards.map(({ recoveredMs }) => recoveredMs),
+    );
+    const since = { fromMs, toMs };
+    const states = [undefined, 0].flatMap((delayMs) =>
+      this.afterOutcome(state, { kind: "retry", ...delayMs === 0 && { delayMs } }, since)
+    );
+    // The coordinator does not know that a prefetched job has started.
+    if (!run.worker.mayPrefetch || isSuspect(history, run)) return states;
+    return [...states, ...this.afterOutcome(state, { kind: "release" }, since)];
+  }
+
+  /** Returns the states after a delivery that never reached a handler has expired. */
+  afterLostDelivery(state: State, lost: Interval): State[] {
+    if (state.phase !== "waiting" || state.since.fromMs > lost.toMs) return [];
+    const delivered = { ...state, attempts: state.attempts + 1 };
+    return this.afterOutcome(delivered, { kind: "retry", delayMs: 0 }, lost);
+  }
+
+  /** Returns the state after an operator's action, or none if it does not apply. */
+  afterAction(state: State, action: Action): State[] {
+    const since = this.effectOf(action);
+    const { phase, minLetters, maxLetters } = state;
+    const isDead = phase === "dead";
+    const wasCopied = isDead && this.copiedMs(state) < action.fromMs;
+    const letters = {
+      minLetters: minLetters + Number(wasCopied),
+      maxLetters: maxLetters + Number(isDead),
+    };
+    if (action.kind === "cancel" || action.kind === "purge") {
+      if (!isDead && !isOpen(state)) return [];
+      const next = action.kind === "cancel" ? "cancelled" : "absent";
+      return [{ ...state, ...letters, phase: next, since, run: null }];
+    }
+    if (isDead) {
+      return [{ ...state, ...letters, phase: "waiting", attempts: 0, since, error: null }];
+    }
+    const isDelayed = phase === "waiting" && state.since.toMs > action.fromMs;
+    return isDelayed && action.kind === "retry" ? [{ ...state, since }] : [];
+  }
+
+  /** Returns the interval in which an action may have had its effect. */
+  effectOf({ fromMs, toMs, result }: Action): Interval {
+    return { fromMs, toMs: result === "unknown" ? this.history.effectiveMs(toMs + LATE_MS) : toMs };
+  }
+
+  /** Returns the states that the job may reach by `nowMs` only because time passes. */
+  afterWaiting(state: State, nowMs: number): State[] {
+    const { history, job: { sent, delayMs, ttlMs } } = this;
+    const expiresMs = sent.fromMs + delayMs + (ttlMs ?? Infinity) - 1;
+    if (state.phase === "waiting" && expiresMs <= nowMs) {
+      return [{ ...state, phase: "expired", since: { fromMs: expiresMs, toMs: nowMs } }];
+    }
+    const isOldDeath = state.phase === "dead" && history.settings.hasDeadLetters &&
+      state.since.fromMs < history.thirdLevelMs;
+    if (!isOldDeath) return [];
+    // A letter has another identity at level 3, so one that is resent across the rise is not detected.
+    const isRising = history.thirdLevelMs <= this.copiedMs(state);
+    const maxLetters = state.minLetters + 1;
+    return [{ ...state, phase: "forgotten" }, ...isRising ? [{ ...state, maxLetters }] : []];
+  }
+
+  /** Returns the time by which a dead job has its dead letter. */
+  copiedMs({ since }: State): number {
+    const faults = this.history.faultsDuring(since.fromMs, since.toMs + COPY_MS);
+    return Math.max(since.toMs, ...faults.map(({ recoveredMs }) => recoveredMs)) + COPY_MS;
+  }
+
+  private afterOutcome(running: State, outcome: Outcome, since: Interval): State[] {
+    const { history } = this;
+    const { kind, delayMs } = outcome;
+    const state = { ...running, since, run: null };
+    if (kind === "done") return [{ ...state, phase: "done" }];
+    const waiting = (from: State, waitMs: number): State => ({
+      ...from,
+      phase: "waiting",
+      since: { fromMs: since.fromMs + waitMs - 1, toMs: since.toMs + roundedUp(waitMs) },
+    });
+    if (kind === "release") {
+      return [waiting({ ...state, attempts: state.attempts - 1 }, delayMs ?? 0)];
+    }
+    const failed = {
+      ...state,
+      error: since.fromMs > history.thirdLevelMs && outcome.error || null,
+    };
+    return history.settingsDuring(since.fromMs, since.toMs).map((settings) => {
+      const { retries, backoffMs, longestBackoffMs } = settings;
+      if (kind === "reject" || state.attempts > retries) return { ...failed, phase: "dead" };
+      const backoff = Math.min(longestBackoffMs, backoffMs * 2 ** (state.attempts - 1));
+      return waiting(failed, delayMs ?? backoff);
+    });
+  }
+}
+
+/** Returns whether the previous run of the same job died with its worker, at feature level 3. */
+export function isSuspect(history: History, run: Run): boolean {
+  const { runs, actions } = run.job;
+  const previous = runs[runs.indexOf(run) - 1];
+  if (previous?.outcome !== null || previous.fromMs < history.thirdLevelMs) return false;
+  // A lost delivery in between may have been released, and an operator's retry starts afresh.
+  return !previous.isDoubtful && history.faultsDuring(previous.fromMs, run.fromMs).length === 0 &&
+    !actions.some(({ fromMs, toMs }) => toMs > previous.fromMs && fromMs < run.fromMs);
+}
+
+function roundedUp(delayMs: number): number {
+  return delayMs === 0 ? 0 : delayMs + ROUNDING_MS;
+}

@@ -1,0 +1,19 @@
+/** These tests run the scenarios and drivers that the fast sample omits, and more seeds. */
+
+import { assertEquals } from "@std/assert";
+import { runSeed } from "./random_run.ts";
+import { runScenario, SCENARIOS } from "./scenarios.ts";
+
+for (const [name, scenario] of Object.entries(SCENARIOS)) {
+  for (const driver of scenario.drivers.slice(scenario.isSlow ? 0 : 1)) {
+    Deno.test(`the model of jobs: ${name} (${driver})`, async () => {
+      assertEquals((await runScenario(scenario, driver)).report, "");
+    });
+  }
+}
+
+for (let seed = 2; seed <= 13; seed += 1) {
+  Deno.test(`the model of jobs: seed ${seed}`, async () => {
+    assertEquals((await runSeed(seed)).report, "");
+  });
+}

@@ -1,0 +1,271 @@
+/**
+ * This module directs runs that random seeds rarely produce. Most of them follow public bug reports
+ * about job queues. They assert nothing themselves, because the model judges them like any run.
+ */
+
+import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";
+import type { JobRequest, Outcome } from "./model/history.ts";
+import { MAX_JOB_BYTES } from "./model/safety.ts";
+import { RETENTION_MS } from "./model/views.ts";
+import { type ModelRun, runModel, type RunOptions, type Verdict } from "./model_run.ts";
+import { LONG_DELAYS_MS } from "./random_run.ts";
+import { withSchedule } from "./schedules.ts";
+import { type Script, type Step, SUCCEED } from "./workers.ts";
+
+export interface Scenario extends Omit<RunOptions, "seed"> {
+  /** The drivers with which the scenario runs. The fast tests use the first one. */
+  readonly drivers: readonly DriverName[];
+  /** Whether the scenario is left to the slow tests. */
+  readonly isSlow?: true;
+  readonly direct: (run: ModelRun, driver: DriverName) => Promise<void>;
+}
+
+export function runScenario(scenario: Scenario, driver: DriverName): Promise<Verdict> {
+  return runModel({ ...scenario, seed: 1 }, (run) => scenario.direct(run, driver));
+}
+
+function always(outcome: Step["outcome"], forMs = 20): Script {
+  return () => ({ forMs, outcome });
+}
+
+function once(outcome: Outcome, forMs = 20): Script {
+  return (runs) => runs === 0 ? { forMs, outcome } : SUCCEED;
+}
+
+function times(count: number, request: Partial<JobRequest> = {}, script = () => SUCCEED) {
+  return Array.from({ length: count }, () => [request, script] as const);
+}
+
+async function putBackFirstOfKey(run: ModelRun, driver: DriverName): Promise<void> {
+  await run.send(driver, { key: "key" }, once({ kind: "release", delayMs: 600_000 }));
+  await run.send(driver, { key: "key" });
+  run.startWorker(driver, { concurrency: 1 });
+  await run.sleep(500);
+  await run.audit();
+}
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  "retries do not starve fresh jobs": {
+    drivers: ["cli", "library", "http", "kafka"],
+    settings: { retries: 1_000 },
+    async direct(run, driver) {
+      const later = () => ({ forMs: 60, outcome: { kind: "release", delayMs: 0 } as const });
+      await run.sendAll([...times(30, {}, later), ...times(5)]);
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(11_000);
+    },
+  },
+  "a failing key does not stop other keys": {
+    drivers: ["library"],
+    isSlow: true,
+    settings: { ordered: true, backoffMs: 60_000, longestBackoffMs: 60_000 },
+    async direct(run, driver) {
+      const stuck = times(13_000, { key: "stuck", bytes: 100 }, () => always({ kind: "retry" })(0));
+      await run.sendAll([...stuck, ...[1, 2, 3].flatMap((at) => times(1, { key: `key${at}` }))]);
+      run.startWorker(driver, { concurrency: 4 });
+      await run.sleep(5_000);
+    },
+  },
+  "a poison job takes no other job with it": {
+    drivers: ["kafka", "cli", "library", "http"],
+    settings: { retries: 2, leaseMs: 1_000 },
+    async direct(run, driver) {
+      const isBatch = !run.drivers[driver].mayPrefetch;
+      const good = () => ({ ...SUCCEED, forMs: isBatch ? 30 : 1 });
+      await run.sendAll([
+        ...times(25, {}, good),
+        [{}, always("crash", 10)],
+        ...times(15, {}, good),
+      ]);
+      run.startWorker(driver, { concurrency: isBatch ? 10 : 1 });
+      await run.sleep(8_000);
+    },
+  },
+  "an abandoned long poll takes no job": {
+    drivers: ["http", "kafka", "library", "cli"],
+    async direct(run, driver) {
+      const worker = run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(300);
+      const stopped = run.stopWorkers();
+      worker.kill();
+      await stopped;
+      await run.sleep(200);
+      await run.send(driver);
+      await run.sleep(200);
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(4_000);
+    },
+  },
+  "a worker that stops while a job is on its way costs the job no attempt": {
+    drivers: ["cli", "library"],
+    async direct(run, driver) {
+      for (const hasHadResponse of [false, true]) {
+        for (const afterMs of [0, 1, 2]) {
+          run.startWorker(driver, { concurrency: 1 });
+          if (hasHadResponse) await run.send("library");
+          await run.sleep(100);
+          await run.send("library", { bytes: 70_000 });
+          await run.sleep(afterMs);
+          await run.stopWorkers();
+          // Another worker finishes the job, so that the next one finds none.
+          run.startWorker(driver, { concurrency: 1 });
+          await run.sleep(50);
+          await run.stopWorkers();
+        }
+      }
+    },
+  },
+  "dead letters keep the largest bodies and do not expire": {
+    drivers: ["cli", "http"],
+    settings: { hasDeadLetters: true },
+    async direct(run, driver) {
+      run.startWorker(driver, { concurrency: 2 });
+      for (const bytes of [20, MAX_JOB_BYTES, MAX_JOB_BYTES + 1]) {
+        await run.send(driver, { bytes, ttlMs: 5_000 }, always({ kind: "reject", error: "bad" }));
+      }
+      await run.sleep(1_000);
+    },
+  },
+  "a worker with --idle does not exit while jobs keep coming": {
+    drivers: ["cli"],
+    async direct(run, driver) {
+      run.startWorker(driver, { concurrency: 1, idleMs: 2_000 });
+      for (let count = 0; count < 12; count += 1) {
+        await run.send("library");
+        await run.sleep(410);
+      }
+      await run.sleep(3_000);
+    },
+  },
+  "a shorter lease does not take a job from a live worker": {
+    drivers: ["cli", "library", "http", "kafka"],
+    isSlow: true,
+    settings: { leaseMs: 15_000 },
+    async direct(run, driver) {
+      await run.send(driver, {}, always({ kind: "done" }, 7_000));
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(1_000);
+      run.startWorker("cli", { concurrency: 1, settings: { leaseMs: 1_000 } });
+      await run.sleep(6_500);
+    },
+  },
+  "the first jobs of an added partition are delivered": {
+    drivers: ["kafka", "library", "http"],
+    isSlow: true,
+    async direct(run, driver) {
+      run.startWorker(driver, { concurrency: 2 });
+      await run.addPartition();
+      for (let count = 0; count < 8; count += 1) await run.send("kafka");
+      await run.recover();
+      await run.sleep(3_000);
+    },
+  },
+  "the jobs of an added partition are displayed although no worker runs": {
+    drivers: ["kafka"],
+    isSlow: true,
+    async direct(run, driver) {
+      await run.addPartition();
+      for (let count = 0; count < 8; count += 1) await run.send(driver);
+    },
+  },
+  "a long delay is honoured or refused, and the same at every entry point": {
+    drivers: ["library", "cli", "http", "kafka"],
+    async direct(run, driver) {
+      run.startWorker(driver, { concurrency: 4 });
+      for (const delayMs of LONG_DELAYS_MS) {
+        for (const sender of DRIVER_NAMES) await run.send(sender, { delayMs });
+        await run.send(driver, {}, once({ kind: "retry", delayMs }));
+        await run.send(driver, {}, once({ kind: "release", delayMs }));
+      }
+      await run.sleep(1_500);
+    },
+  },
+  "aborted transactions are not counted as jobs": {
+    drivers: ["library"],
+    async direct(run, driver) {
+      for (const ending of ["abort", "commit", "abort"] as const) {
+        await run.sendAll(times(3), ending);
+      }
+      await run.audit();
+      run.startWorker(driver, { concurrency: 2 });
+      await run.sleep(1_000);
+    },
+  },
+  "a delayed or dead job does not keep the finished jobs around it": {
+    drivers: ["library"],
+    isSlow: true,
+    isUntilDone: true,
+    async direct(run, driver) {
+      await run.send(driver, { delayMs: LONG_DELAYS_MS[1] });
+      await run.send(driver, {}, always({ kind: "reject" }));
+      run.startWorker(driver, { concurrency: 2 });
+      for (let count = 0; count < 40; count += 1) await run.send(driver, { bytes: 200_000 });
+      await run.sleep(RETENTION_MS);
+      await run.audit();
+      await run.act(
+        driver,
+        "revive",
+        [...run.history.jobs.values()],
+        (operator) => operator.revive(),
+      );
+      run.startWorker(driver, { concurrency: 2 });
+      await run.sleep(3_000);
+    },
+  },
+  "a busy high priority does not starve a low one": {
+    drivers: ["library", "kafka"],
+    settings: { retries: 1_000 },
+    async direct(run, driver) {
+      const again = () => ({ forMs: 5, outcome: { kind: "retry", delayMs: 0 } as const });
+      await run.sendAll([
+        ...times(20, { priority: "high" }, again),
+        ...times(2, { priority: "low" }),
+      ]);
+      run.startWorker(driver, { concurrency: 2 });
+      await run.sleep(1_500);
+    },
+  },
+  "a schedule sends each tick once although its servers fail": {
+    drivers: ["cli", "http", "library"],
+    isSlow: true,
+    direct: (run, driver) =>
+      withSchedule(run, driver, "all", async () => {
+        for (const fault of ["all", "power", "all"] as const) await run.fail(fault);
+      }),
+  },
+  "a job that was put back keeps its key after a restore": {
+    drivers: ["library"],
+    isSlow: true,
+    settings: { ordered: true },
+    async direct(run, driver) {
+      await putBackFirstOfKey(run, driver);
+      await run.moveByBackup();
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(1_000);
+    },
+  },
+  "a job that was put back keeps its key when the level rises": {
+    drivers: ["library"],
+    isSlow: true,
+    level: 2,
+    settings: { ordered: true },
+    async direct(run, driver) {
+      await putBackFirstOfKey(run, driver);
+      await run.upgrade();
+      await run.audit();
+      await run.fail("coordinator");
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(1_000);
+    },
+  },
+  "running jobs are displayed as running": {
+    drivers: ["library", "cli", "http", "kafka"],
+    async direct(run, driver) {
+      await run.sendAll(times(5, {}, () => always({ kind: "done" }, 5_000)(0)));
+      run.startWorker(driver, { concurrency: 3 });
+      await run.sleep(1_000);
+      await run.audit(true);
+      run.isDraining = true;
+    },
+  },
+};
