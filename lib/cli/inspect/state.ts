@@ -82,6 +82,12 @@ function* committedOffsetsOf(machine: GroupMachine): Generator<StatePart> {
   }
   for (const { name, sharePartitions } of machine.list()) {
     for (const sharePartition of sharePartitions.values()) {
+      for (const { id, status, moved, toMove } of machine.moves.of(sharePartition.number)) {
+        yield {
+          name: `move task ${id} of ${name}`,
+          value: `${status}, ${moved} of ${toMove} moved`,
+        };
+      }
       const { topic, partition, table } = sharePartition;
       const value = `open from ${table.first}, next ${table.next}`;
       yield { name: `work group ${name} in ${topic}/${partition}`, value };

@@ -15,6 +15,7 @@ import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
 import { failurePage } from "../protocol/jobs.ts";
 import { scheduleDefinition } from "../protocol/schedules.ts";
+import { moveTask } from "../protocol/sqs.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
 import { entryFailures } from "./work_groups/failure_batch.ts";
@@ -249,6 +250,8 @@ const commandTypes = {
   }),
   /** Records the time against which the next leader checks its clock before it sends ticks. */
   record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
+  /** Adds or updates a message move task of an SQS queue. It requires feature level 3. */
+  set_move_task: defineCommand(140, { sharePartition: t.whole, task: moveTask }),
   /** Applies the outcomes of transactions in which this coordinator partition is a participant. */
   close_transactions: defineCommand(19, { ended: t.list(ended) }),
 };

@@ -21,6 +21,7 @@ import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offs
 import { MembershipState } from "./consumer_groups/membership_state.ts";
 import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
 import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
+import { MoveTable } from "./sqs_queues/move_table.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
 import { WorkTable } from "./work_groups/work_table.ts";
 
@@ -80,6 +81,7 @@ export class GroupMachine implements StateMachine {
   pendingOffsets = new PendingOffsets();
   schedules = new ScheduleTable();
   failures = new FailureLog();
+  moves = new MoveTable();
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
 
@@ -95,6 +97,10 @@ export class GroupMachine implements StateMachine {
   /** Returns the share partitions of a group, or an empty list if the group does not exist. */
   sharePartitionsOf(group: string): SharePartition[] {
     return [...this.groups.get(group)?.sharePartitions.values() ?? []];
+  }
+
+  sharePartition(number: number): SharePartition | undefined {
+    return this.sharePartitions.get(number);
   }
 
   hasSharePartition(number: number): boolean {
@@ -183,6 +189,7 @@ export class GroupMachine implements StateMachine {
       transactions,
       schedules: this.schedules.store(),
       failures: this.failures.store(),
+      moves: this.moves.store(),
     };
     return packFast([SNAPSHOT_VERSION, storedState.encode(state)]);
   }
@@ -219,6 +226,7 @@ export class GroupMachine implements StateMachine {
     this.members = MembershipState.restore(members);
     this.schedules = ScheduleTable.restore(stored.schedules);
     this.failures = FailureLog.restore(stored.failures);
+    this.moves = MoveTable.restore(stored.moves);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -252,7 +260,7 @@ export class GroupMachine implements StateMachine {
     for (const { number, table } of this.sharePartitions.values()) {
       sum = (sum + mixOf(number, ...table.checkedValues())) >>> 0;
     }
-    return this.schedules.mixInto(sum);
+    return this.schedules.mixInto((sum + this.moves.checksum()) >>> 0);
   }
 
   /**
@@ -299,6 +307,12 @@ export class GroupMachine implements StateMachine {
           this.sharePartitions.get(command.sharePartition),
           command.page,
         );
+        return true;
+      case "set_move_task":
+        if (levelOf(context) < THIRD_LEVEL) return false;
+        if (this.sharePartitions.has(command.sharePartition)) {
+          this.moves.set(command.sharePartition, command.task);
+        }
         return true;
       case "hold_offsets":
         return catchRefusal(() => this.holdOffsets(command, context));
@@ -532,6 +546,7 @@ export class GroupMachine implements StateMachine {
 
   private removeSharePartition({ number, group, raftGroupId }: SharePartition): void {
     this.failures.forget({ group, number });
+    this.moves.forget(number);
     this.sharePartitions.delete(number);
     (this.groups.get(group)!.sharePartitions as Map<string, SharePartition>).delete(raftGroupId);
   }
@@ -567,5 +582,6 @@ const state = t.record({
   transactions: t.packed,
   schedules: t.since(THIRD_LEVEL, t.packed, null),
   failures: t.since(THIRD_LEVEL, t.packed, null),
+  moves: t.since(THIRD_LEVEL, t.packed, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

@@ -24,6 +24,7 @@ export * from "./method.ts";
 export * from "./metrics.ts";
 export * from "./partitions.ts";
 export * from "./schedules.ts";
+export * from "./sqs.ts";
 export * from "./status.ts";
 export * from "./compaction.ts";
 export * from "./topic_options.ts";

@@ -22,6 +22,7 @@ import { MembershipService } from "../consumer_groups/membership_service.ts";
 import { OffsetManager } from "../consumer_groups/offset_manager.ts";
 import { serveSchedules } from "../schedules/schedule_service.ts";
 import { Scheduler } from "../schedules/scheduler.ts";
+import { SqsService } from "../sqs_queues/sqs_service.ts";
 import { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { AUDITED_METHODS } from "../consumer_groups/context.ts";
 import { JobMetrics } from "../work_groups/job_metrics.ts";
@@ -124,10 +125,16 @@ export class CoordinatorService {
   private nextTopicCheckMs = 0;
   private readonly scanBudget: ScanBudget;
   private readonly jobMetrics: JobMetrics;
+  private readonly sqs: SqsService;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock);
     this.jobMetrics = new JobMetrics(options.clock);
+    this.sqs = new SqsService({
+      ...options,
+      handle: this.handle.bind(this),
+      coordinatorOf: (coordinatorPartition) => this.coordinator(coordinatorPartition),
+    });
     this.checkTimer = every(options.clock, CHECK_INTERVAL_MS, () => this.checkLeaderships());
   }
 
@@ -135,6 +142,7 @@ export class CoordinatorService {
     const { access, queue } = this.options;
     this.serveWork();
     this.serveJobCounts();
+    this.sqs.serve();
     this.handle(groupRequestMethod, (coordinatorPartition, { method, request, asker }, call) => {
       if (call.principal.kind !== "peer" && AUDITED_METHODS.has(method)) {
         const reason = "the request must be sent to a manager, which records it in the audit log";
@@ -377,6 +385,9 @@ export class CoordinatorService {
     for (const [coordinatorPartition, { term, scheduler }] of this.leaderships) {
       if (!coordinatorPartition.leadsIn(term)) this.stopCoordinators(coordinatorPartition);
       else scheduler.step();
+    }
+    for (const [coordinatorPartition, { work }] of this.leaderships) {
+      if (work !== null) this.sqs.step(coordinatorPartition, work);
     }
     this.jobMetrics.observe(() => this.leaderships.keys().flatMap(({ machine }) => machine.list()));
     for (const coordinatorPartition of this.options.coordinatorPartitions()) {

@@ -25,6 +25,7 @@ import {
 } from "../../protocol/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
+import { Lending } from "../sqs_queues/lending.ts";
 import { resolveAbandoned } from "./abandoned_jobs.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { countFitting, countFittingResults } from "./failure_batch.ts";
@@ -90,6 +91,7 @@ const SUSPECTS = classesOfQueues("suspect");
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
   readonly registration: GroupRegistration;
+  readonly lending: Lending;
   private readonly workers = new Workers();
   private readonly secondLevelSupply: SecondLevelSupply;
   private readonly thirdLevelSupply: JobSupply;
@@ -133,12 +135,19 @@ export class WorkGroupCoordinator {
     });
     const supplyOptions: JobSourceOptions = {
       ...options,
-      isAwaited: (group) => this.waitingRequests.some(({ request }) => request.group === group),
+      isAwaited: (group) =>
+        this.lending.isAwaited(group) ||
+        this.waitingRequests.some(({ request }) => request.group === group),
       schedule: () => this.schedule(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
     };
     this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
     this.thirdLevelSupply = new JobSupply(supplyOptions);
+    this.lending = new Lending({
+      ...supplyOptions,
+      supply: this.thirdLevelSupply,
+      limits: this.limits,
+    });
     this.deadLetters = new DeadLetters({
       ...options,
       run,
@@ -156,6 +165,7 @@ export class WorkGroupCoordinator {
     this.stopped = true;
     this.checkTimer.cancel();
     this.limits.stop();
+    this.lending.stop(notLeaderError());
     for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
       for (const { reject } of queue.splice(0)) reject(notLeaderError());
     }
@@ -256,7 +266,8 @@ export class WorkGroupCoordinator {
     const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
       worker.group === group && !worker.hasLeft && !isCancelled();
     const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
-    if (!hasJobs && !this.waitingRequests.some(isWaitingForJobs)) return;
+    const isPolled = this.lending.isAwaited(group);
+    if (!hasJobs && !isPolled && !this.waitingRequests.some(isWaitingForJobs)) return;
     const reason = "stop its workers first. A dead worker counts until its lease expires";
     throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
   }
@@ -374,6 +385,7 @@ export class WorkGroupCoordinator {
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     const round = { changes, nowMs: this.options.logTimeMs() };
     this.serveWaitingRequests(round);
+    this.lending.serve(round);
     this.supply.endRound(round);
     try {
       const failures = this.options.level() >= THIRD_LEVEL ? changes.failures.encode() : null;
@@ -383,7 +395,9 @@ export class WorkGroupCoordinator {
       // Only the leader may renew leases. A round that writes no entry has not confirmed the
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
+      else if (changes.isEmpty && this.lending.hasJudgedReceipts) await this.options.barrier();
       this.onCommitted(changes);
+      this.lending.onCommitted();
       for (const { resolve } of queuedChanges) resolve();
       this.respondToAll(requests, index);
       this.supply.onCommitted(changes);
@@ -488,7 +502,7 @@ export class WorkGroupCoordinator {
    * Writes an empty entry if the cluster has reached feature level 3 and this partition has not. A
    * partition raises its level only before an entry, and a group without workers writes none.
    */
-  private async raiseLevel(): Promise<void> {
+  async raiseLevel(): Promise<void> {
     const { level, clusterLevel } = this.options;
     if (level() >= THIRD_LEVEL || clusterLevel() < THIRD_LEVEL) return;
     this.isRaisingLevel = true;
@@ -598,6 +612,7 @@ export class WorkGroupCoordinator {
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
     this.supply.clear();
     this.leaseExpiry.recordFailedProposal();
+    this.lending.onFailed(thrown);
     for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
   }
 
@@ -607,6 +622,7 @@ export class WorkGroupCoordinator {
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
     this.supply.check();
+    this.lending.check();
     const nowMs = this.options.clock.monotonicMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
     if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();

@@ -6,6 +6,8 @@ import { mixOf } from "../../../base/mix.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
 import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../protocol/jobs.ts";
+import { SQS_GROUP_PREFIX } from "../../protocol/sqs.ts";
+import { ORIGIN_HEADER, originHeaderOf, originOf } from "../../protocol/sqs_origin.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
 
@@ -18,16 +20,17 @@ export interface Death {
 }
 
 /** These headers describe the original job. In a letter they would hide it from its workers. */
-const DROPPED_HEADERS = [EXPIRES_HEADER, NOT_BEFORE_HEADER, DEAD_ERRORS_HEADER];
+const DROPPED_HEADERS = [EXPIRES_HEADER, NOT_BEFORE_HEADER, DEAD_ERRORS_HEADER, ORIGIN_HEADER];
 /** An upper bound for the encoded lengths of a header's name and value. */
 const HEADER_OVERHEAD_BYTES = 10;
 
 /** Returns a letter, and the identity by which its partition detects a second copy of it. */
 export function deadLetterOf(
   { group, topic, partition, raftGroupId }: Omit<SharePartition, "table" | "number">,
-  { key, value, offset, headers: original }: BatchRecord,
+  record: BatchRecord,
   { attempts, diedAtMs, errors }: Death,
 ) {
+  const { key, value, offset, headers: original } = record;
   const source = {
     "trilog-dead-topic": topic,
     "trilog-dead-partition": String(partition),
@@ -39,6 +42,10 @@ export function deadLetterOf(
     ...original.filter((header) => !DROPPED_HEADERS.includes(header.key)),
     ...Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) })),
   ];
+  if (group === SQS_GROUP_PREFIX + topic) {
+    const origin = originOf(raftGroupId, offset, record);
+    headers.push(originHeaderOf({ ...origin, receives: origin.receives + attempts }));
+  }
   const usedBytes = [...headers, { key: DEAD_ERRORS_HEADER, value: null }].reduce(
     (sum, { key, value }) => sum + utf8(key).length + (value?.length ?? 0) + HEADER_OVERHEAD_BYTES,
     (key?.length ?? 0) + (value?.length ?? 0),

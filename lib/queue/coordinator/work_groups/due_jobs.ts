@@ -89,10 +89,15 @@ export class DueJobs {
       });}
   }
 
-  /** Puts jobs that this round has made due before all others. */
+  /**
+   * Puts jobs that this round has made due before all others. In the order of offsets they get no
+   * such advantage, or a key with a backlog would keep a single worker from all other keys.
+   */
   prepend(offsets: readonly number[], round: Round): void {
     const ranges = offsets.map((offset) => ({ from: offset, to: offset + 1 }));
-    this.replace([...ranges, ...this.remaining()], round);
+    const all = [...ranges, ...this.remaining()];
+    if (this.order === "offset") all.sort((left, right) => left.from - right.from);
+    this.replace(all, round);
   }
 
   /** Yields the listed jobs, some of which may no longer be due. */

@@ -8,9 +8,11 @@ import type { Timer } from "../../../base/clock.ts";
 import type { WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
+import { classesOf } from "./job_states.ts";
 import { RateLimit } from "./rate_limit.ts";
 
-export interface GroupLimitsOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
+export interface GroupLimitsOptions
+  extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
   /** Called when a group that was at its limit may be able to deliver jobs again. */
   readonly onAvailable: () => void;
 }
@@ -75,7 +77,10 @@ export class GroupLimits {
   private freeSlots({ name, settings: { concurrency }, sharePartitions }: WorkGroup): number {
     if (concurrency === null) return Infinity;
     let running = this.uncommitted.get(name) ?? 0;
-    for (const { table } of sharePartitions.values()) running += table.count("taken");
+    for (const { table } of sharePartitions.values()) {
+      const overdue = table.dueAt(classesOf("lent"), this.options.logTimeMs()).count;
+      running += table.count("taken") + table.count("lent") - overdue;
+    }
     this.wasAtConcurrencyLimit ||= running >= concurrency && concurrency > 0;
     return Math.max(0, concurrency - running);
   }

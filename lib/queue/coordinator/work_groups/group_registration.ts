@@ -48,7 +48,7 @@ export class GroupRegistration {
   }
 
   /** Changes the settings of a group and adds topics. It creates the group if necessary. */
-  async configure(request: ConfigureRequest): Promise<void> {
+  async configure(request: Omit<ConfigureRequest, "raftGroupId" | "epoch">): Promise<void> {
     const { group: name, topics } = request;
     const { machine, messages } = this.options;
     const { begins } = await this.settingsLock.run(name, async () => {

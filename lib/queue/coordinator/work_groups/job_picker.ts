@@ -28,7 +28,6 @@ export class JobPicker {
 
   constructor(partitions: readonly PartitionJobs[], private readonly round: Round) {
     for (const partition of partitions) {
-      partition.open(round);
       for (const queue of partition.queues) {
         const mayHaveJobs = !queue.due.isComplete || queue.due.peek(round) !== null;
         if (mayHaveJobs) this.candidates[queue.number].push(queue);

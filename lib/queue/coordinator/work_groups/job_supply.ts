@@ -90,15 +90,24 @@ export class JobSupply implements JobSource {
   assign(group: WorkGroup, pending: JobRequest, maxJobs: number, round: Round): boolean {
     const { request, worker, jobs } = pending;
     const partitions = requestedPartitions(group, request).map((one) => this.jobsOf(group, one));
-    for (const partition of partitions) this.active.add(partition);
+    const rotation = this.open(group, partitions, round);
     const picker = new JobPicker(partitions, round);
     const { hasSuspects } = picker;
     const mayTakeSuspect = hasSuspects && request.immediate !== 0 && !this.holdsSuspect(worker);
-    let rotation = this.rotations.get(group.name);
-    if (rotation === undefined) this.rotations.set(group.name, rotation = new Rotation());
     picker.fill(pending, maxJobs, { rotation, mayTakeSuspect, servedAt: this.requestCount += 1 });
     if (jobs[0]?.isSuspect) this.suspectHolders.add(worker);
     return hasSuspects && !mayTakeSuspect;
+  }
+
+  /** Prepares partitions of a group for the requests of a round, and returns the group's turns. */
+  open({ name }: WorkGroup, partitions: readonly PartitionJobs[], round: Round): Rotation {
+    for (const partition of partitions) {
+      this.active.add(partition);
+      partition.open(round);
+    }
+    let rotation = this.rotations.get(name);
+    if (rotation === undefined) this.rotations.set(name, rotation = new Rotation());
+    return rotation;
   }
 
   endRound(round: Round): void {
@@ -231,7 +240,7 @@ export class JobSupply implements JobSource {
       stored.settings.ordered === partition.isOrdered;
   }
 
-  private jobsOf({ settings: { ordered } }: WorkGroup, sharePartition: SharePartition) {
+  jobsOf({ settings: { ordered } }: WorkGroup, sharePartition: SharePartition): PartitionJobs {
     const existing = this.partitions.get(sharePartition.number);
     if (existing?.sharePartition === sharePartition && existing.isOrdered === ordered) {
       return existing;

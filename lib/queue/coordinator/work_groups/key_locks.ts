@@ -38,6 +38,13 @@ export class KeyLocks {
     this.hold(offset, this.lockOf(key));
   }
 
+  /** Yields the jobs that have asked for the lock of a holder, in the order of their turns. */
+  *waitersOf(offset: number): Generator<number, void, void> {
+    const lock = this.holders.get(offset);
+    if (lock?.holders !== 1) return;
+    for (let at = lock.at; at < lock.blocked.length; at += 1) yield lock.blocked[at];
+  }
+
   /** Returns the holders among the offsets [from, to). */
   holdersIn(from: number, to: number): number[] {
     const offsets = to - from < this.holders.size

@@ -26,9 +26,9 @@ export const MAX_BLOCKED_JOBS = 1_000_000;
 /** The number of due jobs in each queue that hold their locks ahead of their delivery. */
 const LOOKAHEAD_JOBS = 1_024;
 
-const RUNNING = classesOf("taken", "lent");
-const QUEUED = classesOf("waiting", "blocked");
-const STARTED = RUNNING | classesOf("blocked") | classesOfQueues("retry") |
+const RUNNING = classesOf("taken");
+const QUEUED = classesOf("waiting", "blocked", "lent");
+const STARTED = RUNNING | classesOf("blocked", "lent") | classesOfQueues("retry") |
   classesOfQueues("suspect");
 
 export class OrderedJobs {
@@ -43,6 +43,8 @@ export class OrderedJobs {
   private readonly locks = new KeyLocks();
   /** The blocked jobs that have received their lock. */
   private unblocked: number[] = [];
+  /** The jobs that were lent together with the holder of their key. They keep their turns. */
+  private readonly lentFollowers = new Set<number>();
   /** The classes whose locks remain to be recovered. It is null before the first round. */
   private recoveryPasses: number[] | null = null;
   private recoveredTo = 0;
@@ -112,6 +114,15 @@ export class OrderedJobs {
     queue.replace(holders, round);
   }
 
+  /** Returns the next `limit` unfinished jobs that wait for the lock of a holder. */
+  followersOf(holder: number, limit: number): number[] {
+    return [...this.locks.waitersOf(holder).filter((offset) => this.isQueued(offset)).take(limit)];
+  }
+
+  recordLentFollower(offset: number): void {
+    this.lentFollowers.add(offset);
+  }
+
   /** Unblocks the jobs that have received their lock, and returns those that are due. */
   unblock(round: Round): JobRange[] {
     const { number, table } = this.sharePartition;
@@ -131,15 +142,26 @@ export class OrderedJobs {
     for (const offset of this.locks.holdersIn(from, to)) {
       const state = stateAt(offset);
       if (state !== "finished" && state !== "dead" && state !== "copied") continue;
-      const next = this.locks.release(offset, (blocked) => stateAt(blocked) === "blocked");
+      const next = this.locks.release(offset, (blocked) => {
+        const wasLent = this.lentFollowers.delete(blocked);
+        return stateAt(blocked) === "blocked" || (wasLent && stateAt(blocked) === "lent");
+      });
       if (next === null) continue;
       this.unblocked.push(next);
       this.hasUncheckedKeys = true;
     }
   }
 
+  /** A job that this round blocks is still waiting in the table, or is not yet covered by it. */
+  private isQueued(offset: number): boolean {
+    const { table } = this.sharePartition;
+    const state = offset >= table.next ? "waiting" : table.at(offset)?.state;
+    return state === "waiting" || state === "blocked" || state === "lent";
+  }
+
   /** Returns whether a job gets its lock, or null if that cannot be decided in this round. */
   private acquire(offset: number, round: Round): boolean | null {
+    if (this.lentFollowers.has(offset)) return false;
     const key = this.keyAt(offset, round);
     return key === undefined ? null : this.locks.acquire(offset, key === "missing" ? null : key);
   }
@@ -199,11 +221,13 @@ export class OrderedJobs {
     if (found === undefined) return false;
     if (seemsDelayed(jobs, round) && this.isDelayedByProducer(offset)) return true;
     const key = found === "missing" ? null : found;
-    if (state === "taken" || state === "lent") {
+    if (state === "taken") {
       this.locks.acquireForRunning(offset, key);
       if (found === "missing") this.unknownKeys.add(offset);
     } else if (this.locks.acquire(offset, key)) {
       if (state === "blocked") this.unblocked.push(offset);
+    } else if (state === "lent") {
+      this.lentFollowers.add(offset);
     } else if (state === "waiting") {
       round.changes.add(this.sharePartition.number, "block", offset, offset + 1);
     }

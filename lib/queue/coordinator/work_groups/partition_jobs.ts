@@ -58,7 +58,7 @@ export class PartitionJobs {
    */
   private readonly readOrder: DueJobs[];
   private readonly cache = new MessageCache();
-  private readonly order: OrderedJobs | null;
+  readonly order: OrderedJobs | null;
   private preparedIn: Round | null = null;
   private requestedIn: Round | null = null;
   private requestedMs = -Infinity;
@@ -151,6 +151,11 @@ export class PartitionJobs {
     queue.uncachedSinceMs = null;
     // The next round lists the further jobs of this queue, which keeps its share until then.
     return this.order === null && !queue.due.isComplete ? "loading" : null;
+  }
+
+  cachedMessage(offset: number): BatchRecord | null {
+    const found = this.cache.find(offset);
+    return typeof found === "string" ? null : found;
   }
 
   onCommitted(change: Change): void {

@@ -425,6 +425,19 @@ const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.endRestoreMethod, restore),
 ];
 
+const sqsQueueRows: readonly Row[] = [
+  protocol.configureQueueMethod,
+  protocol.removeQueueMethod,
+  protocol.receiveMessagesMethod,
+  protocol.endReceiveMethod,
+  protocol.changeMessagesMethod,
+  protocol.purgeQueueMethod,
+  protocol.countMessagesMethod,
+  protocol.startMoveMethod,
+  protocol.listMovesMethod,
+  protocol.cancelMoveMethod,
+].map(({ name }) => internal(name));
+
 const internalRows: readonly Row[] = [
   row("server", brokerDelegatedMethod, {
     ...{ kind: "user", user: "root", from: "" } as const,
@@ -471,6 +484,7 @@ export const nativeRows: readonly Row[] = [
   ...transactionRows,
   ...partitionRows,
   ...jobIdAndScheduleRows,
+  ...sqsQueueRows,
   ...backupRows,
   ...internalRows,
 ];

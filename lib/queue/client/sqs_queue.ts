@@ -1,0 +1,208 @@
+/**
+ * This module lets a server's SQS API receive, delete and move the messages of a queue. It needs a
+ * server's own client, and checks neither permissions nor Amazon's limits.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import {
+  cancelMoveMethod,
+  changeMessagesMethod,
+  configureQueueMethod,
+  countMessagesMethod,
+  endReceiveMethod,
+  type LentMessage,
+  listMovesMethod,
+  type MessageChange,
+  type MessageCounts,
+  type Method,
+  type MoveTask,
+  purgeQueueMethod,
+  type QueueSettings,
+  type Receipt,
+  type ReceiptResult,
+  receiveMessagesMethod,
+  removeQueueMethod,
+  sqsGroupOf,
+  startMoveMethod,
+  type TopicMetadata,
+} from "../protocol/mod.ts";
+import { deadLetterSourceOf, type MessageOrigin, originOf } from "../protocol/sqs_origin.ts";
+import type { PartitionRequest, RequestOptions } from "./access.ts";
+import type { Client } from "./client.ts";
+import { callCoordinatorPartition, coordinatorPartitionOf } from "./coordinators.ts";
+import { forgetJobIdsBefore } from "./job_ids.ts";
+
+export type { MessageCounts, MoveTask, QueueSettings, Receipt, ReceiptResult };
+
+export interface ReceiveOptions {
+  readonly maxMessages: number;
+  readonly visibilityMs: number;
+  readonly waitMs: number;
+  /** Amazon's `ReceiveRequestAttemptId`. */
+  readonly attemptId?: string | undefined;
+  /** Ends the wait. The call then returns no messages, and leaves none hidden. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface ReceivedMessage extends LentMessage {
+  /** The source of the message's id and send time, which it keeps in a dead-letter queue. */
+  readonly origin: MessageOrigin;
+  /** The number of receives, including those from earlier queues. */
+  readonly receiveCount: number;
+  /** The queue from which the message moved to this dead-letter queue, or null. */
+  readonly deadLetterSource: string | null;
+}
+
+interface QueueFields {
+  readonly queue: QueueSettings;
+  readonly partitionIds: readonly string[];
+}
+
+const REQUEST_MS = 5_000;
+
+/**
+ * One queue. The object holds no state, so it can be created for each request. Its methods reject
+ * with `no_such_topic` if the queue does not exist.
+ */
+export class SqsQueue {
+  constructor(private readonly client: Client, private readonly settings: QueueSettings) {}
+
+  /** Creates the queue's work group or updates its settings. The topic must exist. */
+  async configure(): Promise<void> {
+    await this.withTopic((fields) => this.call(configureQueueMethod, fields));
+  }
+
+  /** Ends waiting polls and deletes the work group. The topic must have been deleted before. */
+  async remove(): Promise<void> {
+    await this.call(removeQueueMethod, { name: this.settings.name });
+  }
+
+  /** Returns visible messages and hides them. It may return fewer than are visible. */
+  async receive(options: ReceiveOptions): Promise<ReceivedMessage[]> {
+    const { signal } = options;
+    if (signal?.aborted) return [];
+    const requestId = this.client.newRequestId();
+    // If this request fails, the poll runs to its end, and its messages are returned below.
+    const end = () =>
+      void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(() => {});
+    signal?.addEventListener("abort", end, { once: true });
+    const messages = await this.poll(requestId, options)
+      .finally(() => signal?.removeEventListener("abort", end));
+    if (!signal?.aborted) return messages.map(receivedMessageOf);
+    await this.changeVisibility(messages.map(({ receipt }) => ({ receipt, visibilityMs: 0 })));
+    return [];
+  }
+
+  /** Deletes messages. Only a FIFO queue refuses a receipt, which it reports as `expired`. */
+  delete(receipts: readonly Receipt[]): Promise<readonly ReceiptResult[]> {
+    return this.change(receipts.map((receipt) => ({ receipt, visibilityMs: null })));
+  }
+
+  /** Hides messages for a time that counts from now. */
+  changeVisibility(
+    changes: readonly { readonly receipt: Receipt; readonly visibilityMs: number }[],
+  ): Promise<readonly ReceiptResult[]> {
+    return this.change(changes);
+  }
+
+  /** Returns counts that include the messages sent before the call, and no expired ones. */
+  counts(): Promise<MessageCounts> {
+    return this.withTopic((fields) => this.call(countMessagesMethod, fields));
+  }
+
+  /** Deletes all messages that were sent before the call, and frees their deduplication ids. */
+  async purge(): Promise<void> {
+    const { client, settings: { name: topic } } = this;
+    await this.withTopic(async (fields, { partitions }) => {
+      const endOffsets = await Promise.all(partitions.map(async ({ partition, raftGroupId }) => {
+        const endOffset = await client.offset(topic, partition, "latest");
+        // The ids go first. Otherwise a new message could count as a duplicate of a purged one.
+        await forgetJobIdsBefore(client, { topic, partition, raftGroupId }, endOffset);
+        return endOffset;
+      }));
+      await this.call(purgeQueueMethod, { ...fields, endOffsets });
+    });
+  }
+
+  /**
+   * Starts to move the messages of this dead-letter queue. Returns false if another task is
+   * running. The caller must be allowed to send to `destination`, or else to all `origins`.
+   */
+  async startMove(
+    task: Pick<MoveTask, "id" | "destination" | "origins" | "maxPerSecond">,
+  ): Promise<boolean> {
+    return (await this.withTopic((fields) => this.call(startMoveMethod, { ...task, ...fields })))
+      .isStarted;
+  }
+
+  /** Returns the last ten move tasks, newest first. */
+  async listMoves(): Promise<readonly MoveTask[]> {
+    return (await this.withTopic((fields) => this.call(listMovesMethod, fields))).tasks;
+  }
+
+  /** Cancels a move task if it is running. Returns the task, or null if it is unknown. */
+  async cancelMove(id: string): Promise<MoveTask | null> {
+    return (await this.withTopic((fields) => this.call(cancelMoveMethod, { ...fields, id }))).task;
+  }
+
+  private async poll(requestId: string, options: ReceiveOptions): Promise<readonly LentMessage[]> {
+    const { maxMessages, visibilityMs, waitMs, attemptId = null, signal } = options;
+    const { clock } = this.client;
+    const endMs = clock.monotonicMs() + waitMs;
+    const leftMs = () => signal?.aborted ? 0 : Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
+    const { messages } = await this.withTopic((fields) => {
+      const request = {
+        ...fields,
+        ...{ requestId, maxMessages, visibilityMs, attemptId },
+        // Each attempt reads this field again, so a failover does not prolong the poll.
+        get maxWaitMs() {
+          return leftMs();
+        },
+      };
+      const deadlineMs = leftMs() + REQUEST_MS;
+      return this.call(receiveMessagesMethod, request, { deadlineMs, signal });
+    });
+    return messages;
+  }
+
+  private async change(changes: readonly MessageChange[]): Promise<readonly ReceiptResult[]> {
+    if (changes.length === 0) return [];
+    return (await this.call(changeMessagesMethod, { name: this.settings.name, changes })).results;
+  }
+
+  /** Runs a request, and repeats it once if the cached topic has been deleted or replaced. */
+  private async withTopic<T>(
+    request: (fields: QueueFields, topic: TopicMetadata) => Promise<T>,
+  ): Promise<T> {
+    const { client, settings: queue } = this;
+    const attempt = async () => {
+      const topic = await client.topic(queue.name);
+      const partitionIds = topic.partitions.map(({ raftGroupId }) => raftGroupId);
+      return await request({ queue, partitionIds }, topic);
+    };
+    try {
+      return await attempt();
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "topic_replaced") throw thrown;
+      await client.latestMetadata();
+      return await attempt();
+    }
+  }
+
+  private call<Request extends PartitionRequest, Result>(
+    method: Method<Request, Result>,
+    request: Omit<Request, keyof PartitionRequest>,
+    options: RequestOptions = { deadlineMs: REQUEST_MS },
+  ): Promise<Result> {
+    const { client, settings: { name } } = this;
+    const partition = coordinatorPartitionOf(sqsGroupOf(name));
+    return callCoordinatorPartition(client, partition, method, request, options, [name]);
+  }
+}
+
+function receivedMessageOf(message: LentMessage): ReceivedMessage {
+  const { partitionId, offset, attempt } = message.receipt;
+  const origin = originOf(partitionId, offset, message);
+  const deadLetterSource = deadLetterSourceOf(message.headers);
+  return { ...message, origin, receiveCount: origin.receives + attempt, deadLetterSource };
+}

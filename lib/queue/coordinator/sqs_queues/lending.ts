@@ -1,0 +1,283 @@
+/**
+ * This module takes part in the dispatch rounds of a work group coordinator on behalf of SQS. It
+ * lends messages to polls, and deletes or hides messages for the holders of receipts. A lent message
+ * has a stored deadline and no lease, so all state here is about requests in progress.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import type { LentMessage, MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
+import type { CoordinatorLeadership } from "../leadership.ts";
+import type { SharePartition, WorkGroup } from "../machine.ts";
+import type { GroupLimits } from "../work_groups/group_limits.ts";
+import { currentSharePartitions } from "../work_groups/job_search.ts";
+import type { JobSupply } from "../work_groups/job_supply.ts";
+import type { PartitionJobs } from "../work_groups/partition_jobs.ts";
+import type { Round } from "../work_groups/round.ts";
+import { FirstReceives } from "./first_receives.ts";
+import { type Loan, MessagePicker, type PickOptions } from "./message_picker.ts";
+import { applyReceipt } from "./receipts.ts";
+
+export interface LendingOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
+  readonly supply: JobSupply;
+  readonly limits: GroupLimits;
+  /** Requests a dispatch round. */
+  readonly schedule: () => void;
+}
+
+export interface PollRequest extends PickOptions {
+  readonly group: string;
+  readonly topic: string;
+  /** The Raft group id of the topic's first partition. The poll fails when that is deleted. */
+  readonly partitionId: string;
+  readonly requestId: string;
+  readonly maxWaitMs: number;
+  readonly isCancelled: () => boolean;
+}
+
+interface Poll {
+  readonly request: PollRequest;
+  readonly arrivedMs: number;
+  /** Whether the scan knows where the partitions ended when the poll arrived. */
+  ends: "unknown" | "requested" | "known";
+  /** Whether a round has found that the queue has nothing for the poll. */
+  hasSeenAll: boolean;
+  hasGivenUp: boolean;
+  loans: Loan[];
+  readonly resolve: (loans: Loan[]) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface PendingChanges {
+  readonly group: string;
+  readonly changes: readonly MessageChange[];
+  results: ReceiptResult[];
+  readonly resolve: (results: ReceiptResult[]) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/** The longest time for which a poll waits to see the messages that were sent before it. */
+const CATCH_UP_MS = 1_000;
+/** The number of requests with receipts that one round takes, which bounds its entry. */
+const MAX_ROUND_REQUESTS = 1_000;
+
+export class Lending {
+  /** The waiting polls of each group, oldest first. No list is empty. */
+  private readonly waiting = new Map<string, Poll[]>();
+  private readonly queuedChanges: PendingChanges[] = [];
+  /** The requests whose changes are in the entry of the current round. */
+  private servedPolls: Poll[] = [];
+  private servedChanges: PendingChanges[] = [];
+  private readonly firstReceives = new FirstReceives();
+  private stopReason: TrilogError | null = null;
+
+  constructor(private readonly options: LendingOptions) {}
+
+  /** Whether the current round answers for receipts, which only the leader may do. */
+  get hasJudgedReceipts(): boolean {
+    return this.servedChanges.length > 0;
+  }
+
+  isAwaited(group: string): boolean {
+    return this.waiting.has(group);
+  }
+
+  /** Resolves when the loans are committed, or with none when the poll has ended. */
+  receive(request: PollRequest): Promise<Loan[]> {
+    if (this.stopReason !== null) return Promise.reject(this.stopReason);
+    return new Promise((resolve, reject) => {
+      const arrivedMs = this.options.clock.monotonicMs();
+      // While one poll is waiting, the scan follows the end of the queue anyway.
+      const isFollowed = request.maxWaitMs > 0 && this.waiting.get(request.group)?.[0].hasSeenAll;
+      const state = { hasSeenAll: false, hasGivenUp: false, loans: [] };
+      const ends = isFollowed ? "known" : "unknown";
+      this.enqueue({ request, arrivedMs, ends, ...state, resolve, reject });
+    });
+  }
+
+  /** Ends a poll, unless it has already been served. */
+  end(group: string, requestId: string): void {
+    this.removePolls(group, ({ request, resolve }) => {
+      if (request.requestId === requestId) resolve([]);
+      return request.requestId === requestId;
+    });
+  }
+
+  change(group: string, changes: readonly MessageChange[]): Promise<ReceiptResult[]> {
+    if (this.stopReason !== null) return Promise.reject(this.stopReason);
+    return new Promise((resolve, reject) => {
+      this.queuedChanges.push({ group, changes, results: [], resolve, reject });
+      this.options.schedule();
+    });
+  }
+
+  /** Returns a loan in the form of a response. */
+  messageOf({ sharePartition, record, attempt }: Omit<Loan, "untilMs">): LentMessage {
+    const { offset, timestampMs, key, value, headers } = record;
+    const receipt = { partitionId: sharePartition.raftGroupId, offset, attempt };
+    const firstReceivedAtMs = this.firstReceives.of(sharePartition, offset) ??
+      Math.max(0, timestampMs);
+    return { receipt, timestampMs, firstReceivedAtMs, key, value, headers };
+  }
+
+  /** Adds the changes of the pending requests to a round. */
+  serve(round: Round): void {
+    const { machine, schedule } = this.options;
+    this.servedChanges = this.queuedChanges.splice(0, MAX_ROUND_REQUESTS);
+    if (this.queuedChanges.length > 0) schedule();
+    for (const pending of this.servedChanges) {
+      const group = machine.group(pending.group);
+      pending.results = pending.changes.map((change) => applyReceipt(group, change, round));
+    }
+    for (const [name, polls] of this.waiting) {
+      const group = machine.group(name);
+      if (group !== undefined) this.serveGroup(group, polls, round);
+    }
+  }
+
+  /** Responds to the requests of the round that has just been committed. */
+  onCommitted(): void {
+    for (const pending of this.servedChanges.splice(0)) {
+      this.forgetDeleted(pending);
+      pending.resolve(pending.results);
+    }
+    const wallMs = Math.floor(this.options.clock.wallMs());
+    for (const poll of this.servedPolls.splice(0)) {
+      // An earlier change in the same entry may have deleted or hidden a message.
+      const loans = poll.loans.filter(isConfirmed);
+      for (const { sharePartition, record, attempt } of loans) {
+        if (attempt === 1) this.firstReceives.record(sharePartition, record.offset, wallMs);
+      }
+      poll.loans = [];
+      if (loans.length > 0) poll.resolve(loans);
+      else if (this.stopReason !== null) poll.reject(this.stopReason);
+      else this.enqueue(poll);
+    }
+  }
+
+  /** Rejects the requests of a round whose entry may not have been committed. */
+  onFailed(thrown: unknown): void {
+    for (const { reject } of [...this.servedPolls.splice(0), ...this.servedChanges.splice(0)]) {
+      reject(thrown);
+    }
+    // The supply has been discarded, so the waiting polls must open their partitions again.
+    for (const poll of [...this.waiting.values()].flat()) poll.hasSeenAll = false;
+  }
+
+  /** Rejects all waiting and later requests. A round in progress still answers its own. */
+  stop(reason: TrilogError): void {
+    this.stopReason = reason;
+    for (const { reject } of [...this.waiting.values(), this.queuedChanges.splice(0)].flat()) {
+      reject(reason);
+    }
+    this.waiting.clear();
+  }
+
+  /** Ends the polls whose time is over, or whose caller or queue is gone. */
+  check(): void {
+    for (const [name, polls] of this.waiting) {
+      if (polls.some(({ hasSeenAll }) => !hasSeenAll)) this.options.schedule();
+      this.endFinishedPolls(name);
+    }
+  }
+
+  private enqueue(poll: Poll): void {
+    const polls = this.waiting.get(poll.request.group);
+    if (polls === undefined) this.waiting.set(poll.request.group, [poll]);
+    else polls.push(poll);
+    this.options.schedule();
+  }
+
+  private removePolls(group: string, isRemoved: (poll: Poll) => boolean): void {
+    const polls = this.waiting.get(group)?.filter((poll) => !isRemoved(poll)) ?? [];
+    if (polls.length === 0) this.waiting.delete(group);
+    else this.waiting.set(group, polls);
+  }
+
+  private endFinishedPolls(name: string): void {
+    const { clock, machine } = this.options;
+    const nowMs = clock.monotonicMs();
+    const sharePartitions = machine.group(name)?.sharePartitions;
+    const isCopying = () => sharePartitions!.values().some(({ table }) => table.count("dead") > 0);
+    this.removePolls(name, ({ request, arrivedMs, hasSeenAll, hasGivenUp, resolve, reject }) => {
+      if (!sharePartitions?.has(request.partitionId)) {
+        const message = `Cannot receive from ${request.topic}: the queue was deleted`;
+        reject(new TrilogError("topic_replaced", message));
+        return true;
+      }
+      // A caller that finds its message gone may look in the dead-letter queue next.
+      const isSettled = hasSeenAll && !(hasGivenUp && isCopying());
+      const waitMs = Math.max(request.maxWaitMs, isSettled ? 0 : CATCH_UP_MS);
+      if (nowMs - arrivedMs < waitMs && !request.isCancelled()) return false;
+      resolve([]);
+      return true;
+    });
+  }
+
+  private serveGroup(group: WorkGroup, polls: readonly Poll[], round: Round): void {
+    const { supply, limits, clock } = this.options;
+    const partitions = queuePartitions(group, polls[0].request.topic)
+      .map((sharePartition) => supply.jobsOf(group, sharePartition));
+    const isIdle = ({ hasChanges, sharePartition }: PartitionJobs) =>
+      !hasChanges && sharePartition.table.lowestMark() > round.nowMs;
+    if (partitions.every(isIdle) && polls.every(({ hasSeenAll }) => hasSeenAll)) {
+      for (const { scan } of partitions) scan.read(false);
+      return;
+    }
+    const rotation = supply.open(group, partitions, round);
+    const picker = new MessagePicker(partitions, group.settings, rotation, round);
+    const hasBacklog = partitions.some(({ scan, sharePartition: { table } }) =>
+      scan.hasBacklog && !table.isFull
+    );
+    const nowMs = clock.monotonicMs();
+    let mayHaveMore = true;
+    for (const poll of polls) {
+      const { request } = poll;
+      // A poll that has already waited takes what there is, so that its latency stays low.
+      const isBehind = !poll.hasSeenAll && (poll.ends !== "known" || hasBacklog) &&
+        nowMs - poll.arrivedMs < CATCH_UP_MS / 2;
+      if (isBehind && !(mayHaveMore && picker.has(request.maxMessages))) continue;
+      const maxMessages = Math.min(request.maxMessages, limits.allowance(group));
+      if (mayHaveMore && !request.isCancelled()) {
+        poll.loans = picker.pick({ ...request, maxMessages });
+        limits.recordDeliveries(group, poll.loans.length);
+        poll.hasGivenUp ||= picker.hasGivenUp;
+        mayHaveMore = poll.loans.length > 0;
+      }
+      if (poll.loans.length > 0) this.servedPolls.push(poll);
+      else poll.hasSeenAll ||= maxMessages === 0 || (!hasBacklog && picker.isExhausted);
+    }
+    this.removePolls(group.name, ({ loans }) => loans.length > 0);
+    this.endFinishedPolls(group.name);
+    this.lookUpEnds(group.name, partitions);
+  }
+
+  /** Looks up the ends of a queue's partitions once for all polls that need them. */
+  private lookUpEnds(group: string, partitions: readonly PartitionJobs[]): void {
+    const polls = this.waiting.get(group)?.filter(({ ends }) => ends === "unknown") ?? [];
+    if (polls.length === 0) return;
+    for (const poll of polls) poll.ends = "requested";
+    void Promise.allSettled(partitions.map(({ scan }) => scan.refreshEnd())).then(() => {
+      for (const poll of polls) poll.ends = "known";
+      this.options.schedule();
+    });
+  }
+
+  private forgetDeleted({ group, changes, results }: PendingChanges): void {
+    const sharePartitions = this.options.machine.group(group)?.sharePartitions;
+    for (const [at, { receipt, visibilityMs }] of changes.entries()) {
+      const sharePartition = sharePartitions?.get(receipt.partitionId);
+      if (sharePartition === undefined || visibilityMs !== null || results[at] !== "done") continue;
+      this.firstReceives.forget(sharePartition, receipt.offset);
+    }
+  }
+}
+
+/** Returns the share partitions of a queue, without those of a deleted topic of the same name. */
+export function queuePartitions(group: WorkGroup, queue: string): SharePartition[] {
+  return currentSharePartitions(group).filter(({ topic }) => topic === queue);
+}
+
+function isConfirmed({ sharePartition, record, attempt, untilMs }: Loan): boolean {
+  const job = sharePartition.table.at(record.offset);
+  return job?.state === "lent" && job.attempts === attempt && job.mark >= untilMs;
+}

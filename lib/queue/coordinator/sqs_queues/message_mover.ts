@@ -1,0 +1,149 @@
+/**
+ * This module runs the message move tasks of one coordinator partition. A task is a consumer of its
+ * dead-letter queue. It receives messages, sends them on, deletes them and records its progress.
+ * After a failover the messages become visible again, and their destination detects the repeated
+ * send.
+ */
+
+import { sleep } from "../../../base/clock.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { partitionOfKey } from "../../batch/murmur2.ts";
+import { identityOf } from "../../client/job_ids.ts";
+import { sendOneMessage } from "../../client/one_message.ts";
+import type { MoveTask } from "../../protocol/sqs.ts";
+import { deadLetterSourceOf } from "../../protocol/sqs_origin.ts";
+import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
+import { isTopicDeletedError } from "../leadership.ts";
+import type { SharePartition } from "../machine.ts";
+import type { Loan } from "./message_picker.ts";
+import type { QueueContext } from "./queue_groups.ts";
+
+const BATCH_MESSAGES = 10;
+/** The rate of a task that has no limit of its own, which is Amazon's highest. */
+const DEFAULT_PER_SECOND = 500;
+/** This is well below the time for which a partition recognises a repeated send. */
+const VISIBILITY_MS = 20_000;
+const REQUEST_MS = 5_000;
+const RETRY_DELAY_MS = 1_000;
+
+export class MessageMover {
+  /** The share partitions whose task is being worked on. */
+  private readonly busy = new Set<number>();
+  /** For each share partition, the time since which its task has found only hidden messages. */
+  private readonly emptySinceMs = new Map<number, number>();
+
+  constructor(private readonly context: QueueContext, private readonly logger: Logger) {}
+
+  /** Starts the running tasks that nobody works on. */
+  check(): void {
+    const { clock, partition: { machine } } = this.context;
+    for (const { sharePartition: number } of machine.moves.running()) {
+      if (this.busy.has(number)) continue;
+      this.busy.add(number);
+      const markIdle = () => void this.busy.delete(number);
+      const source = machine.sharePartition(number)!;
+      this.run(source).then(markIdle, (thrown) => {
+        const reason = toTrilogError(thrown).message;
+        this.logger.debug("Cannot move messages yet", { queue: source.topic, reason });
+        clock.after(RETRY_DELAY_MS, markIdle);
+      });
+    }
+  }
+
+  /** Stores a new task, or the progress or the end of a known one. */
+  store({ number }: SharePartition, task: MoveTask): Promise<void> {
+    const command = { kind: "set_move_task", sharePartition: number, task } as const;
+    return this.context.partition.changeGroup(command);
+  }
+
+  private async run(source: SharePartition): Promise<void> {
+    const { clock, partition: { machine } } = this.context;
+    const current = () => machine.moves.of(source.number).at(0);
+    for (let task = current(); task?.status === "running"; task = current()) {
+      const startMs = clock.monotonicMs();
+      const next = await this.moveBatch(source, task);
+      if (next !== task) await this.store(source, next);
+      if (next.status !== "running") this.emptySinceMs.delete(source.number);
+      const batchMs = 1_000 * (next.moved - task.moved) / (task.maxPerSecond ?? DEFAULT_PER_SECOND);
+      const pauseMs = next === task ? RETRY_DELAY_MS : startMs + batchMs - clock.monotonicMs();
+      if (pauseMs > 0 && next.status === "running") await sleep(clock, pauseMs);
+    }
+  }
+
+  /** Moves the next messages, and returns the task as it is afterwards. */
+  private async moveBatch(source: SharePartition, task: MoveTask): Promise<MoveTask> {
+    const { lending } = this.context.coordinator;
+    const { group, topic, raftGroupId: partitionId } = source;
+    // Messages that fail again return to this queue, so the task must not run until it is empty.
+    const maxMessages = Math.min(
+      BATCH_MESSAGES,
+      task.maxPerSecond ?? Infinity,
+      task.toMove - task.moved,
+    );
+    if (maxMessages <= 0) return { ...task, status: "completed" };
+    const loans = await lending.receive({
+      ...{ group, topic, partitionId, requestId: task.id, maxMessages },
+      ...{ visibilityMs: VISIBILITY_MS, retentionMs: 0, maxWaitMs: 0, isCancelled: () => false },
+    });
+    if (loans.length === 0) return this.isDrained(source) ? { ...task, status: "completed" } : task;
+    this.emptySinceMs.delete(source.number);
+    let sent = 0;
+    let failure: MoveTask["failure"] = null;
+    try {
+      // One message at a time keeps the order of a FIFO queue.
+      while (sent < loans.length && (failure = await this.send(task, loans[sent])) === null) {
+        sent += 1;
+      }
+    } catch (thrown) {
+      if (toTrilogError(thrown).code === "not_leader") throw thrown;
+      this.logger.warn("Cannot move a message yet", { reason: toTrilogError(thrown).message });
+    }
+    await lending.change(
+      group,
+      loans.map((loan, at) => (
+        { receipt: lending.messageOf(loan).receipt, visibilityMs: at < sent ? null : 0 }
+      )),
+    );
+    if (sent === 0 && failure === null) return task;
+    const moved = task.moved + sent;
+    const status = failure !== null ? "failed" : moved >= task.toMove ? "completed" : "running";
+    return { ...task, moved, status, failure };
+  }
+
+  /** Hidden messages may be those of the previous leader, so a task waits for them once. */
+  private isDrained({ group, number }: SharePartition): boolean {
+    const { clock, coordinator } = this.context;
+    const { ready, unscanned, running } = coordinator.countsOf(group).counts;
+    if (ready + unscanned > 0) return false;
+    const nowMs = clock.monotonicMs();
+    if (!this.emptySinceMs.has(number)) this.emptySinceMs.set(number, nowMs);
+    return running === 0 || nowMs - this.emptySinceMs.get(number)! > VISIBILITY_MS;
+  }
+
+  /** Sends a message as a new one. Returns the reason if that is never going to succeed. */
+  private async send(
+    { id, destination, origins }: MoveTask,
+    { sharePartition, record: { key, value, offset, headers: original } }: Loan,
+  ): Promise<MoveTask["failure"]> {
+    const { queue } = this.context;
+    const origin = deadLetterSourceOf(original);
+    const topic = destination ?? origins.find((name) => name === origin);
+    if (topic === undefined) return "unknown_origin";
+    const headers = original.filter(({ key }) =>
+      !key.startsWith("trilog-dead-") && key !== NOT_BEFORE_HEADER
+    );
+    const identity = identityOf(`${id} ${sharePartition.raftGroupId} ${offset}`);
+    try {
+      const { length } = (await queue.topic(topic)).partitions;
+      const partition = key === null ? offset % length : partitionOfKey(key.slice(), length);
+      await sendOneMessage(queue, topic, partition, { key, value, headers }, identity, REQUEST_MS);
+      return null;
+    } catch (thrown) {
+      if (isTopicDeletedError(thrown)) return "no_such_queue";
+      const { code } = toTrilogError(thrown);
+      if (code === "message_too_large" || code === "invalid_batch") return "refused";
+      throw thrown;
+    }
+  }
+}

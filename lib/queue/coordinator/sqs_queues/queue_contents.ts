@@ -1,0 +1,76 @@
+/** This module counts and purges the messages of a queue whose work group has been prepared. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
+import type { SharePartition } from "../machine.ts";
+import type { JobChanges } from "../work_groups/changes.ts";
+import { queuePartitions } from "./lending.ts";
+import type { QueueContext } from "./queue_groups.ts";
+
+/** The number of ranges that one round expires, which bounds its entry. */
+const MAX_EXPIRED_RANGES = 2_000;
+
+export async function countMessages(
+  context: QueueContext,
+  { name, retentionMs }: QueueSettings,
+): Promise<MessageCounts> {
+  const { coordinator, partition: { machine } } = context;
+  const groupName = sqsGroupOf(name);
+  await coordinator.catchUp(groupName);
+  const group = machine.group(groupName);
+  for (const sharePartition of group && retentionMs > 0 ? queuePartitions(group, name) : []) {
+    await expireOldMessages(context, sharePartition, retentionMs);
+  }
+  if (machine.group(groupName) === undefined) throw deletedError(name);
+  const { ready, blocked, unscanned, running, delayed } = coordinator.countsOf(groupName).counts;
+  return { visible: ready + blocked + unscanned, inFlight: running, delayed };
+}
+
+/** Deletes the messages before an offset in each partition, whether or not they were scanned. */
+export async function purgeMessages(
+  { coordinator, partition: { machine } }: QueueContext,
+  name: string,
+  partitionIds: readonly string[],
+  endOffsets: readonly number[],
+): Promise<void> {
+  const group = sqsGroupOf(name);
+  // Only scanned messages count as cancelled.
+  await coordinator.catchUp(group);
+  await coordinator.changeInRound((changes) => {
+    for (const [at, end] of endOffsets.entries()) {
+      const sharePartition = machine.group(group)?.sharePartitions.get(partitionIds[at]);
+      if (sharePartition === undefined) continue;
+      const { number, table: { first, next } } = sharePartition;
+      if (end > first) changes.add(number, "cancel", first, end);
+      if (end > next) changes.add(number, "pass", next, end);
+    }
+  });
+}
+
+/** Expires the messages that are too old, without reading them. Hidden messages expire later. */
+async function expireOldMessages(
+  { queue, coordinator, partition: { replica } }: QueueContext,
+  { topic, partition, number, table }: SharePartition,
+  retentionMs: number,
+): Promise<void> {
+  const nowMs = replica.logTimeMs();
+  const limitMs = nowMs - retentionMs;
+  if (limitMs <= 0 || table.lowestMark() > nowMs) return;
+  const end = await queue.offset(topic, partition, "time", limitMs + 1);
+  // The due time of a new message protects it if its producer has sent no timestamp.
+  const expired = (from: number) =>
+    table.listIn(["waiting", "blocked", "lent"], from, end, nowMs)
+      .filter(({ wasDelivered, mark }) => wasDelivered || mark <= limitMs);
+  let from = 0;
+  const expirePage = (changes: JobChanges) => {
+    for (const jobs of expired(from).take(MAX_EXPIRED_RANGES)) {
+      changes.add(number, "expire", jobs.from, jobs.to);
+      from = jobs.to;
+    }
+  };
+  while (!expired(from).next().done) await coordinator.changeInRound(expirePage);
+}
+
+function deletedError(name: string): TrilogError {
+  return new TrilogError("topic_replaced", `Cannot count the messages of ${name}: it was deleted`);
+}

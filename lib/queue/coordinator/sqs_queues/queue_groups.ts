@@ -1,0 +1,128 @@
+/**
+ * This module keeps the work group of each queue in line with the queue's topic and attributes. The
+ * two are stored in different logs, so any request repairs what a crash between them has left.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import type { Client } from "../../client/client.ts";
+import { UNCHANGED_LIMITS } from "../../protocol/jobs.ts";
+import { type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
+import { UNCHANGED_SETTINGS } from "../../protocol/work.ts";
+import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+
+/** The leader of one coordinator partition during one term. */
+export interface QueueContext {
+  readonly clock: Clock;
+  readonly queue: Client;
+  readonly partition: CoordinatorPartition;
+  readonly coordinator: WorkGroupCoordinator;
+}
+
+/** The retries of a queue without a redrive policy, which only other protocols count. */
+const UNLIMITED_RETRIES = 1_000_000_000;
+/** The interval at which a queue in use is checked, because its dead-letter queue may come or go. */
+const CHECK_INTERVAL_MS = 5_000;
+
+export class QueueGroups {
+  private readonly lastChecks = new Map<string, { queue: QueueSettings; atMs: number }>();
+  private readonly lock = new KeyedMutex<string>(Infinity);
+
+  constructor(private readonly context: QueueContext) {}
+
+  /**
+   * Resolves when the queue's group has these settings and partitions. Rejects with `no_such_topic`
+   * or `topic_replaced` if the caller's metadata is out of date.
+   */
+  async prepare(queue: QueueSettings, partitionIds: readonly string[]): Promise<void> {
+    if (this.isPrepared(queue, partitionIds)) return;
+    await this.lock.run(queue.name, async () => {
+      if (this.isPrepared(queue, partitionIds)) return;
+      const isComplete = this.hasPartitions(queue.name, partitionIds);
+      if (!isComplete) {
+        const current = await this.forgetDeleted(queue.name);
+        if (!partitionIds.every((id) => current.includes(id))) {
+          const message = `Cannot use queue ${queue.name}: it was deleted`;
+          throw new TrilogError("topic_replaced", message);
+        }
+      }
+      await this.configure(queue, isComplete);
+      this.lastChecks.set(queue.name, { queue, atMs: this.context.clock.monotonicMs() });
+    });
+  }
+
+  /** Ends the polls of a deleted queue, and deletes its group unless the queue exists again. */
+  remove(name: string): Promise<void> {
+    const { coordinator, partition: { machine } } = this.context;
+    return this.lock.run(name, async () => {
+      const current = await this.forgetDeleted(name);
+      this.lastChecks.delete(name);
+      coordinator.lending.check();
+      const group = sqsGroupOf(name);
+      if (current.length > 0 || machine.sharePartitionsOf(group).length > 0) return;
+      await coordinator.delete(group).catch((thrown) => {
+        // Workers of another protocol must not make the deletion of the queue fail.
+        if (toTrilogError(thrown).code !== "group_not_empty") throw thrown;
+      });
+    });
+  }
+
+  private isPrepared(queue: QueueSettings, partitionIds: readonly string[]): boolean {
+    const last = this.lastChecks.get(queue.name);
+    return last !== undefined && this.context.clock.monotonicMs() - last.atMs < CHECK_INTERVAL_MS &&
+      last.queue.isFifo === queue.isFifo && last.queue.redrive?.queue === queue.redrive?.queue &&
+      last.queue.redrive?.maxReceiveCount === queue.redrive?.maxReceiveCount &&
+      this.hasPartitions(queue.name, partitionIds);
+  }
+
+  private hasPartitions(name: string, partitionIds: readonly string[]): boolean {
+    const group = this.context.partition.machine.group(sqsGroupOf(name));
+    return group !== undefined && partitionIds.every((id) => group.sharePartitions.has(id));
+  }
+
+  /** Removes the partitions that no longer exist from a group, and returns the topic's current ones. */
+  private async forgetDeleted(name: string): Promise<string[]> {
+    const { queue, partition } = this.context;
+    // The group is read first, so that it has no partition that is newer than the metadata.
+    const known = partition.machine.sharePartitionsOf(sqsGroupOf(name))
+      .filter(({ topic }) => topic === name).map(({ raftGroupId }) => raftGroupId);
+    await queue.latestMetadata();
+    const current = await this.partitionIdsOf(name);
+    const raftGroupIds = known.filter((id) => !current.includes(id));
+    if (raftGroupIds.length > 0) await partition.changeGroup({ kind: "forget", raftGroupIds });
+    return current;
+  }
+
+  /** Returns the Raft group ids of a topic's partitions, or none if it does not exist. */
+  private async partitionIdsOf(topic: string): Promise<string[]> {
+    try {
+      return (await this.context.queue.topic(topic)).partitions.map((one) => one.raftGroupId);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+      return [];
+    }
+  }
+
+  private async configure({ name, isFifo, redrive }: QueueSettings, isComplete: boolean) {
+    const { coordinator, partition } = this.context;
+    // While the dead-letter queue is missing, messages stay in their queue.
+    const canRedrive = redrive !== null && redrive.queue !== name &&
+      (await this.partitionIdsOf(redrive.queue)).length > 0;
+    const retries = canRedrive ? Math.max(0, redrive.maxReceiveCount - 1) : UNLIMITED_RETRIES;
+    const deadLetters = canRedrive ? redrive.queue : "";
+    const group = sqsGroupOf(name);
+    const stored = partition.machine.group(group)?.settings;
+    const isUnchanged = stored?.ordered === isFifo && stored.retries === retries &&
+      (stored.deadLetters ?? "") === deadLetters;
+    if (isComplete && isUnchanged) return;
+    await coordinator.registration.configure({
+      group,
+      topics: [name],
+      settings: { ...UNCHANGED_SETTINGS, retries, deadLetters, ordered: isFifo },
+      limits: { ...UNCHANGED_LIMITS, keepDeadMs: 0 },
+    });
+    coordinator.wake();
+  }
+}

@@ -1,0 +1,222 @@
+/** This module serves the methods with which the SQS API of any server uses its queues. */
+
+import type { Clock } from "../../../base/clock.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { PartitionRequest } from "../../client/access.ts";
+import type { Client } from "../../client/client.ts";
+import { validDelayMs } from "../../protocol/delays.ts";
+import type { Method, RequestOf } from "../../protocol/method.ts";
+import {
+  cancelMoveMethod,
+  changeMessagesMethod,
+  configureQueueMethod,
+  countMessagesMethod,
+  endReceiveMethod,
+  type LentMessage,
+  listMovesMethod,
+  purgeQueueMethod,
+  type QueueSettings,
+  receiveMessagesMethod,
+  removeQueueMethod,
+  sqsGroupOf,
+  startMoveMethod,
+} from "../../protocol/sqs.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import type { SharePartition } from "../machine.ts";
+import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import { MessageMover } from "./message_mover.ts";
+import { countMessages, purgeMessages } from "./queue_contents.ts";
+import { type QueueContext, QueueGroups } from "./queue_groups.ts";
+import { ReceiveAttempts } from "./receive_attempts.ts";
+
+export interface SqsServiceOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly queue: Client;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+  readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
+  readonly handle: <Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (partition: CoordinatorPartition, request: Request, call: Call) => Promise<Reply>,
+    allowedCallers: "peers",
+  ) => void;
+}
+
+/** The queues of one coordinator partition during one term as its leader. */
+interface Queues extends QueueContext {
+  readonly groups: QueueGroups;
+  readonly attempts: ReceiveAttempts;
+  readonly mover: MessageMover;
+}
+
+interface QueueRequest extends PartitionRequest {
+  readonly queue: QueueSettings;
+  readonly partitionIds: readonly string[];
+}
+
+/** The number of messages in one request, which is Amazon's limit. */
+const MAX_MESSAGES = 10;
+
+export class SqsService {
+  private readonly queues = new WeakMap<WorkGroupCoordinator, Queues>();
+
+  constructor(private readonly options: SqsServiceOptions) {}
+
+  serve(): void {
+    this.handleQueue(configureQueueMethod, () => ({}));
+    this.handleQueue(receiveMessagesMethod, async (queues, request, call) => (
+      { messages: await receive(queues, request, call) }
+    ));
+    this.handleQueue(countMessagesMethod, (queues, { queue }) => countMessages(queues, queue));
+    this.handleQueue(purgeQueueMethod, async (queues, { queue, partitionIds, endOffsets }) => {
+      await purgeMessages(queues, queue.name, partitionIds, endOffsets);
+      return {};
+    });
+    this.handle(changeMessagesMethod, async ({ coordinator, partition }, { name, changes }) => {
+      requireMessageCount(changes.length);
+      for (const { visibilityMs } of changes) validDelayMs("the visibility", visibilityMs ?? 0);
+      await requireRaisedLevel(partition, coordinator);
+      return { results: await coordinator.lending.change(sqsGroupOf(name), changes) };
+    });
+    this.handle(endReceiveMethod, ({ coordinator }, { name, requestId }) => {
+      coordinator.lending.end(sqsGroupOf(name), requestId);
+      return {};
+    });
+    this.handle(removeQueueMethod, async ({ groups }, { name }) => {
+      await groups.remove(name);
+      return {};
+    });
+    this.serveMoves();
+  }
+
+  /** Continues the move tasks of a coordinator partition that this broker leads. */
+  step(partition: CoordinatorPartition, coordinator: WorkGroupCoordinator): void {
+    this.queuesOf(partition, coordinator).mover.check();
+  }
+
+  private serveMoves(): void {
+    this.handleQueue(startMoveMethod, async (queues, request) => {
+      const { id, destination, origins, maxPerSecond, queue } = request;
+      const { partition: { machine, replica }, mover } = queues;
+      if (maxPerSecond === 0) {
+        throw new TrilogError("invalid_argument", "Cannot move messages: the rate is 0");
+      }
+      const { visible, inFlight } = await countMessages(queues, queue);
+      const source = firstPartition(queues, request);
+      const isStored = () => machine.moves.of(source.number).some((task) => task.id === id);
+      if (isStored()) return { isStarted: true };
+      await mover.store(source, {
+        ...{ id, destination, origins, maxPerSecond, startedAtMs: replica.logTimeMs() },
+        ...{ toMove: visible + inFlight, moved: 0, status: "running", failure: null },
+      });
+      mover.check();
+      return { isStarted: isStored() };
+    });
+    this.handleQueue(listMovesMethod, async (queues, request) => {
+      const { machine, replica } = queues.partition;
+      await replica.readBarrier();
+      return { tasks: machine.moves.of(firstPartition(queues, request).number) };
+    });
+    this.handleQueue(cancelMoveMethod, async (queues, request) => {
+      const { partition: { machine, replica }, mover } = queues;
+      await replica.readBarrier();
+      const source = firstPartition(queues, request);
+      const find = () => machine.moves.of(source.number).find(({ id }) => id === request.id);
+      const task = find();
+      if (task?.status === "running") await mover.store(source, { ...task, status: "cancelled" });
+      return { task: find() ?? null };
+    });
+  }
+
+  private queuesOf(partition: CoordinatorPartition, coordinator: WorkGroupCoordinator): Queues {
+    let queues = this.queues.get(coordinator);
+    if (queues !== undefined) return queues;
+    const { clock, logger, queue } = this.options;
+    const context = { clock, queue, partition, coordinator };
+    queues = {
+      ...context,
+      groups: new QueueGroups(context),
+      attempts: new ReceiveAttempts(context),
+      mover: new MessageMover(context, logger),
+    };
+    this.queues.set(coordinator, queues);
+    return queues;
+  }
+
+  private handle<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (queues: Queues, request: Request, call: Call) => Reply | Promise<Reply>,
+  ): void {
+    const { handle, coordinatorOf, clusterLevel } = this.options;
+    handle(method, async (partition, request, call) => {
+      const coordinator = await coordinatorOf(partition);
+      requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, method.later!.act);
+      return await run(this.queuesOf(partition, coordinator), request, call);
+    }, "peers");
+  }
+
+  /** Registers a handler that runs once the queue's work group has been created or repaired. */
+  private handleQueue<Request extends QueueRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (queues: Queues, request: Request, call: Call) => Reply | Promise<Reply>,
+  ): void {
+    this.handle(method, async (queues, request, call) => {
+      await queues.groups.prepare(request.queue, request.partitionIds);
+      await requireRaisedLevel(queues.partition, queues.coordinator);
+      return await run(queues, request, call);
+    });
+  }
+}
+
+async function receive(
+  { coordinator: { lending }, attempts }: Queues,
+  request: RequestOf<typeof receiveMessagesMethod>,
+  call: Call,
+): Promise<LentMessage[]> {
+  const { queue: { name: topic, retentionMs }, partitionIds: [partitionId], attemptId } = request;
+  const { requestId, maxMessages, visibilityMs, maxWaitMs } = request;
+  requireMessageCount(maxMessages);
+  validDelayMs("the visibility", visibilityMs);
+  const group = sqsGroupOf(topic);
+  const repeated = attemptId === null
+    ? null
+    : await attempts.repeat(group, attemptId, visibilityMs);
+  if (repeated !== null) return repeated;
+  const loans = await lending.receive({
+    ...{ group, topic, partitionId, requestId, maxMessages, visibilityMs, retentionMs, maxWaitMs },
+    isCancelled: () => call.signal.aborted,
+  });
+  if (attemptId !== null) attempts.remember(group, attemptId, loans);
+  return loans.map((loan) => lending.messageOf(loan));
+}
+
+/** Returns the share partition under which the move tasks of a queue are stored. */
+function firstPartition(
+  { partition: { machine } }: Queues,
+  { queue: { name }, partitionIds: [id] }: QueueRequest,
+): SharePartition {
+  const sharePartition = machine.group(sqsGroupOf(name))?.sharePartitions.get(id);
+  if (sharePartition !== undefined) return sharePartition;
+  throw new TrilogError("topic_replaced", `Cannot use queue ${name}: it was deleted`);
+}
+
+/** A coordinator partition reaches the cluster's feature level only with its next entry. */
+async function requireRaisedLevel(
+  { replica }: CoordinatorPartition,
+  coordinator: WorkGroupCoordinator,
+): Promise<void> {
+  if (replica.level < THIRD_LEVEL) await coordinator.raiseLevel();
+  if (replica.level >= THIRD_LEVEL) return;
+  throw new TrilogError("unavailable", "Cannot use queue: its coordinator is being upgraded");
+}
+
+function requireMessageCount(count: number): void {
+  if (count >= 1 && count <= MAX_MESSAGES) return;
+  const reason = `a request has 1 to ${MAX_MESSAGES} messages, not ${count}`;
+  throw new TrilogError("invalid_argument", `Cannot use queue: ${reason}`);
+}

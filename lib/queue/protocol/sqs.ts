@@ -1,0 +1,173 @@
+/**
+ * PURE. This module declares the methods with which a server's SQS API uses the coordinator of a
+ * queue. A queue is a topic with the work group `sqs.NAME`. Only servers may call these methods,
+ * and the calling server has already authorized its client.
+ */
+
+import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { method, partitionFields, readMethod } from "./method.ts";
+
+const SQS = { since: THIRD_LEVEL, act: "use SQS queues" } as const;
+
+export const SQS_GROUP_PREFIX = "sqs.";
+
+/** Returns the name of the work group that tracks the messages of a queue. */
+export function sqsGroupOf(queue: string): string {
+  return SQS_GROUP_PREFIX + queue;
+}
+
+/** The attributes of a queue that its coordinator needs. */
+const queueSettings = t.record({
+  /** The name of the queue and of its topic. */
+  name: t.name,
+  isFifo: t.flag,
+  /** The age at which a message expires, or 0 if it never does. */
+  retentionMs: t.whole,
+  /** The dead-letter queue, and the number of receives after which a message moves there. */
+  redrive: t.nullable(t.record({ queue: t.name, maxReceiveCount: t.whole })),
+});
+export type QueueSettings = t.Decoded<typeof queueSettings>;
+
+/** A request with these fields creates or repairs the queue's work group. */
+const queueFields = {
+  ...partitionFields,
+  queue: queueSettings,
+  /** The Raft group ids of the topic's partitions, as far as the caller knows them. */
+  partitionIds: t.list(t.token),
+} as const;
+
+/** A receipt identifies one delivery of one message. */
+const receipt = t.record({
+  /** The Raft group id of the message's partition, which no later queue of this name reuses. */
+  partitionId: t.token,
+  offset: t.whole,
+  /** The number of times that the message has been received from this queue. */
+  attempt: t.whole,
+});
+export type Receipt = t.Decoded<typeof receipt>;
+
+const lentMessage = t.record({
+  receipt,
+  timestampMs: t.packed as t.Codec<number>,
+  firstReceivedAtMs: t.whole,
+  key: t.nullable(t.binary),
+  value: t.nullable(t.binary),
+  headers: t.list(t.record({ key: t.text, value: t.nullable(t.binary) })),
+});
+export type LentMessage = t.Decoded<typeof lentMessage>;
+
+export const configureQueueMethod = method("groups.configure_queue", queueFields, {}, SQS);
+
+/** Removes what remains of a queue whose topic was deleted. It spares a new queue of that name. */
+export const removeQueueMethod = method(
+  "groups.remove_queue",
+  { ...partitionFields, name: t.name },
+  {},
+  SQS,
+);
+
+/** Returns messages, and hides them from other requests for `visibilityMs`. */
+export const receiveMessagesMethod = method(
+  "groups.receive_messages",
+  {
+    ...queueFields,
+    /** The id by which {@link endReceiveMethod} names this request. */
+    requestId: t.token,
+    maxMessages: t.whole,
+    visibilityMs: t.whole,
+    maxWaitMs: t.whole,
+    /** A request that repeats a recent id gets the same messages, if they are unchanged. */
+    attemptId: t.nullable(t.token),
+  },
+  { messages: t.list(lentMessage) },
+  SQS,
+);
+
+/** Makes a waiting receive request return without messages. */
+export const endReceiveMethod = method(
+  "groups.end_receive",
+  { ...partitionFields, name: t.name, requestId: t.token },
+  {},
+  SQS,
+);
+
+/**
+ * The result of using a receipt. `expired` means that its delivery has ended, and `missing` that
+ * the message no longer exists. Deleting a missing message counts as `done`.
+ */
+const receiptResult = t.word("done", "expired", "missing");
+export type ReceiptResult = t.Decoded<typeof receiptResult>;
+
+/** A null `visibilityMs` deletes the message, and any other value hides it for that long. */
+const messageChange = t.record({ receipt, visibilityMs: t.nullable(t.whole) });
+export type MessageChange = t.Decoded<typeof messageChange>;
+
+export const changeMessagesMethod = method(
+  "groups.change_messages",
+  { ...partitionFields, name: t.name, changes: t.list(messageChange) },
+  { results: t.list(receiptResult) },
+  SQS,
+);
+
+/** Deletes the messages before an offset in each partition, so a retry spares newer messages. */
+export const purgeQueueMethod = method(
+  "groups.purge_queue",
+  { ...queueFields, endOffsets: t.list(t.whole) },
+  {},
+  SQS,
+);
+
+const messageCounts = t.record({ visible: t.whole, inFlight: t.whole, delayed: t.whole });
+export type MessageCounts = t.Decoded<typeof messageCounts>;
+
+export const countMessagesMethod = readMethod(
+  "groups.count_messages",
+  queueFields,
+  messageCounts,
+  SQS,
+);
+
+const moveFields = {
+  id: t.token,
+  /** The queue that gets all messages, or null if each returns to the queue that it came from. */
+  destination: t.nullable(t.name),
+  /** The queues to which messages may return. Any producer can forge the origin of a message. */
+  origins: t.list(t.name),
+  maxPerSecond: t.nullable(t.whole),
+} as const;
+
+/** A task that moves the messages of a dead-letter queue to other queues. */
+export const moveTask = t.record({
+  ...moveFields,
+  startedAtMs: t.whole,
+  toMove: t.whole,
+  moved: t.whole,
+  status: t.word("running", "completed", "cancelled", "failed"),
+  failure: t.nullable(t.word("no_such_queue", "unknown_origin", "refused")),
+});
+export type MoveTask = t.Decoded<typeof moveTask>;
+
+/** Starts a task, unless the queue has another one that is running. */
+export const startMoveMethod = method(
+  "groups.start_move",
+  { ...queueFields, ...moveFields },
+  { isStarted: t.flag },
+  SQS,
+);
+
+/** Returns the last ten tasks of a queue, newest first. */
+export const listMovesMethod = readMethod(
+  "groups.list_moves",
+  queueFields,
+  { tasks: t.list(moveTask) },
+  SQS,
+);
+
+/** Cancels a task if it is running, and returns it. The task is null if it is unknown. */
+export const cancelMoveMethod = method(
+  "groups.cancel_move",
+  { ...queueFields, id: t.token },
+  { task: t.nullable(moveTask) },
+  SQS,
+);
