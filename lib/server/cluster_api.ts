@@ -48,6 +48,8 @@ const PROBE = { topics: [], consistency: "linearizable" } as const;
 export class ClusterApi {
   private readonly client: Client;
   private readonly api: HttpApi;
+  /** Connects as a server, because the coordinator's methods for SQS check no permissions. */
+  private readonly sqsClient: Client;
   private readonly sqs: SqsService;
 
   constructor(options: ClusterApiOptions) {
@@ -64,10 +66,17 @@ export class ClusterApi {
     });
     const shared = sharedOptions(options);
     this.api = newApi(this.client, options, shared, name);
+    this.sqsClient = Client.unconnected({
+      bootstrap: managers,
+      caller: process.caller,
+      clock,
+      random,
+      newRequestId: newIdentity,
+    });
     this.sqs = new SqsService({
       ...shared,
       actions: ACTIONS,
-      client: this.client,
+      client: this.sqsClient,
       clock,
       access: options.access,
       peerKey: clusterKeys(token).peer,
@@ -89,6 +98,7 @@ export class ClusterApi {
 
   close(): void {
     this.client.close();
+    this.sqsClient.close();
   }
 }
 
