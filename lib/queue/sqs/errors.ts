@@ -97,6 +97,7 @@ const TRANSLATIONS: { readonly [Code in ErrorCode]?: SqsErrorName } = {
   storage_full: "OverLimit",
   unsupported_version: "UnsupportedOperation",
   unknown_method: "UnsupportedOperation",
+  unavailable: "ServiceUnavailable",
   // A retry finds the new queue, or uses a new producer.
   topic_replaced: "ServiceUnavailable",
   producer_fenced: "ServiceUnavailable",

@@ -168,6 +168,7 @@ Deno.test("sqs: whatever a failover causes is a 503, and so is a timeout", async
   const errors = [
     ...temporary.map((code) => new TrilogError(code, code)),
     new TrilogError("outcome_unknown", "out of retries", { retryable: false }),
+    new TrilogError("unavailable", "out of retries", { retryable: false }),
     new ClientClosedError("s1"),
   ];
   for (const error of errors) {
