@@ -8,6 +8,14 @@ const SHARE = "tests/queue/kafka/share_locks_test.ts";
 
 export const workerMutants: readonly Mutant[] = [
   {
+    name: "crashing-job-has-no-backoff",
+    file: "lib/queue/coordinator/work_groups/lease_expiry.ts",
+    find: "job.isSuspect ? null : 0",
+    put: "0",
+    breaks: "A worker that restarts slowly runs only one job between two crashes.",
+    killers: ["tests/queue/work_groups/restarted_worker_test.ts"],
+  },
+  {
     name: "aborted-handler-finishes-its-job",
     file: "lib/queue/client/job.ts",
     find: "this.controller?.signal.aborted ? this.release() : this.done()",

@@ -5,7 +5,8 @@
  * leader changes.
  *
  * From feature level 3 on, an expiry makes a job a suspect (see `job_picker.ts`). A job that was only
- * prefetched loses no attempt, because it may never have started.
+ * prefetched loses no attempt, because it may never have started. A job that was already a suspect
+ * waits for the group's backoff, and all others are ready at once.
  *
  * A group's former lease length is the length that it had before the setting was shortened. Running
  * jobs may still have that length.
@@ -184,7 +185,9 @@ export class LeaseExpiry {
     if (this.options.level() >= THIRD_LEVEL) {
       changes.add(number, "suspect", offset, offset + 1, { delivery: job.mark });
     }
-    const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs: 0 };
+    // Without a backoff, a job that crashes workers would be due again at each of their restarts.
+    const delayMs = job.isSuspect ? null : 0;
+    const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs };
     const change = changeForOutcome(job.isPrefetched ? "release" : "retry", job, job.mark, context);
     if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
     if (job.isPrefetched) return;
