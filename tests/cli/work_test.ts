@@ -106,7 +106,7 @@ Deno.test("a timeout kills the command, and fails every job of its batch once", 
   const message = "Cannot finish the job: it ran longer than the group's timeout of 2s: connecting";
   const reported = world.results.map(({ outcome, error }) => [outcome, error?.message]);
   assertEquals([state.kills, reported], [1, Array(3).fill(["retry", message])]);
-  assertStringIncludes(terminal.stderr, "offset 0 and 2 more: attempt 1 was killed: it ran longer");
+  assertStringIncludes(terminal.stderr, "job jobs/0/0 and 2 more: attempt 1 was killed: it ran");
 });
 
 Deno.test("a command is killed when all jobs of its batch are cancelled, and not before", async () => {

@@ -73,7 +73,7 @@ processes.test("a job that fails is retried, and is then copied to the dead-lett
   ]);
   assertEquals(summary.code, 0, summary.stderr);
   assertEquals(JSON.parse(summary.stdout), { done: 2, failed: 3, "put back": 0, "given up": 1 });
-  assertStringIncludes(summary.stderr, "t/0 offset 1: attempt 3 ended with status 1");
+  assertStringIncludes(summary.stderr, "job t/0/1: attempt 3 ended with status 1");
   assertEquals(lines().sort(), ["busy", "good"]);
   const dead = await eventually("both copies", async () => {
     const copies = (await cluster.runOk(["consume", "dead", "--json"])).split("\n").slice(0, -1);

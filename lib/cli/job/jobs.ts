@@ -65,7 +65,7 @@ export function showJob(
   { flags, args: { group, address }, ...output }: Invocation<FlagValues<typeof showFlags>, JobArgs>,
 ): Promise<number> {
   if ((address === undefined) === (flags.id === undefined)) {
-    throw new TrilogError("usage", "Cannot show job: give either an address or --id");
+    throw usageError("show job", "an address or --id", group);
   }
   const reference = address ?? { id: flags.id! };
   return withClient(flags, async (client) => {
@@ -92,7 +92,7 @@ function changeJobs(
   const filter: JobFilter = { state, topic, error };
   if ([address, id, state ?? topic ?? error].filter((given) => given !== undefined).length !== 1) {
     const choices = "an address, or --id, or a filter (--state, --topic, --error)";
-    throw new TrilogError("usage", `Cannot ${action} jobs: give either ${choices}`);
+    throw usageError(`${action} jobs`, choices, group);
   }
   const reference = address ?? (id === undefined ? null : { id });
   return withClient(flags, async (client) => {
@@ -114,4 +114,12 @@ function noSuchJob(action: string, group: string, job: JobReference): TrilogErro
     ? [job, "it is finished or does not exist"]
     : [visible(job.id), "it is finished or does not exist, or its id has expired"];
   return new TrilogError("no_such_job", `Cannot ${action} job ${name} of group ${group}: ${hint}`);
+}
+
+/** A group's name has no slash, so a slash shows that an address has taken its place. */
+function usageError(action: string, choices: string, group: string): TrilogError {
+  const reason = group.includes("/")
+    ? "give the name of the work group before the address"
+    : `give either ${choices}`;
+  return new TrilogError("usage", `Cannot ${action}: ${reason}`);
 }

@@ -8,6 +8,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { resolvesWithin } from "../../base/retry.ts";
 import { OrphanReaper } from "./deno_orphan_reaper.ts";
+import { startFailureReason } from "./deno_start_failure.ts";
 import { restoreUserEnvironment } from "./deno_user_environment.ts";
 import { Watchdog } from "./deno_watchdog.ts";
 import type { CommandExit, CommandLauncher, LaunchedCommand, LaunchRequest } from "./launcher.ts";
@@ -118,8 +119,7 @@ function spawn(
   try {
     return new Deno.Command(program, { args, env, ...streams, detached: true }).spawn();
   } catch (thrown) {
-    const message = thrown instanceof Error ? thrown.message : String(thrown);
-    const reason = thrown instanceof Deno.errors.NotFound ? "there is no such program" : message;
+    const reason = startFailureReason(program, thrown);
     throw new TrilogError("invalid_argument", `Cannot start ${program}: ${reason}`);
   }
 }

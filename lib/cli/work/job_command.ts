@@ -68,9 +68,9 @@ export async function runJobs(
   const reason = abortReason();
   // A command may have succeeded just before it was killed. After a timeout that is too late.
   if (status === 0 && !isTimeout(reason)) return verdict("done", (job) => job.done());
-  const [{ topic, partition, offset, attempt }] = jobs;
+  const [{ address, attempt }] = jobs;
   const otherJobsText = jobs.length > 1 ? ` and ${jobs.length - 1} more` : "";
-  const subject = `${topic}/${partition} offset ${offset}${otherJobsText}: attempt ${attempt}`;
+  const subject = `job ${address}${otherJobsText}: attempt ${attempt}`;
   if (reason !== null) {
     reportFailure(`${subject} was killed: ${errorReason(reason)}`);
     // After a timeout, this only returns the confirmation of the failure, which came first.

@@ -117,7 +117,8 @@ export class Job {
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.text());
+      // The first line of a file may begin with a byte order mark, which `produce` keeps.
+      return JSON.parse(this.text().replace(/^\uFEFF/, ""));
     } catch (cause) {
       throw new PermanentError("Cannot read the job: its value is not JSON", { cause });
     }

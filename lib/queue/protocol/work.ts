@@ -48,7 +48,7 @@ export const COORDINATOR_LEVEL = 2;
 const WORK = { since: COORDINATOR_LEVEL, act: "use work groups" } as const;
 
 export function noSuchWorkGroup(group: string): TrilogError {
-  const message = `Cannot find work group ${group}: there is none of that name`;
+  const message = `Cannot find work group ${group}: it does not exist; see trilog group list`;
   return new TrilogError("no_such_group", message);
 }
 

@@ -217,3 +217,10 @@ Deno.test("a job has an address, and the id with which it was enqueued", async (
     "welcome-42",
   ]]);
 });
+
+Deno.test("job.json reads the first line of a file with a byte order mark and CRLF", async () => {
+  const world = new HandlerWorld(1);
+  world.topic[0][0] = { ...world.topic[0][0], value: utf8('\uFEFF{"to":"ann"}\r') };
+  const job = await world.settle(world.worker().next());
+  assertEquals(job?.json(), { to: "ann" });
+});

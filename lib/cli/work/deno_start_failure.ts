@@ -1,0 +1,44 @@
+/**
+ * This module explains why the command of `trilog work` could not be started. The operating system
+ * reports a missing interpreter in the same way as a missing program.
+ */
+
+import { displayText } from "../../base/bytes.ts";
+import { visible } from "../../base/visible.ts";
+
+/** Kernels read at most this much of a script's first line. */
+const FIRST_LINE_BYTES = 256;
+
+/** Returns the reason for an error that starting `program` has thrown. */
+export function startFailureReason(program: string, thrown: unknown): string {
+  if (thrown instanceof Deno.errors.PermissionDenied) {
+    return "it is not an executable file. If it is a script, run chmod +x on it";
+  }
+  if (!(thrown instanceof Deno.errors.NotFound)) {
+    return thrown instanceof Error ? thrown.message : String(thrown);
+  }
+  const firstLine = firstLineOf(program);
+  const missing = "there is no such program";
+  if (firstLine !== null && !program.includes("/")) {
+    return `${missing} in PATH. Write ./${program} for the file in this directory`;
+  }
+  if (firstLine?.startsWith("#!")) {
+    if (firstLine.endsWith("\r")) return "its lines end with CRLF. Save it with LF line endings";
+    return `its interpreter ${visible(firstLine.slice(2).trim().split(/\s/)[0])} does not exist`;
+  }
+  return /\s/.test(program)
+    ? `${missing}. Give its arguments as separate words, or use sh -c 'COMMAND'`
+    : missing;
+}
+
+/** Returns the first line of a regular file, or null if there is no such file to read. */
+function firstLineOf(path: string): string | null {
+  try {
+    if (!Deno.statSync(path).isFile) return null;
+    using file = Deno.openSync(path);
+    const bytes = new Uint8Array(FIRST_LINE_BYTES);
+    return displayText(bytes.subarray(0, file.readSync(bytes) ?? 0)).split("\n")[0];
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,17 @@
+/** These tests check the hints that `trilog job` gives for a wrong or missing group. */
+
+import { assertStringIncludes, assertThrows } from "@std/assert";
+import { TrilogError } from "../../lib/base/errors.ts";
+import { cancelJobs, retryJobs, showJob } from "../../lib/cli/job/jobs.ts";
+import { noSuchWorkGroup } from "../../lib/queue/protocol/work.ts";
+
+Deno.test("an address in place of the group is reported as a missing group", () => {
+  const invocation = { flags: {}, args: { group: "mail/0/7", address: undefined } } as never;
+  for (const run of [showJob, retryJobs, cancelJobs]) {
+    assertThrows(() => run(invocation), TrilogError, "the work group before the address");
+  }
+});
+
+Deno.test("the refusal of an unknown work group says how to list the groups", () => {
+  assertStringIncludes(noSuchWorkGroup("mail").message, "trilog group list");
+});
