@@ -60,7 +60,11 @@ export async function readDetails(
  */
 function runsOf(jobs: readonly ListedJob[]): ListedJob[][] {
   const length = Math.max(MIN_RUN_JOBS, Math.ceil(jobs.length / CONCURRENT_READS));
-  const runs = Map.groupBy(jobs, (job, at) => `${job.raftGroupId} ${Math.floor(at / length)}`);
+  const runs = new Map<string, ListedJob[]>();
+  for (const [at, job] of jobs.entries()) {
+    const key = `${job.raftGroupId} ${Math.floor(at / length)}`;
+    runs.set(key, [...runs.get(key) ?? [], job]);
+  }
   return [...runs.values()];
 }
 
