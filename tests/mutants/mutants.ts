@@ -16,6 +16,7 @@ import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
 import { restMutants } from "./rest.ts";
+import { sqsActionMutants } from "./sqs_actions.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { ticketMutants } from "./tickets.ts";
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...replicaMutants,
   ...joinMutants,
+  ...sqsActionMutants,
   ...jobIdMutants,
   ...permissionMutants,
   ...restMutants,

@@ -12,6 +12,7 @@ import {
   isUntilDone,
   metadataMethod,
   type ResponseOf,
+  SQS_OPTION_PREFIX,
   type TopicMetadata,
   type TopicOption,
   type TopicSettings,
@@ -228,8 +229,13 @@ async function readOptions(
 }
 
 function optionLines(options: readonly TopicOption[]): string[] {
-  const kafkaOptions = options.filter(({ name }) => name !== AUTO_CREATE && name !== UNTIL_DONE);
+  const kafkaOptions = options.filter(({ name }) =>
+    name !== AUTO_CREATE && name !== UNTIL_DONE && !name.startsWith(SQS_OPTION_PREFIX)
+  );
   return [
+    ...(options.some(({ name }) => name.startsWith(SQS_OPTION_PREFIX))
+      ? ["an SQS queue, whose attributes are shown by aws sqs get-queue-attributes"]
+      : []),
     ...(kafkaOptions.length === 0
       ? []
       : [`Kafka settings: ${kafkaOptions.map(({ name, value }) => `${name}=${value}`).join(" ")}`]),

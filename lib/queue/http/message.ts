@@ -33,6 +33,7 @@ export interface HttpRequest {
     readonly "x-amz-date"?: string | undefined;
     readonly "x-amz-target"?: string | undefined;
     readonly "x-forwarded-proto"?: string | undefined;
+    readonly "x-amzn-trace-id"?: string | undefined;
   };
   readonly body: Uint8Array;
   /** Aborted when the client stops waiting for the response. */

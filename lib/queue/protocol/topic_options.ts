@@ -27,6 +27,9 @@ export const AUTO_CREATE = "trilog.auto.create";
  */
 export const UNTIL_DONE = "trilog.until.done";
 
+/** The options with this prefix hold the attributes and tags of an SQS queue. */
+export const SQS_OPTION_PREFIX = "trilog.sqs.";
+
 export function isUntilDone(options: readonly TopicOption[]): boolean {
   return options.some(({ name, value }) => name === UNTIL_DONE && value === "true");
 }

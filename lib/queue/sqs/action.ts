@@ -40,6 +40,8 @@ export interface ActionContext {
   /** The region for which the request was signed. All regions have the same queues. */
   readonly region: string;
   readonly dialect: "json" | "query";
+  /** The `X-Amzn-Trace-Id` header of the request. */
+  readonly traceHeader: string | undefined;
   /** Aborted when the caller disconnects. */
   readonly signal: AbortSignal;
   /** Returns whether the server is stopping, in which case a long poll should return early. */

@@ -124,6 +124,7 @@ export class SqsService {
       account: ACCOUNT,
       region: REGION.test(region) ? region : DEFAULT_REGION,
       dialect: dialect.name,
+      traceHeader: request.headers["x-amzn-trace-id"],
       signal,
       isServerStopping,
       authorize(permission, topic) {

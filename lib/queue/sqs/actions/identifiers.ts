@@ -1,0 +1,72 @@
+/** This module derives message ids, sequence numbers and receipt handles from positions. */
+
+import { createHash } from "node:crypto";
+import { charactersOf, utf8 } from "../../../base/bytes.ts";
+import { crc32c } from "../../../base/crc32c.ts";
+import type { Receipt } from "../../protocol/mod.ts";
+import { SqsError } from "../errors.ts";
+import { bytesOfToken, quoted } from "./parameters.ts";
+
+const MAX_CACHED_PARTITIONS = 10_000;
+const MAX_HANDLE_CHARACTERS = 1_024;
+const HANDLE = /^[0-9a-f]{8} (\S+) (\d{1,15}) (\d{1,15}) \S+$/;
+
+/** The UUID of each recently used partition, so that a message id needs no hash of its own. */
+const partitionUuids = new Map<string, string>();
+
+export function sha256Of(data: string | Uint8Array): string {
+  return createHash("sha256").update(data).digest("hex");
+}
+
+/** Returns the UUID that stands for a text. It has the form of a random one. */
+export function uuidOf(text: string): string {
+  return sha256Of(text).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, "$1-$2-4$3-8$4-$5");
+}
+
+/** Returns the id of the message at an offset. No two offsets of a partition have the same id. */
+export function messageIdOf(clusterId: string, partitionId: string, offset: number): string {
+  // Partition ids repeat in other clusters, and programs remember the ids that they have handled.
+  const key = `${clusterId} ${partitionId}`;
+  let uuid = partitionUuids.get(key);
+  if (uuid === undefined) {
+    if (partitionUuids.size >= MAX_CACHED_PARTITIONS) partitionUuids.clear();
+    partitionUuids.set(key, uuid = uuidOf(key));
+  }
+  const first = scrambled(offset ^ parseInt(uuid.slice(0, 8), 16));
+  const last = scrambled(first ^ Math.floor(offset / 2 ** 32) ^ parseInt(uuid.slice(28), 16));
+  return hexWord(first) + uuid.slice(8, 28) + hexWord(last);
+}
+
+/** A bijection of 32-bit words, so that ids differ in the first digits, which logs often show. */
+function scrambled(word: number): number {
+  const product = Math.imul(word ^ word >>> 16, 0x9e3779b1);
+  return product ^ product >>> 15;
+}
+
+function hexWord(word: number): string {
+  return (word >>> 0).toString(16).padStart(8, "0");
+}
+
+/** Like Amazon's, the numbers have twenty digits, so they can also be compared as text. */
+export function sequenceNumberOf(offset: number): string {
+  return `1${String(offset).padStart(19, "0")}`;
+}
+
+/** A handle has a checksum, so that a damaged one cannot delete another message. */
+export function receiptHandleOf(queue: string, { partitionId, offset, attempt }: Receipt): string {
+  const text = `${partitionId} ${offset} ${attempt} ${queue}`;
+  return utf8(`${hexWord(crc32c(utf8(text)))} ${text}`)
+    .toBase64({ alphabet: "base64url", omitPadding: true });
+}
+
+/** Throws `ReceiptHandleIsInvalid` unless the handle was made for a queue of this name. */
+export function receiptOf(queue: string, handle: string): Receipt {
+  const bytes = handle.length > MAX_HANDLE_CHARACTERS ? null : bytesOfToken(handle, "base64url");
+  const match = bytes && HANDLE.exec(charactersOf(bytes));
+  if (match !== null) {
+    const receipt = { partitionId: match[1], offset: +match[2], attempt: +match[3] };
+    if (receiptHandleOf(queue, receipt) === handle) return receipt;
+  }
+  const message = `The input receipt handle "${quoted(handle)}" is not a valid receipt handle.`;
+  throw new SqsError("ReceiptHandleIsInvalid", message);
+}

@@ -1,0 +1,85 @@
+/** This module finds and changes the queue of a request, after checking the caller's permission. */
+
+import { isValidName } from "../../../base/limits.ts";
+import type { Permission } from "../../access/access.ts";
+import { SqsQueue } from "../../client/sqs_queue.ts";
+import { configureTopicMethod } from "../../protocol/mod.ts";
+import type { ActionContext } from "../action.ts";
+import { noSuchQueueError } from "../errors.ts";
+import type { Catalog, Queue } from "./catalog.ts";
+import { existingQueue, queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
+import { nameInUrl } from "./queue_names.ts";
+import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
+
+/** Producers and consumers both look up their queue and read its attributes. */
+export function maySee(context: ActionContext, name: string): boolean {
+  return context.allows("produce", name) || context.allows("consume", name);
+}
+
+/** Returns the name of a queue if the caller has the permission. `see` stands for any one. */
+export function authorizedName(
+  context: ActionContext,
+  permission: Permission | "see",
+  name: string,
+): string {
+  if (!isValidName(name)) throw noSuchQueueError();
+  if (permission !== "see") context.authorize(permission, name);
+  else if (!maySee(context, name)) context.authorize("consume", name);
+  return name;
+}
+
+/** Returns the cached queue of a URL. */
+export function recentQueue(
+  context: ActionContext,
+  permission: Permission,
+  url: string,
+): Promise<Queue> {
+  return queueCacheOf(context).recent(authorizedName(context, permission, nameInUrl(url)));
+}
+
+/** Returns the queue of a URL with the changes that were made through other servers. */
+export function currentQueue(
+  context: ActionContext,
+  permission: Permission | "see",
+  url: string,
+): Promise<Queue> {
+  return queueCacheOf(context).current(authorizedName(context, permission, nameInUrl(url)));
+}
+
+export function messagesOf({ client }: ActionContext, queue: Queue): SqsQueue {
+  const { name, isFifo, retentionMs, redrive } = queue;
+  return new SqsQueue(client, { name, isFifo, retentionMs, redrive });
+}
+
+export function timestampOf({ clock }: ActionContext): string {
+  return String(Math.floor(clock.wallMs() / 1_000));
+}
+
+/** Stores the values that `changesOf` derives from the latest state, and returns the new queue. */
+export function changeQueue(
+  context: ActionContext,
+  url: string,
+  changesOf: (queue: Queue, catalog: Catalog) => StoredChanges,
+): Promise<Queue> {
+  const name = authorizedName(context, "admin", nameInUrl(url));
+  return queueCacheOf(context).change(
+    name,
+    (catalog) => store(context, name, changesOf(existingQueue(catalog, name), catalog)),
+  );
+}
+
+/** Stores values in an existing topic, and returns the new queue. */
+export async function store(
+  context: ActionContext,
+  name: string,
+  { MessageRetentionPeriod: retention, ...changes }: StoredChanges,
+): Promise<Queue> {
+  await context.managers.request(configureTopicMethod, {
+    requestId: context.client.newRequestId(),
+    name,
+    retentionBytes: null,
+    retentionMs: retention ? Number(retention) * 1_000 : null,
+    options: optionChangesOf(changes),
+  }, REQUEST_MS);
+  return existingQueue(await queueCacheOf(context).latest(), name);
+}

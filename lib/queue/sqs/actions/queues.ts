@@ -1,0 +1,146 @@
+/** This module implements the actions that create, find, list, purge and delete queues. */
+
+import { displayText, utf8 } from "../../../base/bytes.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { SqsQueue } from "../../client/sqs_queue.ts";
+import { createConfiguredTopicMethod, deleteTopicMethod, UNTIL_DONE } from "../../protocol/mod.ts";
+import type { Action, ActionContext, Input } from "../action.ts";
+import { SqsError } from "../errors.ts";
+import { checkDeadLetterQueue } from "./attributes.ts";
+import type { Catalog, Queue } from "./catalog.ts";
+import { bytesOfToken, checkRange, parameterError } from "./parameters.ts";
+import {
+  authorizedName,
+  currentQueue,
+  maySee,
+  messagesOf,
+  store,
+  timestampOf,
+} from "./queue_access.ts";
+import {
+  consistentChanges,
+  DEFAULT_RETENTION_SECONDS,
+  normalAttributes,
+} from "./queue_attributes.ts";
+import { existingQueue, queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
+import { checkNewName, nameInUrl, urlOf } from "./queue_names.ts";
+import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
+import { storedTags } from "./tags.ts";
+
+const MAX_PAGE = 1_000;
+
+export const createQueue: Action<"CreateQueue"> = async (input, context) => {
+  const { QueueName: name, Attributes = {}, tags = {} } = input;
+  const isFifo = Attributes.FifoQueue?.toLowerCase() === "true";
+  checkNewName(name, isFifo);
+  context.authorize("admin", name);
+  const attributes = normalAttributes(Attributes, isFifo);
+  const Tags = storedTags(name, tags);
+  const cache = queueCacheOf(context);
+  const declare = async (catalog: Catalog) => {
+    const existing = catalog.find(name);
+    if (existing?.isDeclared) return requireSame(existing, attributes);
+    checkDeadLetterQueue(context, catalog, name, attributes);
+    const changes = consistentChanges(attributes, existing?.attributes ?? {});
+    const values = { ...changes, ...Tags && { Tags }, CreatedTimestamp: timestampOf(context) };
+    if (existing !== undefined) return await store(context, name, values);
+    await createTopic(context, name, values);
+    return existingQueue(await cache.latest(), name);
+  };
+  const queue = await cache.change(name, (catalog) =>
+    declare(catalog).catch(async (thrown) => {
+      // Workers that start together create their queue through several servers at once.
+      if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
+      return await declare(await cache.latest());
+    }));
+  await messagesOf(context, queue).configure();
+  return { QueueUrl: urlOf(context, name) };
+};
+
+function requireSame(queue: Queue, attributes: StoredChanges): Queue {
+  for (const [name, value] of Object.entries(attributes)) {
+    if ((queue.attributes[name] ?? null) === value) continue;
+    const message = "A queue already exists with the same name and a different value for attribute";
+    throw new SqsError("QueueAlreadyExists", `${message} ${name}`);
+  }
+  return queue;
+}
+
+async function createTopic(
+  { client, managers }: ActionContext,
+  name: string,
+  { MessageRetentionPeriod: retention, ...values }: StoredChanges,
+): Promise<void> {
+  // This also fails below the feature level of SQS, before a useless topic is created.
+  await new SqsQueue(client, { name, isFifo: false, retentionMs: 0, redrive: null }).remove();
+  const retentionMs = Number(retention ?? DEFAULT_RETENTION_SECONDS) * 1_000;
+  const options = optionChangesOf(values)
+    .flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
+  await managers.request(createConfiguredTopicMethod, {
+    requestId: client.newRequestId(),
+    name,
+    partitions: 1,
+    settings: { retentionBytes: 0, retentionMs },
+    options: [...options, { name: UNTIL_DONE, value: "true" }],
+  }, REQUEST_MS);
+  await client.latestMetadata();
+}
+
+export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) => {
+  const { client, managers } = context;
+  const name = authorizedName(context, "admin", nameInUrl(QueueUrl));
+  const cache = queueCacheOf(context);
+  await cache.change(name, async (catalog) => {
+    const messages = messagesOf(context, existingQueue(catalog, name));
+    const request = { requestId: client.newRequestId(), name };
+    await managers.request(deleteTopicMethod, request, REQUEST_MS);
+    // The queue is gone even if these fail, and the next queue of its name removes what remains.
+    await Promise.allSettled([messages.remove(), cache.latest(), client.latestMetadata()]);
+  });
+};
+
+export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) => {
+  await messagesOf(context, await currentQueue(context, "admin", QueueUrl)).purge();
+};
+
+export const getQueueUrl: Action<"GetQueueUrl"> = async ({ QueueName }, context) => {
+  const { name } = await queueCacheOf(context).current(authorizedName(context, "see", QueueName));
+  return { QueueUrl: urlOf(context, name) };
+};
+
+export const listQueues: Action<"ListQueues"> = async (input, context) => {
+  const queues = (await queueCacheOf(context).latest()).all()
+    .filter(({ name, isDeclared }) => isDeclared && name.startsWith(input.QueueNamePrefix ?? ""));
+  const { urls, NextToken } = pageOf(context, queues, input);
+  return { QueueUrls: urls.length === 0 ? undefined : urls, NextToken };
+};
+
+export const listDeadLetterSourceQueues: Action<"ListDeadLetterSourceQueues"> = async (
+  input,
+  context,
+) => {
+  const name = authorizedName(context, "see", nameInUrl(input.QueueUrl));
+  const catalog = await queueCacheOf(context).latest();
+  existingQueue(catalog, name);
+  const { urls, NextToken } = pageOf(context, catalog.sourcesOf(name), input);
+  return { queueUrls: urls, NextToken };
+};
+
+/** Returns a page of the queues that the caller may see. A token holds the last URL of its page. */
+function pageOf(
+  context: ActionContext,
+  queues: readonly Queue[],
+  { MaxResults, NextToken = "" }: Input<"ListQueues">,
+): { urls: string[]; NextToken: string | undefined } {
+  checkRange("MaxResults", MaxResults, 1, MAX_PAGE);
+  const token = bytesOfToken(NextToken, "base64");
+  const lastUrl = token === null ? "" : displayText(token);
+  if (NextToken !== "" && !lastUrl.startsWith("http")) {
+    throw parameterError("Invalid NextToken value.");
+  }
+  const after = nameInUrl(lastUrl);
+  const rest = queues.filter(({ name }) => name > after && maySee(context, name));
+  const urls = rest.slice(0, MaxResults ?? MAX_PAGE).map(({ name }) => urlOf(context, name));
+  const hasMore = MaxResults !== undefined && rest.length > urls.length;
+  return { urls, NextToken: hasMore ? utf8(urls.at(-1)!).toBase64() : undefined };
+}
