@@ -1,16 +1,16 @@
 /**
- * This module runs trilog and RabbitMQ as job queues behind one interface. There are 100 workers,
- * each of which prefetches 10 jobs and completes them one at a time.
+ * This module runs trilog and RabbitMQ as job queues behind one interface, which peers/bullmq.ts
+ * also implements. There are 100 workers, each of which holds 10 jobs and completes them singly.
  */
 
+import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Client, type Job } from "../../lib/queue/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { Servers } from "../e2e/servers.ts";
 import { outputOf } from "../programs.ts";
 import { load } from "./load.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
-import { pidsOf } from "./processor_time.ts";
 
 export interface JobQueue {
   readonly pids: readonly number[];
@@ -24,17 +24,24 @@ export interface JobQueue {
   measureLatency(
     count: number,
   ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
-  /** Has the workers receive each job and delay it. */
-  delayJobs?(count: number): Promise<unknown>;
+  /** Has the workers receive each job, reject every hundredth with an error, and delay the rest. */
+  failJobs?(count: number): Promise<unknown>;
+  /**
+   * Follows `failJobs`. Returns the milliseconds for each page of the dead jobs, and for a search
+   * that matches the error of only one of them.
+   */
+  listFailedJobs?(count: number): Promise<{ readonly pages: number[]; readonly search: number }>;
 }
 
-// These values match peers/go/jobs/main.go, and the number of jobs in flight matches load.ts.
+// These values match the programs in peers/, and the number of jobs in flight matches load.ts.
 const WORKERS = 100;
 const PREFETCH = 10;
 const JOB_BYTES = 100;
 const SINGLE_EVERY_MS = 5;
 
 const TOPIC = "jobs";
+const GROUP = "workers";
+const REJECT_EVERY = 100;
 const JOB_DELAY_MS = 3_600_000;
 const TIMEOUT_MS = 600_000;
 
@@ -53,18 +60,56 @@ export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
   };
 }
 
-export async function trilogJobs(harness: Harness): Promise<JobQueue> {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.runOk(["topic", "create", TOPIC]);
-  const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
+/** Starts three servers. `library` is the client library of the harness's build. */
+export async function trilogJobs(harness: Harness, library = Client): Promise<JobQueue> {
+  const servers = new Servers(harness);
+  const bootstrap = servers.addresses.join(",");
+  const pids = [1, 2, 3].map((number) => servers.start(number, "--join", bootstrap).pid);
+  await servers.waitForSize(3, 3);
+  await servers.cluster.runOk(["topic", "create", TOPIC]);
+  await servers.waitForSize(3, 3);
+  const client = await library.connect({ bootstrap: servers.addresses });
   harness.defer(() => client.close());
   return {
-    pids: pidsOf(cluster.servers),
-    fill: (count) => load(cluster.bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count),
+    pids,
+    fill: (count) => load(bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count, library),
     finish: (count) => acknowledgeAll(client, count, (job) => job.done()),
     measureLatency: (count) => measureLatency(client, count),
-    delayJobs: (count) => acknowledgeAll(client, count, (job) => job.release({ in: JOB_DELAY_MS })),
+    failJobs: (count) => failJobs(client, count),
+    listFailedJobs: (count) => listFailedJobs(client, count),
   };
+}
+
+function failJobs(client: Client, count: number) {
+  let number = 0;
+  return acknowledgeAll(
+    client,
+    count,
+    (job) =>
+      ++number % REJECT_EVERY === 0
+        ? job.reject({ error: new Error(`Mailbox ${number / REJECT_EVERY} is full`) })
+        : job.release({ in: JOB_DELAY_MS }),
+  );
+}
+
+async function listFailedJobs(client: Client, count: number) {
+  const jobs = client.jobs(GROUP);
+  const dead = Math.floor(count / REJECT_EVERY);
+  const pages: number[] = [];
+  let listed = 0;
+  let after: string | undefined;
+  do {
+    const startMs = nowMs();
+    const page = await jobs.list({ state: "dead", after });
+    pages.push(nowMs() - startMs);
+    listed += page.jobs.length;
+    after = page.next ?? undefined;
+  } while (after !== undefined);
+  assertEquals(listed, dead);
+  const startMs = nowMs();
+  const found = await jobs.list({ state: "dead", error: `mailbox ${dead} is full` });
+  assertEquals(found.jobs.length, 1);
+  return { pages, search: nowMs() - startMs };
 }
 
 /**
@@ -78,7 +123,7 @@ async function runWorkers(
 ) {
   let left = count;
   const workers = Array.from({ length: WORKERS }, () => {
-    const worker = client.work(TOPIC, { group: "workers", prefetch: PREFETCH });
+    const worker = client.work(TOPIC, { group: GROUP, prefetch: PREFETCH });
     const run = async () => {
       for (let job = await worker.next(); job !== null; job = await worker.next()) {
         void acknowledge(job).then(() => left -= 1);

@@ -11,8 +11,9 @@ export async function load(
   topic: string,
   bytes: number,
   ended: (sent: number) => boolean,
+  library = Client,
 ): Promise<number> {
-  const client = await Client.connect({ bootstrap: bootstrap.split(",") });
+  const client = await library.connect({ bootstrap: bootstrap.split(",") });
   const producer = client.producer();
   const value = new Uint8Array(bytes).fill(97);
   let sent = 0;
