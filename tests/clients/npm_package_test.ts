@@ -3,12 +3,9 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { type Harness, portBlock, type RunningProcess, skippedIf } from "../e2e/harness.ts";
+import { type Harness, portBlock, ROOT, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
-
-const ROOT = join(import.meta.dirname!, "..", "..");
-/** The time limit for npm, which may have to download packages and builds trilog's from source. */
-const INSTALL_MS = 500_000;
+import { archive, INSTALL_MS, runOk, startIn } from "./npm_project.ts";
 
 const [npm, node, git] = ["npm", "node", "git"].map((name) => findProgram(name));
 
@@ -26,18 +23,6 @@ for await (const message of consumer) {
 await consumer.stop();
 client.close();
 `;
-
-/** Runs a program in a directory until it exits, and returns its output. */
-async function runOk(harness: Harness, directory: string, ...words: string[]): Promise<string> {
-  const process = startIn(harness, directory, ...words);
-  const code = await process.status(INSTALL_MS);
-  assertEquals(code, 0, process.text("stderr"));
-  return process.text("stdout");
-}
-
-function startIn(harness: Harness, directory: string, ...words: string[]): RunningProcess {
-  return harness.startCommand("sh", "-c", 'cd "$0" && exec "$@"', directory, ...words);
-}
 
 /** Creates a repository with the current sources, including uncommitted changes. */
 async function repository(harness: Harness): Promise<string> {
@@ -57,11 +42,6 @@ async function repository(harness: Harness): Promise<string> {
     await runOk(harness, directory, git!, ...author, ...words);
   }
   return `git+file://${directory}`;
-}
-
-async function archive(harness: Harness): Promise<string> {
-  const made = await runOk(harness, ROOT, Deno.execPath(), "run", "-A", "deploy/package_client.ts");
-  return made.split("\n")[0];
 }
 
 /** Compiles a program with TypeScript's strictest settings, which also check the package's types. */
