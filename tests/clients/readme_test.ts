@@ -30,7 +30,8 @@ interface Step {
 /** Extracts the commands. In a code block without `$` prompts, every line is a command. */
 function stepsOf(markdown: string): Step[] {
   const steps: Step[] = [];
-  for (const [, block] of markdown.matchAll(/^```\n(.*?)\n```$/gms)) {
+  for (const [, language, block] of markdown.matchAll(/^```(\w*)\n(.*?)\n```$/gms)) {
+    if (language !== "") continue;
     const hasPrompts = /^(\$|a\d>) /.test(block);
     for (const line of block.split("\n")) {
       const typed = hasPrompts ? /^(?:\$|(a\d)>) (.*)$/.exec(line) : [line, undefined, line];
