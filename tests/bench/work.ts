@@ -71,7 +71,7 @@ async function findSystems(): Promise<{ systems: System[]; hasAllPeers: boolean 
   const add = (title: string, kind: System["kind"], start: System["start"], program = current) =>
     systems.push({ title, kind, start, harness: new Harness(program) });
   add("trilog", "trilog", trilogJobs);
-  if (flags.earlier !== undefined) {
+  if (typeof flags.earlier === "string") {
     const library = toFileUrl(resolve(flags.earlier, "lib/queue/client/mod.ts"));
     const { Client } = await import(library.href);
     const program = resolve(flags.earlier, "dist/trilog");
@@ -175,7 +175,7 @@ if (import.meta.main) {
     }
     const mark = hasAllPeers && Number(flags.scale) === 1 ? "work" : null;
     await reportFigures(mark, subjects.filter(({ kind }) => kind !== "earlier"));
-    if (flags.earlier !== undefined) {
+    if (typeof flags.earlier === "string") {
       await reportFigures(null, subjects.filter(({ kind }) => kind !== "peer"));
     }
   } catch (thrown) {
