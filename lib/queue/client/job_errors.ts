@@ -33,11 +33,16 @@ export function reportedErrorOf(thrown: unknown): ReportedError {
   }
 }
 
-function messageOf(thrown: unknown): string {
+function messageOf(thrown: unknown, depth = 0): string {
   if (typeof thrown !== "object" || thrown === null) return String(thrown);
   const { message } = thrown as { message?: unknown };
   if (typeof message === "string" && message !== "") return message;
-  return thrown instanceof Error ? String(thrown.name) : JSON.stringify(thrown);
+  if (!(thrown instanceof Error)) return JSON.stringify(thrown);
+  // Node.js reports a refused connection to a host with several addresses as an `AggregateError`
+  // without a message.
+  const parts = depth === 0 && thrown instanceof AggregateError ? thrown.errors : [];
+  const messages = parts.slice(0, MAX_CAUSES).map((part) => messageOf(part, depth + 1));
+  return messages.length === 0 ? String(thrown.name) : `${thrown.name}: ${messages.join("; ")}`;
 }
 
 /** Returns the stack and the causes, because an error such as "fetch failed" says little alone. */

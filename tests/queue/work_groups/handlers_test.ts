@@ -207,6 +207,15 @@ Deno.test("any thrown value becomes well-formed text of at most 2 KiB", () => {
   assert(reportedErrorOf(caused).stack?.endsWith("Caused by: connection refused"));
 });
 
+Deno.test("an AggregateError without a message is described by its errors", () => {
+  const refused = new AggregateError([new Error("refused ::1"), new Error("refused 127.0.0.1")]);
+  const text = "AggregateError: refused ::1; refused 127.0.0.1";
+  assertEquals(reportedErrorOf(refused).message, text);
+  assert(reportedErrorOf(new Error("fetch failed", { cause: refused })).stack?.endsWith(text));
+  refused.errors.push(refused);
+  assertEquals(reportedErrorOf(refused).message, `${text}; AggregateError`);
+});
+
 Deno.test("a job has an address, and the id with which it was enqueued", async () => {
   const world = new HandlerWorld(1);
   world.produce(0, null, { "trilog-id": "welcome-42" });
