@@ -65,6 +65,22 @@ export const jobFailureMutants: readonly Mutant[] = [
     killers: LIMITS,
   },
   {
+    name: "cancelled-job-frees-its-slot-at-once",
+    file: `${FOLDER}/group_limits.ts`,
+    find: "running += this.cancelledRuns.count(name);",
+    put: "",
+    breaks: "The next job starts while a cancelled one still runs, beyond the concurrency limit.",
+    killers: LIMITS,
+  },
+  {
+    name: "new-limit-ends-a-pause",
+    file: `${FOLDER}/group_settings.ts`,
+    find: "if (settings.isPausedUntilResume)",
+    put: "if (false)",
+    breaks: "An application that sets its concurrency limit at every start resumes a paused group.",
+    killers: LIMITS,
+  },
+  {
     name: "rate-is-full-after-a-failover",
     file: `${FOLDER}/group_limits.ts`,
     find: "new RateLimit(0, this.nowMs)",

@@ -93,6 +93,8 @@ export const workSettings = t.record({
   concurrency: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
   /** The `concurrency` that a paused group gets back when it is resumed. */
   concurrencyBeforePause: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  /** Whether only `resume` ends the pause. A pause by a limit of 0 also ends with a new limit. */
+  isPausedUntilResume: t.since(THIRD_LEVEL, t.flag, false),
   /** How long a job stays listed after it died and was copied to the dead-letter topic. */
   keepDeadMs: t.since(THIRD_LEVEL, t.whole, DEFAULT_KEEP_DEAD_MS),
 });

@@ -81,6 +81,48 @@ Deno.test("limits: a pause is idempotent, outlasts a worker's settings, and rest
   assertEquals((await world.settle(waiting, 100)).jobs.length, 2);
 });
 
+Deno.test("limits: a limit that is set during a pause takes effect when the group is resumed", async () => {
+  for (const [limit, expected] of [[3, 3], [null, 5]]) {
+    const world = filled(5);
+    await configure(world, { concurrency: { limit: 2 } });
+    await world.settle(world.leader.registration.setPaused("g", true));
+    world.newLeader();
+    await configure(world, { concurrency: { limit: 0 } });
+    await configure(world, { concurrency: { limit } });
+    assertEquals(await ask(world, "a", TAKE), []);
+    await world.settle(world.leader.registration.setPaused("g", false));
+    assertEquals((await ask(world, "b", TAKE)).length, expected);
+  }
+});
+
+Deno.test("limits: a concurrency of 0 ends with the next limit", async () => {
+  const world = filled(5);
+  await configure(world, {});
+  for (const isPaused of [true, false]) {
+    await world.settle(world.leader.registration.setPaused("g", isPaused));
+  }
+  for (const limit of [0, 2]) await configure(world, { concurrency: { limit } });
+  assertEquals((await ask(world, "a", TAKE)).length, 2);
+});
+
+Deno.test("limits: a cancelled job keeps its slot for as long as its worker may run it", async () => {
+  for (const ending of ["renewal", "outcome", "silence"]) {
+    const world = filled(2, { leaseMs: 5_000 });
+    await configure(world, { concurrency: { limit: 1 } });
+    const [job] = await ask(world, "a", TAKE);
+    const [sharePartition] = world.machine.sharePartitionsOf("g");
+    await world.settle(world.leader.changeJobs(sharePartition, "cancel", 0, 1));
+    const waiting = world.call("b", { ...TAKE, maxWaitMs: 20_000 });
+    await world.run(3_000);
+    assertEquals(world.table().count("taken"), 0, ending);
+    if (ending === "renewal") await ask(world, "a", { held: [job] });
+    if (ending === "outcome") await ask(world, "a", { results: [resultOf(job, "done")] });
+    await world.run(ending === "silence" ? 2_200 : 20);
+    assertEquals(world.table().count("taken"), 1, ending);
+    assertEquals((await world.settle(waiting)).jobs.map(({ offset }) => offset), [1]);
+  }
+});
+
 Deno.test("limits: no period has more starts than the rate allows, and the rate is reached", async () => {
   for (const [limit, periodMs] of [[10, 1_000], [1, 70], [3, 20]]) {
     const world = filled(1_000);

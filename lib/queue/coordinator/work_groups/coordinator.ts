@@ -523,6 +523,11 @@ export class WorkGroupCoordinator {
     if (!changes.isEmpty) this.limits.onCommitted();
     for (const [sharePartition, list] of changes.sharePartitions) {
       for (const { kind, from, to } of list) {
+        if (kind === "cancel") {
+          for (const [worker, job] of this.workers.leasedIn(sharePartition, from, to)) {
+            this.limits.recordCancellation(worker, job);
+          }
+        }
         if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);
       }
     }
@@ -534,6 +539,7 @@ export class WorkGroupCoordinator {
    */
   private respondToAll(requests: readonly PendingRequest[], index: number): void {
     const nowMs = this.options.clock.monotonicMs();
+    for (const { request } of requests) this.limits.recordEnded(request.group, request.results);
     for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
     const wallMs = this.options.clock.wallMs();
     for (const pending of this.waitingRequests.splice(0)) {
@@ -574,6 +580,7 @@ export class WorkGroupCoordinator {
       }
       return !isCurrentDelivery;
     });
+    this.limits.recordEnded(group, lost);
     if (maxJobs === 0 && held?.length === 0 && worker.jobs.size === 0) {
       this.workers.markLeft(worker);
     }
@@ -619,6 +626,7 @@ export class WorkGroupCoordinator {
   private check(): void {
     if (this.options.isOver()) return this.stop();
     this.deadLetters.check();
+    this.limits.check();
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
     this.supply.check();

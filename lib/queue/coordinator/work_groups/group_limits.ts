@@ -5,11 +5,13 @@
  */
 
 import type { Timer } from "../../../base/clock.ts";
-import type { WorkSettings } from "../../protocol/work.ts";
+import type { Delivery, WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
+import { CancelledRuns } from "./cancelled_runs.ts";
 import { classesOf } from "./job_states.ts";
 import { RateLimit } from "./rate_limit.ts";
+import type { LeasedJob, Worker } from "./workers.ts";
 
 export interface GroupLimitsOptions
   extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
@@ -30,6 +32,7 @@ export class GroupLimits {
   private readonly rateTimers = new Map<string, Timer>();
   /** For each group, the number of deliveries of this round, which the tables do not show yet. */
   private readonly uncommitted = new Map<string, number>();
+  private readonly cancelledRuns = new CancelledRuns();
   private wasAtConcurrencyLimit = false;
 
   constructor(private readonly options: GroupLimitsOptions) {
@@ -63,20 +66,42 @@ export class GroupLimits {
     if (this.wasAtConcurrencyLimit) this.options.onAvailable();
   }
 
+  /** Keeps the slot of a cancelled job, which runs until its worker learns of the cancellation. */
+  recordCancellation({ group, lastContactMs }: Worker, job: LeasedJob): void {
+    if (this.options.machine.group(group)?.settings.concurrency === null) return;
+    this.cancelledRuns.add(group, job, lastContactMs + job.leaseMs);
+  }
+
+  /** Frees the slots of cancelled jobs that their worker has ended, or is being told to end. */
+  recordEnded(group: string, jobs: readonly Delivery[]): void {
+    if (this.cancelledRuns.remove(group, jobs)) this.options.onAvailable();
+  }
+
+  /** Frees the slots of cancelled jobs whose workers have been silent for a whole lease. */
+  check(): void {
+    if (this.cancelledRuns.expire(this.nowMs)) this.options.onAvailable();
+  }
+
   /** Discards the state of a deleted group. */
   forget(group: string): void {
+    this.forgetRate(group);
+    this.cancelledRuns.forget(group);
+  }
+
+  stop(): void {
+    for (const group of [...this.rates.keys()]) this.forgetRate(group);
+  }
+
+  private forgetRate(group: string): void {
     this.rates.delete(group);
     this.rateTimers.get(group)?.cancel();
     this.rateTimers.delete(group);
   }
 
-  stop(): void {
-    for (const group of [...this.rates.keys()]) this.forget(group);
-  }
-
   private freeSlots({ name, settings: { concurrency }, sharePartitions }: WorkGroup): number {
     if (concurrency === null) return Infinity;
     let running = this.uncommitted.get(name) ?? 0;
+    running += this.cancelledRuns.count(name);
     for (const { table } of sharePartitions.values()) {
       const overdue = table.dueAt(classesOf("lent"), this.options.logTimeMs()).count;
       running += table.count("taken") + table.count("lent") - overdue;
@@ -87,7 +112,7 @@ export class GroupLimits {
 
   private tokens({ name, settings }: WorkGroup): number {
     if (settings.rateLimit === 0) {
-      if (this.rates.size > 0) this.forget(name);
+      if (this.rates.size > 0) this.forgetRate(name);
       return Infinity;
     }
     const { nowMs, options: { clock, onAvailable } } = this;

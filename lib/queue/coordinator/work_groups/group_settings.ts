@@ -53,15 +53,25 @@ export function configuredSettings(
     ...rate && { rateLimit: rate.limit, ratePeriodMs: rate.limit === 0 ? 0 : rate.periodMs },
   };
   if (concurrency === null) return settings;
-  if (concurrency.limit === 0) return withPause(settings, true);
+  if (concurrency.limit === 0) return withoutSlots(settings);
+  // An application that sets its limits at every start must not undo an operator's pause.
+  if (settings.isPausedUntilResume) {
+    return { ...settings, concurrencyBeforePause: concurrency.limit };
+  }
   return { ...settings, concurrency: concurrency.limit, concurrencyBeforePause: null };
 }
 
 /** Returns the settings of a paused or resumed group. Repeating either changes nothing. */
 export function withPause(settings: WorkSettings, isPaused: boolean): WorkSettings {
-  const { concurrency, concurrencyBeforePause } = settings;
-  if (isPaused === (concurrency === 0)) return settings;
-  return isPaused
-    ? { ...settings, concurrency: 0, concurrencyBeforePause: concurrency }
-    : { ...settings, concurrency: concurrencyBeforePause, concurrencyBeforePause: null };
+  if (isPaused) return { ...withoutSlots(settings), isPausedUntilResume: true };
+  if (settings.concurrency !== 0) return settings;
+  const concurrency = settings.concurrencyBeforePause;
+  return { ...settings, concurrency, concurrencyBeforePause: null, isPausedUntilResume: false };
+}
+
+/** Sets the concurrency limit to 0, and remembers the limit that `resume` restores. */
+function withoutSlots(settings: WorkSettings): WorkSettings {
+  const { concurrency } = settings;
+  if (concurrency === 0) return settings;
+  return { ...settings, concurrency: 0, concurrencyBeforePause: concurrency };
 }

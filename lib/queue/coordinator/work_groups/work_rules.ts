@@ -30,6 +30,7 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   ratePeriodMs: 0,
   concurrency: null,
   concurrencyBeforePause: null,
+  isPausedUntilResume: false,
   keepDeadMs: DEFAULT_KEEP_DEAD_MS,
 };
 

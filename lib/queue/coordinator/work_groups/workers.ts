@@ -163,18 +163,27 @@ export class Workers {
     this.owners.delete(key);
   }
 
+  /** Returns the leased jobs at the offsets [from, to) of a share partition, with their workers. */
+  *leasedIn(sharePartition: number, from: number, to: number): Generator<[Worker, LeasedJob]> {
+    const keys = to - from <= this.owners.size
+      ? Array.from({ length: to - from }, (_, at) => keyOf({ sharePartition, offset: from + at }))
+      : this.owners.keys();
+    for (const key of keys) {
+      const worker = this.owners.get(key);
+      const job = worker?.jobs.get(key);
+      if (job?.sharePartition === sharePartition && job.offset >= from && job.offset < to) {
+        yield [worker!, job];
+      }
+    }
+  }
+
   /** Removes the jobs at the offsets [from, to) of a share partition from their workers. */
   unassignRange(sharePartition: number, from: number, to: number): void {
     if (to - from <= this.owners.size) {
       for (let offset = from; offset < to; offset += 1) this.unassign({ sharePartition, offset });
       return;
     }
-    for (const [key, worker] of this.owners) {
-      const job = worker.jobs.get(key)!;
-      if (job.sharePartition === sharePartition && job.offset >= from && job.offset < to) {
-        this.unassign(job);
-      }
-    }
+    for (const [, job] of this.leasedIn(sharePartition, from, to)) this.unassign(job);
   }
 
   isLeased(job: Pick<Delivery, "sharePartition" | "offset">): boolean {
