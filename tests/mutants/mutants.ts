@@ -3,6 +3,7 @@
 import { addressMutants } from "./addresses.ts";
 import { backupMutants } from "./backups.ts";
 import { jobFailureMutants } from "./job_failures.ts";
+import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { jobIdMutants } from "./job_ids.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
@@ -40,6 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...operationsMutants,
   ...dashboardMutants,
   ...jobFailureMutants,
+  ...jobModelMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...ticketMutants,

@@ -21,7 +21,14 @@ import { temporaryFile } from "../../surroundings.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { GROUP, TOPIC } from "./drivers/driver.ts";
 
-export const SERVER_FAULTS = ["coordinator", "leader", "graceful", "power", "all"] as const;
+export const SERVER_FAULTS = [
+  "coordinator",
+  "leader",
+  "graceful",
+  "power",
+  "pause",
+  "all",
+] as const;
 export type ServerFault = typeof SERVER_FAULTS[number];
 
 const DEADLINE_MS = 20_000;
@@ -104,10 +111,14 @@ export class JobCluster {
     ];
     for (const machine of victims) {
       if (fault === "graceful") await this.stopGracefully(machine);
+      else if (fault === "pause") machine.process.pause();
       else machine.stop(fault === "power" ? "power" : "kill");
     }
     await this.sleep(random.pick([50, 400, 1_000]));
-    for (const machine of victims) machine.start();
+    for (const machine of victims) {
+      if (fault === "pause") machine.process.resume();
+      else machine.start();
+    }
     await this.sleep(RECOVERY_MS);
   }
 

@@ -163,7 +163,10 @@ export class ModelRun {
       await this.sleep(200);
       if (ending === "abort") throw abort;
     }).then(() => "stored" as const, (thrown) => {
-      if (thrown !== abort) this.excuse(jobs[0], thrown);
+      // The coordinator of the transaction may still have the routes of a deleted topic.
+      const isFenced = thrown.code === "producer_fenced" && this.isNewTopic(jobs[0].sent.fromMs);
+      if (thrown === abort || isFenced) return "aborted";
+      this.excuse(jobs[0], thrown);
       return ending === "abort" ? "aborted" : "unknown";
     });
     for (const job of jobs) this.confirmSent(job, result, null);
@@ -191,6 +194,12 @@ export class ModelRun {
       throw new Error(`${job.name} is stored at both ${address} and ${job.address}`);
     }
     Object.assign(job, isOwn ? { sent } : { sent, result, address: address ?? job.address });
+  }
+
+  /** Returns whether servers may have known only the deleted predecessor of the topic since a time. */
+  private isNewTopic(fromMs: number): boolean {
+    const hazards = this.history.hazardsDuring(fromMs, this.cluster.nowMs);
+    return hazards.some(({ what }) => what === RECREATED);
   }
 
   /** Throws the error of a request, unless a fault explains it. */
@@ -260,8 +269,7 @@ export class ModelRun {
     // A retried request does not count the jobs that its first attempt has changed.
     const isUnknown = count === null || history.faultsDuring(sent.fromMs, toMs).length > 0 ||
       // A group has no jobs in a recreated topic until a worker has found that topic.
-      (count === 0 &&
-        history.hazardsDuring(sent.fromMs, toMs).some(({ what }) => what === RECREATED));
+      (count === 0 && this.isNewTopic(sent.fromMs));
     const result = isUnknown ? "unknown" : count > 0 ? "applied" : "ignored";
     for (const job of jobs) job.actions.push({ kind, driver, fromMs: sent.fromMs, toMs, result });
   }
@@ -300,8 +308,6 @@ export class ModelRun {
     await cluster.deleteTopic(TOPIC);
     await cluster.createTopic(TOPIC, this.partitions, this.options.isUntilDone);
     await this.sleep(1_000);
-    // A transaction fails if it begins with the routes of the deleted topic.
-    await cluster.client.refresh();
     const action = { kind: "purge", driver: "library", result: "applied" } as const;
     for (const job of history.jobs.values()) {
       job.actions.push({ ...action, fromMs, toMs: cluster.nowMs });

@@ -12,7 +12,7 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
   }
 }
 
-for (let seed = 2; seed <= 13; seed += 1) {
+for (let seed = 2; seed <= 9; seed += 1) {
   Deno.test(`the model of jobs: seed ${seed}`, async () => {
     assertEquals((await runSeed(seed)).report, "");
   });

@@ -182,6 +182,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   "aborted transactions are not counted as jobs": {
     drivers: ["library"],
+    isSlow: true,
     async direct(run, driver) {
       for (const ending of ["abort", "commit", "abort"] as const) {
         await run.sendAll(times(3), ending);
@@ -214,6 +215,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   "a busy high priority does not starve a low one": {
     drivers: ["library", "kafka"],
+    isSlow: true,
     settings: { retries: 1_000 },
     async direct(run, driver) {
       const again = () => ({ forMs: 5, outcome: { kind: "retry", delayMs: 0 } as const });

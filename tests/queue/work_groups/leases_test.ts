@@ -176,3 +176,14 @@ Deno.test("after failover a running job keeps its key although its message was r
     assertEquals(offsetsOf(next), [1]);
   }
 });
+
+Deno.test("a worker that leaves in the round in which its request is served gets no job", async () => {
+  const world = filled(2);
+  await ask(world, "a", { ...TAKE, maxJobs: 1 });
+  await ask(world, "b", { sequence: 1 });
+  const taken = world.call("b", { ...TAKE, sequence: 2 });
+  const left = world.call("b", { sequence: 3, held: [] });
+  const [{ jobs }] = await world.settle(Promise.all([taken, left]));
+  assertEquals(jobs, []);
+  assertEquals(world.table().count("taken"), 1);
+});

@@ -144,8 +144,18 @@ export class HttpDriver implements Driver {
     return {
       "GET /groups": of(groups.find(({ group }: Fields) => group === GROUP)),
       "GET /groups/{group}": of(await this.call(`GET ${GROUP_PATH}`)),
-      "GET /metrics": countsInMetrics((await this.call("GET /metrics")).text),
+      "GET /metrics": countsInMetrics(await this.metrics()),
     };
+  }
+
+  /** Scrapes again if a server is missing, as after its first call on a connection that is dead. */
+  private async metrics(): Promise<string> {
+    for (let tries = 1;; tries += 1) {
+      const { text } = await this.call("GET /metrics");
+      if (!/^trilog_up\{.*\} 0$/m.test(text) || tries === this.context.addresses.length + 1) {
+        return text;
+      }
+    }
   }
 
   get operator(): Operator {

@@ -21,6 +21,8 @@ export type Check = (history: History, lives: Lives) => Iterable<Violation>;
 export const MAX_JOB_BYTES = 1024 * 1024;
 
 const TIMEOUT_GRACE_MS = 2_000;
+/** How much the times from deliveries to their starts differ while no server is failing. */
+const JITTER_MS = 50;
 
 /** Returns the time until which a run certainly holds its job. */
 function heldUntilMs(run: Run, lives: Lives): number {
@@ -101,15 +103,21 @@ function* limits(history: History, lives: Lives): Generator<Violation> {
       yield { rule: "suspects", job, text };
     }
   }
+}
+
+/** Checks that no period holds more starts than the rate allows. */
+function* rates(history: History): Generator<Violation> {
+  const { runs } = history;
   for (const [at, first] of runs.entries()) {
     const { rate } = history.settingsDuring(first.fromMs, first.fromMs)[0];
-    // A full bucket and two periods allow three times the limit.
-    const last = rate === null ? undefined : runs[at + 3 * rate.limit + 1];
-    if (rate === null || last === undefined || last.fromMs - first.fromMs > 2 * rate.periodMs) {
-      continue;
-    }
+    const last = rate === null ? undefined : runs[at + rate.limit];
+    if (rate === null || last === undefined) continue;
+    if (last.fromMs - first.fromMs > rate.periodMs - JITTER_MS) continue;
+    const deliveredMs = history.deliveredMs(first);
+    // A fault may hold a delivery back, and a new coordinator does not know the earlier starts.
+    if (history.faultsDuring(deliveredMs, last.fromMs).length > 0) continue;
     const isSame = (other: Settings) => other.rate === rate;
-    if (!history.settingsDuring(history.deliveredMs(first), last.fromMs).every(isSame)) continue;
+    if (!history.settingsDuring(deliveredMs, last.fromMs).every(isSame)) continue;
     yield { rule: "rate", job: last.job, text: `${last.job.name} exceeds ${JSON.stringify(rate)}` };
   }
 }
@@ -193,4 +201,12 @@ function* idleExits({ workers }: History): Generator<Violation> {
   }
 }
 
-export const safetyChecks: readonly Check[] = [keyOrder, limits, signals, ids, refusals, idleExits];
+export const safetyChecks: readonly Check[] = [
+  keyOrder,
+  limits,
+  rates,
+  signals,
+  ids,
+  refusals,
+  idleExits,
+];
