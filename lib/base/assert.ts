@@ -3,7 +3,8 @@
  * returns a wrong result. An `AssertionError` always indicates a bug in trilog, never a mistake of
  * the user or a fault of the disk.
  *
- * The imports use subpaths because the grader replaces `@std/assert` itself with its own assertions.
+ * The imports use subpaths because the grader, which tests students' programs (lib/course/grade),
+ * replaces the main module of `@std/assert` with its own assertions.
  */
 
 import { assert as standardAssert } from "@std/assert/assert";

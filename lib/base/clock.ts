@@ -43,7 +43,10 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
-/** The system's timers end after about 24 days at the latest, so longer delays take steps. */
+/**
+ * A system timer can wait for at most about 24 days, so a longer delay is split into steps of this
+ * length.
+ */
 const TIMER_STEP_MS = 2 ** 30;
 
 /** Like {@link Clock.after}, but for a delay of any length, including `Infinity`. */

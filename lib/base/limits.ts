@@ -163,8 +163,8 @@ export const limits = {
   /** The number of topics that one member subscribes to. */
   memberTopics: 64,
   /**
-   * The number of topics per member if a coordinator partition manages the group. It is higher
-   * because Kafka clients subscribe by pattern.
+   * The number of topics per member if a coordinator partition manages the group. It is higher than
+   * `memberTopics` because Kafka clients subscribe by pattern.
    */
   topicsPerCoordinator: 1_024,
   /** The number of partitions that one group assigns to its members. */
@@ -202,8 +202,8 @@ export const limits = {
   /** The number of partitions of all topics. Their metadata must fit into one client frame. */
   partitions: 20_000,
   /**
-   * The managers' default partition limit. Three brokers with two cores each open this many in a
-   * minute.
+   * The managers' default partition limit. A cluster of three two-core brokers opens this many
+   * partitions in a minute.
    */
   defaultPartitions: 10_000,
   /** The number of replicas of each partition, each on a different broker. */
@@ -240,8 +240,9 @@ export const limits = {
   /** The number of open HTTP connections. Each long poll occupies one. */
   httpConnections: 3_072,
   /**
-   * The number of HTTP connections that one address must leave to others, unless that is more than
-   * half of them. The clients behind a load balancer all have its address.
+   * The number of HTTP connections that one IP address must leave available to other addresses. At
+   * most half of the connection limit is reserved in this way. One address may use all the rest,
+   * because all clients behind a load balancer share its address.
    */
   httpConnectionsOfOthers: 512,
   /** The number of pipelined requests that wait on one HTTP connection. */

@@ -46,7 +46,8 @@ export function every(
 }
 
 /**
- * The interval of an idle task. It bounds the delay if a call to {@link PeriodicTask.reschedule} is missed.
+ * The interval of an idle task. If the task is needed again but its owner does not call
+ * {@link PeriodicTask.reschedule}, the task still runs within this time.
  */
 const IDLE_INTERVAL_MS = 60_000;
 

@@ -112,8 +112,9 @@ export function retriesExhaustedError(error: TrilogError, mayHaveHappened: boole
 }
 
 /**
- * Returns the error for a request that was refused. If the refusal only means that the client was
- * closed, the outcome of an earlier attempt remains unknown.
+ * Returns the error for a request that was refused. A final `unavailable` error only means that the
+ * client was closed. If an earlier attempt may have taken effect, that error is therefore replaced
+ * by `outcome_unknown`.
  */
 export function refusal(error: TrilogError, mayHaveHappened: boolean): TrilogError {
   return mayHaveHappened && error.code === "unavailable"

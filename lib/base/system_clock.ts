@@ -82,8 +82,8 @@ function scheduleAtTick(tickMs: number, run: () => void): Timer {
  */
 const TURNS_PER_POLL = 61;
 /**
- * The longest wait for a network poll. Turns are short if all long tasks are waiting, but if other
- * work makes them slow, the waiting tasks resume after this time.
+ * The longest wait for a network poll. Event-loop turns are short while all long tasks wait for the
+ * poll. If other work makes the turns slow, the waiting tasks resume after this time.
  */
 const MAX_POLL_WAIT_MS = 20;
 const waiting: (() => void)[] = [];

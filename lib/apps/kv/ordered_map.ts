@@ -117,8 +117,8 @@ export class OrderedMap<V> {
   }
 
   /**
-   * Splits a chunk of the current epoch. The last chunk keeps most of its keys, which suits
-   * ascending inserts.
+   * Splits a chunk of the current epoch. If it is the last chunk of the map, most of its keys stay
+   * in the lower part, which suits ascending inserts.
    */
   private split(slot: number): void {
     const { keys, values } = this.chunks[slot];

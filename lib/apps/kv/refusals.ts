@@ -49,8 +49,8 @@ export function keyFrom(typed: string, base64: boolean): Uint8Array {
 }
 
 /**
- * Throws `value_too_large` if `sizeBytes` exceeds the limit. `description` describes the values in the
- * message.
+ * Throws `value_too_large` if `sizeBytes` exceeds the limit. `description` is the part of the error
+ * message before the limit, such as "a value can have".
  */
 export function checkSize(
   op: string,

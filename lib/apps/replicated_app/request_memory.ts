@@ -4,10 +4,10 @@
  * nothing.
  *
  * The window is bounded, so a retry could arrive after its id was evicted. The ids that trilog
- * creates therefore carry a ticket, which is the request count at the time the id was created
- * (`t4711.9f...`). Once enough requests have followed that the id may have been evicted, it is
- * refused with `session_expired` instead of being executed twice. An id that the user supplies has
- * no ticket and is safe to retry only within the window.
+ * creates therefore carry a "ticket", which here means the total number of requests that had been
+ * recorded when the id was created (4711 in `t4711.9f...`). Once enough requests have followed that
+ * the id may have been evicted, it is refused with `session_expired` instead of being executed
+ * twice. An id that the user supplies has no ticket and is safe to retry only within the window.
  */
 
 import type { ErrorCode } from "../../base/errors.ts";

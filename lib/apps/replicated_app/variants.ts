@@ -31,8 +31,8 @@ export class Form<F extends Fields = Fields> {
   }
 
   /**
-   * Returns a codec that treats the number as an ordinary field, decoded as `name` in the property
-   * `tag`. This avoids copying the object.
+   * Returns a codec that treats the variant's number as an ordinary field. Decoding that field sets
+   * the property `tag` to `name`, so the decoded object need not be copied to add that property.
    */
   tagged(tag: string, name: string): Codec<FieldsOf<F>> {
     const first: Codec<string> = { encode: () => this.number, decode: () => name };

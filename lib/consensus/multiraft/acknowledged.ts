@@ -1,7 +1,7 @@
 /**
- * This module detects a data directory that was rolled back although its start counter looks
- * correct. That happens when a copy is taken while the process runs and is restored before the next
- * start.
+ * This module detects a data directory that was rolled back although its start counter (the stored
+ * number of times that a process has started on it) looks correct. That happens when a copy is
+ * taken while the process runs and is restored before the next start.
  *
  * A "promise" is a message that guarantees durable state: an acknowledgement of entries, a vote, or
  * a leader's heartbeat, which reports the leader's own synced index because the leader's log also

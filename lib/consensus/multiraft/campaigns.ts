@@ -6,13 +6,13 @@
  * A replica needs one of a limited number of "slots" to campaign. While it waits for a slot, its
  * election timer is stopped, but it still votes and follows any leader that contacts it. The "first
  * leader" of a group is the replica that should campaign first. The other replicas defer to it for
- * as long as its process keeps starting campaigns. These rules change only when a replica
- * campaigns, never which replica may win.
+ * as long as its process keeps starting campaigns. These rules affect only the time at which a
+ * replica campaigns. They never affect which replica may win.
  *
  * The first leader is chosen as follows:
- * - If the group had a leader before the restart, it is the replica that voted for itself, once
- *   another member is open. A replica that followed the previous leader without having voted defers
- *   to any other member.
+ * - If the group had a leader before the restart, it is the replica that voted for itself. That
+ *   replica campaigns once another member has opened its own replica. A replica that followed the
+ *   previous leader without having voted defers to any other member.
  * - If the group is new, it is the preferred leader. The others wait for at least three seconds.
  * - If the group has lost its leader, it is one of the remaining voters, chosen by a hash of the
  *   group's name. The others campaign only after the groups in which they are the first leader.

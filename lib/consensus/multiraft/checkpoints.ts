@@ -323,8 +323,8 @@ export class Checkpoints {
   /**
    * Starts deleting the log and the checkpoints before `base`, which must be in {@link list}. A
    * trim in progress finishes first. The call does nothing while a snapshot is being sent, because
-   * the follower needs the log after it, or if the disk is too full to record the trim. A later
-   * call may succeed.
+   * the follower needs the log after that snapshot. It also does nothing if the disk is too full to
+   * record the trim. A later call may succeed.
    *
    * The base must never be a state that may be wrong, because nothing could correct it and
    * followers would receive it. Until a quorum confirms `base`, the log is trimmed only to the last

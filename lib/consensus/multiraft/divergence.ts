@@ -8,7 +8,7 @@
  * different checksum opens a "dispute": it requests the checksums of all members. Each replica then
  * decides for itself, and a checksum on which a quorum agrees is the correct one
  * ({@link verdictOn}). A state is "confirmed" once a quorum has the same checksum. DESIGN.md
- * describes the limits.
+ * describes the limitations of this check.
  *
  * A new leader answers no request until its state is confirmed, so divergence that arose while it
  * was a follower is detected before a client can see it.
@@ -270,10 +270,11 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
   }
 
   /**
-   * Requests confirmation for a trim on a follower, which may be stalled by a full disk. It asks
-   * about two entries. Members that have applied further entries still have the last checksum that
-   * all members compute. If the group cannot commit without this follower, the members are instead
-   * at this follower's last applied entry.
+   * Requests confirmation for a trim on a follower, which may be stalled by a full disk. The
+   * follower requests the checksums at two indexes. The first is the last index at which all
+   * members compute a checksum, because members that have applied further entries still keep that
+   * checksum. The second is this follower's last applied index, because the other members stop
+   * there if the group cannot commit without this follower.
    */
   private requestTrimConfirmation(): void {
     for (const index of new Set([this.sharedIndex, this.checksumLastApplied()])) {

@@ -7,8 +7,9 @@
  *   with either build.
  * - All servers run the new build but the level is not raised yet: The same holds. The one-hour
  *   wait before an automatic raise restarts with the next leader.
- * - The `identity` file is rewritten but the membership is not stored: The lower level applies, but
- *   only newer builds open the directory.
+ * - The `identity` file is rewritten but the membership is not stored: The lower level applies.
+ *   Only newer builds open the data directory, because its `identity` file now records the higher
+ *   level.
  * - There is no space to rewrite `identity`: The message with the membership is dropped, and the
  *   leader resends it.
  * - The membership is stored but its leader fails before the commit: Raft keeps the entry, or
@@ -24,7 +25,8 @@
  * - A partition's leader is deposed between the raise and a command: The command is never in the
  *   log without the raise before it.
  * - A bootstrap is stored at a level that one of its nodes then no longer supports: A new bootstrap
- *   uses the level that all support.
+ *   uses the level that all support. A bootstrap is the first membership of a new cluster (see
+ *   node/bootstrap.ts).
  */
 
 import { levelOf } from "../../base/levels.ts";

@@ -15,8 +15,9 @@ import type { Input, LogId, Message } from "../raft/types.ts";
 
 /**
  * Whether a re-created replica whose log ends at `localLast` must ignore `message`. To the sender,
- * the message appears lost. Votes count as soon as the replica's log reaches the fence, regardless
- * of the voter's term, because a voter that has received nothing yet responds in term 0.
+ * the message appears lost. The replica accepts vote responses as soon as its log reaches the
+ * fence. It does so regardless of the voter's term, because a voter that has received nothing yet
+ * responds in term 0.
  */
 export function isBelowFence(rejoinFence: LogId, message: Message, localLast: LogId): boolean {
   switch (message.kind) {

@@ -4,18 +4,20 @@
  * intact entries. A follower that needs the corrupt entries waits for them.
  *
  * Any member may supply the entries. Entries with the same index and term are identical in every
- * log (log matching, section 5.3 of the Raft paper). The terms of the whole log are in memory, so a
- * response is validated against them and need not be committed.
+ * log (log matching, section 5.3 of the Raft paper). The terms of the whole log are in memory, so
+ * the received entries are validated against those terms and need not be committed entries.
  *
  * A repair is in one of three states:
  * - Idle: No corruption is known.
- * - Requesting: One member has been asked for the first corrupt entries. The next member is asked
- *   if it lacks them or does not respond. After 2, 4, 8, ... failed rounds a leader transfers
- *   leadership, because the next leader may have a snapshot that covers the entries. A leader that
- *   cannot apply anything meanwhile tries this after every round from the second on.
+ * - Requesting: One member has been asked for the first corrupt entries. If that member lacks them
+ *   or does not respond, the next member is asked. A "round" here means asking every member once.
+ *   After 2, 4, 8, ... failed rounds a leader transfers leadership, because the next leader may
+ *   have a snapshot that covers the entries. A leader that cannot apply anything meanwhile tries
+ *   this after every round from the second on.
  * - Failed: In one round every member has responded that it lacks the entries, and the log still
- *   needs them. The replica fails with `corrupt` and is quarantined. A replica never fails this way
- *   if the others have no quorum without it, because they could not rebuild it.
+ *   needs them. The replica fails with `corrupt` and is quarantined, which means that its files are
+ *   set aside so that it can be rebuilt. A replica never fails this way if the others have no
+ *   quorum without it, because they could not rebuild it.
  *
  * Steps, and the effect of a crash, a lost message or a concurrent change on each:
  * - A read fails, and the newest segment is closed if necessary: After a crash the corruption is
@@ -33,7 +35,8 @@
  * - No member has a follower's uncommitted entries: The follower asks again, because its leader
  *   will supply or overwrite them.
  * - No member has the entries, but a checkpoint covers them under `previous` compaction: The log is
- *   trimmed to that checkpoint.
+ *   trimmed to that checkpoint. `previous` is the policy that deletes old entries automatically
+ *   after a checkpoint (see checkpoints.ts).
  * - No member has the entries, and the others have no quorum without this replica: The replica
  *   continues without the entries.
  * - A member does not respond: It may have the entries, so the repair continues and the leader

@@ -111,8 +111,8 @@ export class Replica {
   private readonly waitingFetches: Fetch[] = [];
   private retryTimer: Timer | null = null;
   /**
-   * Whether the full disk was logged since the last retry. Free space may come and go with each
-   * write, which would otherwise flood the log.
+   * Whether a warning about the full disk was logged since the last retry. Free space may come and
+   * go with each write, and a warning each time would flood the diagnostic log.
    */
   private hasWarnedOfFullDisk = false;
   /**
@@ -359,8 +359,9 @@ export class Replica {
 
   /**
    * Ticks the core and reports the time in which this process did not run, so that its timeouts
-   * exclude that time. `patienceMs` is the total extension of the core's timeouts. If `held` is
-   * true, the core does not campaign even if its election timer has expired.
+   * exclude that time. `patienceMs` is the total extension of the core's timeouts. If
+   * `isElectionTimerStopped` is true, the core does not campaign even if its election timer has
+   * expired.
    */
   private tick(isElectionTimerStopped: boolean, nowMs: number): void {
     const { totalPausedMs, timeoutExtensionMs, loadExtensionMs } = this.context.starvationMonitor;
