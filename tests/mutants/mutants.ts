@@ -6,6 +6,7 @@ import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { jobIdMutants } from "./job_ids.ts";
+import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
@@ -33,6 +34,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...joinMutants,
   ...sqsActionMutants,
   ...jobIdMutants,
+  ...sqsQueueMutants,
   ...permissionMutants,
   ...restMutants,
   ...sqsWireMutants,

@@ -1,0 +1,42 @@
+/** These mutants affect how a coordinator lends the messages of SQS queues. */
+
+import type { Mutant } from "./mutant.ts";
+
+const QUEUES = "lib/queue/coordinator/sqs_queues";
+const RECEIVE_TEST = "tests/queue/sqs_queues/receive_test.ts";
+const FIFO_TEST = "tests/queue/sqs_queues/fifo_test.ts";
+
+export const sqsQueueMutants: readonly Mutant[] = [
+  {
+    name: "unconfirmed-loan-delivered",
+    file: `${QUEUES}/lending.ts`,
+    find: "poll.loans.filter(isConfirmed)",
+    put: "poll.loans",
+    breaks: "A message goes to a second consumer although the first has just hidden it again.",
+    killers: [RECEIVE_TEST],
+  },
+  {
+    name: "hidden-follower-skipped",
+    file: `${QUEUES}/message_picker.ts`,
+    find: "record === null || !isVisible ||",
+    put: "record === null ||",
+    breaks: "A FIFO message overtakes a hidden message of its group.",
+    killers: [FIFO_TEST],
+  },
+  {
+    name: "lent-follower-loses-turn",
+    file: `${QUEUES}/message_picker.ts`,
+    find: "order!.recordLentFollower(offset);",
+    put: "",
+    breaks: "Deleting the first message of a FIFO group reveals the group while others are hidden.",
+    killers: [FIFO_TEST],
+  },
+  {
+    name: "forged-origin-trusted",
+    file: `${QUEUES}/message_mover.ts`,
+    find: "origins.find((name) => name === origin)",
+    put: "origin ?? undefined",
+    breaks: "A producer of a dead-letter queue can make a move task write to any topic.",
+    killers: ["tests/queue/sqs_queues/redrive_test.ts"],
+  },
+];
