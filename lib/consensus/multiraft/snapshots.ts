@@ -6,8 +6,8 @@
  * interrupted transfer of the same snapshot from the same leader thus resumes where it stopped. The
  * follower answers every chunk with the next offset, so only one chunk is in flight and a slow
  * follower is never flooded. When all bytes are stored, the follower passes the snapshot to its
- * Raft core, whose acknowledgement waits for the sync as usual. The leader resends its last frame
- * if no response arrives.
+ * Raft core. The core's acknowledgement is sent after the next sync of the log. The leader resends
+ * its last frame if no response arrives.
  *
  * If the follower's disk is full, it deletes the partial snapshot, because other groups need the
  * space, and refuses all offers for a while. The process keeps running. The leader repeats its
@@ -124,8 +124,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Opens the snapshot that a follower needs. Returns null if there is none, if it is corrupt but
-   * dispensable, or if it cannot be opened or sent at the moment.
+   * Opens the snapshot that a follower needs. Returns null if there is none, if it cannot be opened
+   * at the moment, or if it is corrupt and {@link unlessCorrupt} tolerates that.
    */
   private openBase(replica: Replica, to: ReplicaId): SnapshotReader | null {
     const meta = replica.checkpoints.base();
@@ -136,8 +136,9 @@ export class SnapshotTransfers {
 
   /**
    * Returns the result of `read`. If the snapshot is corrupt, the result is null in two cases: the
-   * log does not depend on the snapshot, or the other replicas could not rebuild this one. The next
-   * checkpoint then replaces the snapshot. In any other case, `corrupt` is thrown.
+   * log does not depend on the snapshot, or this replica cannot be rebuilt because the group has no
+   * quorum without it. The next checkpoint then replaces the snapshot. In any other case, `corrupt`
+   * is thrown.
    */
   private unlessCorrupt<T>(
     { group, checkpoints, repair }: Replica,

@@ -7,7 +7,8 @@
  *     1  u8   version, 2 or higher
  *        u32  frame length, little-endian, then the value as MessagePack; repeated
  *
- * If one state machine wraps another, its own frames come first, followed by the inner stream.
+ * If one state machine wraps another, the frames of the outer one come first, followed by the
+ * stream of the inner one.
  */
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";

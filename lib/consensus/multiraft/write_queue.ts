@@ -7,8 +7,8 @@
  * On a full disk, entries and snapshot adoptions wait in this queue in order, and `retry` writes
  * them as soon as there is space. The term and vote do not wait, because storage reserves space for
  * them. While a snapshot waits to be adopted, the hard state is written with the commit index of
- * the old log. With the snapshot's index, a restart would treat old entries that conflict with the
- * snapshot as committed.
+ * the old log. If it were written with the snapshot's index, a restart would treat old entries that
+ * conflict with the snapshot as committed.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -238,8 +238,8 @@ export class AcceptHandshake {
 }
 
 /**
- * Returns the error of a server that has just joined or is partitioned. The client may be admitted
- * later or by another server.
+ * Returns the error of a server that lacks the current list of users, because it has just joined or
+ * is cut off from the other servers. The client may be admitted later or by another server.
  */
 function usersNotLoaded(): TrilogError {
   return notAdmitted("unavailable", "this server has not received the list of users yet");

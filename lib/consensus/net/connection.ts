@@ -12,8 +12,8 @@
  *   force a copy of every payload.
  *
  * After its last frame, a side half-closes the socket and keeps reading for up to a second, because
- * TCP discards that frame if the socket is closed with unread bytes. A client with more than 64 KiB
- * of queued output is disconnected immediately.
+ * TCP discards that frame if the socket is closed with unread bytes. A server skips this wait for a
+ * client that still has more than 64 KiB of queued output, and closes the socket immediately.
  */
 
 import { AssertionError } from "@std/assert/assertion-error";

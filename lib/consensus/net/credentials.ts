@@ -58,8 +58,9 @@ export interface UserDirectory {
   /** Whether clients must log in as a user. */
   readonly required: boolean;
   /**
-   * The fraction of users, from 0 to 1, whose password was set by an older release. Challenges for
-   * unknown names imitate this distribution. The default is 0.
+   * The fraction of users, from 0 to 1, whose password was set by an older release. Such passwords
+   * have a lower iteration count. The fake challenges for unknown user names use that count equally
+   * often, so that it does not reveal whether a user exists. The default is 0.
    */
   readonly legacyFraction?: number;
   /** Returns a user's verifiers, or null if there is no such user. */

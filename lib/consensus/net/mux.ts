@@ -69,7 +69,10 @@ const PING_TIMEOUT_MS = 10_000;
 const NO_TLS = /corrupt message/;
 /** A connection's requests are no longer read while more response bytes than this are queued. */
 const PAUSE_READING_BYTES = limits.connectionQueueBytes / 4;
-/** A client with more queued bytes than this is disconnected without a close frame. */
+/**
+ * If a client's connection ends with more queued bytes than this, the socket is closed immediately,
+ * and the client gets no close frame.
+ */
 const MAX_LINGERING_BYTES = 64 * 1024;
 
 export class Mux {
@@ -353,7 +356,8 @@ export class Mux {
   }
 
   /**
-   * Closes the connections from a peer's earlier starts. A newer start proves that they are dead.
+   * Closes the connections that a peer opened before it last restarted. The process that opened
+   * them no longer exists.
    */
   private dropEarlierStarts(latest: RemoteIdentity): void {
     const reason = closeError(

@@ -6,7 +6,7 @@
  *
  * The HTTP and Kafka handlers get the socket if they are registered (`Mux.register`). Other
  * connections are closed. A connection that has sent fewer than five bytes may belong to a slow
- * client, so it is given a minute.
+ * client, so the server waits up to a minute for the remaining bytes.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";

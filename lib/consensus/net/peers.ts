@@ -5,8 +5,9 @@
  * A link tries a peer's candidate addresses in order until the expected identity responds: the
  * address from `--peers`, the address in the membership, and the address that the peer sent when it
  * connected. The membership's address comes first for members that have moved or are not in
- * `--peers`. This lets a test put a proxy on every link, lets all nodes move at once, and lets a
- * lagging replica respond to a leader that is not in its log yet.
+ * `--peers`. Because several addresses are tried, a test can put a proxy on every link, and all
+ * nodes can change their addresses at once. A lagging replica can also respond to a leader that is
+ * not in its membership yet.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -170,8 +171,8 @@ class PeerLink extends Link<PeersOptions> {
   private redialTimer: Timer | null = null;
   private pingTimer: Timer | null = null;
   /**
-   * The number of unanswered pings. Pings are counted instead of time, so that a process that was
-   * paused does not wrongly time out its peers.
+   * The number of unanswered pings. The timeout is based on this number rather than on elapsed
+   * time, so that a process that was paused does not wrongly time out its peers.
    */
   private unansweredPings = 0;
   /** Whether there has been a connection since the peer was last reported as unreachable. */

@@ -60,7 +60,8 @@ export class RpcServer {
    */
   neighbour: RpcServer | null = null;
   /**
-   * Whether the process is shutting down. An unavailable call may then succeed on another server.
+   * Whether the process is shutting down. A call that fails with `unavailable` may then succeed on
+   * another server.
    */
   isStopping = false;
 

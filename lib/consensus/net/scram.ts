@@ -137,7 +137,8 @@ export function verifiersOf(
 
 /**
  * Returns a fake salt and iteration count for an unknown user, derived from 32 secret bytes for
- * that name. The result is stable, and the low iteration count is as frequent as among real users.
+ * that name. The same name always gets the same result. The lower iteration count of older releases
+ * occurs as often among unknown names as among real users.
  */
 export function fakeChallenge(
   secret: Uint8Array,

@@ -135,8 +135,9 @@ const MAX_REBIND_MS = 128;
 const TRANSIENT_CODES: readonly unknown[] = ["EADDRINUSE", "EMFILE", "ENFILE", "EADDRNOTAVAIL"];
 
 /**
- * The limit on accepted connections with an unfinished handshake, which Deno cannot close. Beyond
- * it, the port switches to a listener that can close them but needs nearly twice the CPU time.
+ * The limit on accepted connections with an unfinished handshake, which Deno cannot close. At this
+ * limit, the port switches to a listener that can close such connections but needs nearly twice the
+ * CPU time.
  */
 const MAX_PENDING_HANDSHAKES = 512;
 

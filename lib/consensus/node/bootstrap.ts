@@ -3,18 +3,19 @@
  *
  * Bootstrapping happens only if every node in `--peers` is reachable and none belongs to a cluster.
  * The node with the lowest name chooses the cluster id and the first membership (the "bootstrap
- * record") and has all nodes store it (`prepare`). It then becomes a member, and so does every node
- * that sees another member. A member exists only after all nodes are prepared, so a second
- * bootstrap is impossible.
+ * record") and has all nodes store it (`prepare`). That node then becomes a member. Each of the
+ * other prepared nodes becomes a member as soon as it finds a node that is one. A member exists
+ * only after all nodes are prepared, so a second bootstrap is impossible.
  *
- * An empty node that finds a member always joins instead. It retries until the leader has admitted
- * it as a learner (see `member_plan.ts`). It starts with an empty membership, so it cannot campaign
- * before it has received the cluster's log.
+ * An "empty" node has a new data directory. If it finds a member, it always joins that member's
+ * cluster instead of bootstrapping. It retries until the leader has admitted it as a learner (see
+ * `member_plan.ts`). It starts with an empty membership, so it cannot campaign before it has
+ * received the cluster's log.
  *
  * With the `growth` option, the nodes are "interchangeable servers" that know their peers only by
  * address, and the leader chooses the voters. Such a server bootstraps alone if it was given no
- * peers. Otherwise it bootstraps only if its own address is among the peers. If two servers
- * bootstrap together, only one votes.
+ * peers. Otherwise it bootstraps only if its own address is among the peers. If exactly two servers
+ * bootstrap together, only one of them becomes a voter.
  */
 
 import { binary, type Decoded, list, nullable, record, token, word } from "../../base/codec.ts";

@@ -65,8 +65,8 @@ const DEADLINE_MS = limits.responseMs - 500;
  */
 const MAX_COMMAND_BYTES = limits.peerFrameBytes - limits.appendBytes;
 /**
- * The memory limit for pending commands, and separately for pending queries. A request admitted
- * below the limit may exceed it.
+ * The memory limit for pending commands, and separately for pending queries. A request is admitted
+ * whenever memory use is below the limit, even if that request takes the total above it.
  */
 const MAX_PENDING_BYTES = 2 * limits.uncommittedBytes;
 /** The approximate memory overhead of a pending call. */

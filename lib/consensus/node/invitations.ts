@@ -39,7 +39,7 @@ const fields = {
 const inviteCodec = record(fields);
 export type InviteFields = Decoded<typeof inviteCodec>;
 
-/** `untilMs` is the expiry in log time, in milliseconds since 1970. */
+/** `untilMs` is the expiry in milliseconds since 1970, by the clock that timestamps log entries. */
 const recordsCodec = list(record({ ...fields, untilMs: whole }));
 type Invitation = Decoded<typeof recordsCodec>[number];
 

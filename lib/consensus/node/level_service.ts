@@ -77,8 +77,8 @@ export class LevelService {
   /** Returns the participants other than the group's members, such as the brokers of a cluster. */
   otherParticipants: () => readonly Participant[] = () => [];
   /**
-   * Describes stored data that prevents raising `level`, with advice. Returns null if there is
-   * none.
+   * Describes stored data that prevents a raise from the current `level`, with advice. Returns null
+   * if there is none.
    */
   obstacle: (level: number) => string | null = () => null;
   private loggedObstacle: string | null = null;

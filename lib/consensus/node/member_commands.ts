@@ -1,6 +1,6 @@
 /**
- * This module parses the `member` commands and formats a node's status for the terminals of all
- * replicated applications.
+ * This module parses the `member` commands and formats a node's status as text. The command-line
+ * interfaces of all replicated applications share it.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -41,9 +41,9 @@ function isAddress(text: string): boolean {
 
 /**
  * Adds, replaces or removes a member. Returns null on failure, and `attempts.error` then holds the
- * reason. A replaced member with a different name is removed as soon as the new member votes. If a
- * removal is retried after a lost response and the member no longer exists, it counts as
- * successful.
+ * reason. A replaced member with a different name is removed as soon as the new member has become a
+ * voter. If a removal is retried after a lost response and the member no longer exists, it counts
+ * as successful.
  */
 export async function changeMember(
   attempts: Attempts,

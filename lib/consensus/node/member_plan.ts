@@ -77,8 +77,8 @@ export interface MemberView extends MemberRules {
   /** The monotonic time, as used in `status`. */
   readonly nowMs: number;
   /**
-   * Returns the log time, as used in invitations. Call it only when needed, because each call
-   * advances the log clock.
+   * Returns the timestamp that a new log entry would get, with which the expiry of invitations is
+   * compared. Call it only when needed, because each call advances the clock for those timestamps.
    */
   readonly logTimeMs: () => number;
   readonly isQuiescent: boolean;
@@ -276,8 +276,8 @@ export function planVoters(view: MemberView): Change | null {
 }
 
 /**
- * Plans the next step of an operator's command. `livenessCheckMs` is the time at which this leader last
- * contacted all members for it.
+ * Plans the next step of an operator's command. `livenessCheckMs` is the time at which this leader
+ * last contacted all members to check their liveness for this command.
  */
 export function planCommand(
   command: MemberChange,
@@ -447,8 +447,9 @@ function progressOf(id: ReplicaId, { status }: MemberView) {
 }
 
 /**
- * Returns the time since a member last responded. It counts at most from when this leader took
- * office or woke, because members of a quiescent group send nothing.
+ * Returns the time since a member last responded. Time before this leader was elected is not
+ * counted. Neither is time before the group last stopped being quiescent (idle), because members of
+ * a quiescent group send nothing.
  */
 function msSinceLastContact(id: ReplicaId, view: MemberView): number {
   const { lastHeardMs, sinceMs = 0 } = progressOf(id, view) ?? {};

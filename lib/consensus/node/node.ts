@@ -130,7 +130,10 @@ export class Node {
    * allow new nodes to join.
    */
   private readonly replicated: SessionMachine;
-  /** The members' addresses when this process started. `--peers` refers to these addresses. */
+  /**
+   * The address that the membership listed for each member when this process started. A member's
+   * address in `--peers` is preferred only while the membership still lists this address.
+   */
   private readonly firstAddresses = new Map<string, string>();
   private tickTimer: Timer | null = null;
   private stopping = false;

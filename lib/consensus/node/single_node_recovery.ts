@@ -3,10 +3,10 @@
  * converts the data directory into a cluster of one member that keeps all entries of the log,
  * committed or not.
  *
- * The recovered node can never mix with the old members. It has a new replica id and refuses their
- * identities, and their messages address an identity that no longer exists. The bank and the
- * key-value store also get a new cluster id, so that even a handshake with an old member fails. The
- * managers keep their cluster id, because the brokers' data is bound to it.
+ * The recovered node can never form a group with the old members again. It has a new replica id and
+ * refuses their identities, and their messages address an identity that no longer exists. The bank
+ * and the key-value store also get a new cluster id, so that even a handshake with an old member
+ * fails. The managers keep their cluster id, because the brokers' data is bound to it.
  *
  * A crash after each step, in the order of the disk operations, has this effect:
  * - The log is copied under a temporary name: The node is unchanged, and the next attempt removes

@@ -162,8 +162,9 @@ export class TurnBatches {
   }
 
   /**
-   * Waits two event-loop turns, because callers that were just settled schedule their flush after
-   * the first.
+   * Waits two event-loop turns, so that the next requests of the callers that were just settled are
+   * sent first. Those callers schedule their flush only after this method has started to wait for
+   * the first turn.
    */
   private afterNextFlush(): Promise<void> {
     return new Promise((resolve) => this.clock.nextTurn(() => this.clock.nextTurn(resolve)));

@@ -1,9 +1,9 @@
 /**
  * This module checks Raft's safety properties across all nodes of a group (paper figure 3):
  * election safety, log matching, leader completeness, state machine safety, and one vote per term
- * and node. It recounts elections and commits from the messages that the voters sent, in both
- * halves of a joint configuration. The checker keeps the full history, so every action of every
- * node must be reported to it, including crashes.
+ * and node. It recounts elections and commits from the messages that the voters sent, and requires
+ * a majority of both the old and the new voters of a joint configuration. The checker keeps the
+ * full history, so every action of every node must be reported to it, including crashes.
  *
  * A Ready is one batch of work that the core returns, such as entries to store and messages to
  * send.

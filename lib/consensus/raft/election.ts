@@ -1,7 +1,7 @@
 /**
- * This module implements elections (paper 5.2, 5.4.1) with pre-vote, which disturbs no other node
- * (thesis 9.6), and leader stickiness (thesis 4.2.3). A node campaigns early after a hint, which is
- * a report from the host that the leader's process has probably died.
+ * This module implements elections (paper 5.2, 5.4.1) with pre-vote (thesis 9.6) and leader
+ * stickiness (thesis 4.2.3). A pre-vote changes no state on other nodes. A node campaigns early
+ * after a hint, which is a report from the host that the leader's process has probably died.
  *
  * - A denied vote carries the voter's term, so that a node with a long log but a low term can win
  *   its next campaign.

@@ -31,9 +31,9 @@ const MAX_ROUNDS_IN_FLIGHT = 3;
 
 /**
  * Returns the delay until the next heartbeat. It is longer on a host with hundreds of groups,
- * except for a new leader, which needs its followers to catch up. If a quorum is slow to respond,
- * more heartbeats would only wait in the same queue. The delay is then half the response time, up
- * to half an election timeout.
+ * except for a new leader that has appended only its no-op, because its followers must catch up. If
+ * a quorum is slow to respond, more heartbeats would only wait in the same queue. The delay is then
+ * half the time for which the oldest unconfirmed round has waited, up to half an election timeout.
  */
 function heartbeatDelayMs(core: Core, { rounds, noop }: Leadership): number {
   const { options, membership, roundOf, nowMs, loadExtensionMs, log } = core;
@@ -92,10 +92,11 @@ export function broadcastHeartbeat(core: Core, leadership: Leadership, isRoutine
  * Postpones the heartbeat if entries are about to be sent to every member. The AppendEntries
  * messages then open the next round (paper 5.2).
  *
- * Responses to entries wait for disk syncs and do not reveal lost messages. The heartbeat is
- * therefore postponed only if all members are responding, no lease needs renewal, and the later
- * heartbeat would still be in time for check-quorum. It is never postponed for longer than an
- * election timeout, because only heartbeats report the leader's durable index.
+ * Unlike heartbeat responses, responses to entries wait for disk syncs and do not show the leader
+ * that messages were lost. The heartbeat is therefore postponed only if all members are responding,
+ * no lease needs renewal, and the later heartbeat would still be in time for check-quorum. It is
+ * never postponed for longer than an election timeout, because only heartbeats report the leader's
+ * durable index.
  */
 export function postponeHeartbeat(core: Core, leadership: Leadership): void {
   const { nowMs, options, log } = core;

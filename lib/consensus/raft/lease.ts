@@ -8,9 +8,9 @@
  * - The lease is computed on demand from the current membership, because the voters of a new
  *   membership might not know about an older lease. Call `leaseValid(nowMs)` at the moment of
  *   serving a read, so that a process pause is detected.
- * - After a start, a node reports a full lease, because it may have forgotten a promise
- *   (`formerLeaseMs`). It honors the leases of others even if its own are disabled, so leases can
- *   be disabled one node at a time.
+ * - A node that starts assumes that it has just granted a lease of full length, because it may have
+ *   forgotten a lease that it granted before (see `formerLeaseMs`). A node honors the leases of
+ *   others even if its own are disabled, so leases can be disabled one node at a time.
  * - A leadership transfer ends the lease for the rest of the term, even if it fails. The request to
  *   campaign may still be in flight, and the votes in that campaign report no lease.
  * - A leader that cannot renew its lease steps down.

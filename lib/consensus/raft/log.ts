@@ -4,9 +4,9 @@
  * unless they are about to be sent. The host reads them from storage when a follower or this node
  * needs them.
  *
- *     base        cacheFirst                taken        last
+ *     base        cacheFirst              submitted      last
  *      |--- terms only ---|------- entries in memory -------|
- *              applied <= applying <= commit        (commit and taken in either order)
+ *              applied <= applying <= commit        (submitted may be above or below commit)
  *
  * The host is the code that drives the core and performs its I/O. The base of a log is the snapshot
  * after which the log starts. A term run is a range of consecutive entries that have the same term.
