@@ -177,8 +177,8 @@ export function onAppendResponse(core: Core, response: AppendResponse): void {
 
 /**
  * Handles a follower's report that it installed a snapshot. The response belongs to no round, so it
- * may come from an earlier incarnation of the replica. It therefore only sets the position of the
- * next probe and is not an acknowledgement.
+ * may be a delayed one from before the replica was removed and added again. It therefore only sets
+ * the position of the next probe and is not an acknowledgement.
  */
 function onSnapshotAcknowledged(
   core: Core,
@@ -247,7 +247,10 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   }
 }
 
-/** Asks the target of a transfer to campaign as soon as it has the whole log (thesis 3.10). */
+/**
+ * Asks the target of a leadership transfer to campaign as soon as it has the whole log (thesis
+ * 3.10).
+ */
 export function continueTransfer(core: Core, { transfer, progress }: Leadership): void {
   if (transfer === null || transfer.requested) return;
   if (progress.get(transfer.to)?.match !== core.log.last.index) return;

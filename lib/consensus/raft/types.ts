@@ -33,8 +33,8 @@ export const EntryKind = {
   /** A membership, effective as soon as it is in the log (paper 6). */
   membership: 2,
   /**
-   * A committed command that a later command has superseded and whose data storage has discarded.
-   * Its `data` is empty. A leader never appends such an entry.
+   * A committed command that a later command has superseded. The storage layer has discarded the
+   * command, so `data` is empty. A leader never appends such an entry.
    */
   emptied: 3,
 } as const;
@@ -399,8 +399,8 @@ export interface Fetch {
 /** The work that the host must do. Unused parts are empty lists or null. */
 export interface Ready {
   /**
-   * The number of this Ready, counted from 1, to be passed to `synced`. A log id would not work,
-   * because a vote has none.
+   * The number of this Ready, counted from 1, to be passed to `synced`. A log id could not identify
+   * a Ready, because a Ready may store only a vote and no entry.
    */
   readonly sequence: number;
   /**
@@ -483,7 +483,7 @@ export interface InitialState {
    * durable.
    */
   readonly last: LogId;
-  /** The term runs from the snapshot's `last` to `last`. */
+  /** Each term and its first index, from the snapshot's last entry to the log's last entry. */
   readonly termRuns: readonly TermRun[];
   /** The `timeMs` of the last entry. */
   readonly lastTimeMs: number;

@@ -179,8 +179,8 @@ export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
 }
 
 /**
- * Like {@link writeAndRename}, but yields after each item of `write`. Ending it early counts as a
- * failure.
+ * Like {@link writeAndRename}, but yields after each item of `write`. If the caller ends the
+ * generator early, the temporary file is removed.
  */
 export function* writeInSteps(
   disk: Disk,

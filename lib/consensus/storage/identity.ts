@@ -15,8 +15,8 @@
  *   would rely on them.
  * - A peer's start counter and the fact that a peer was superseded take effect in memory, and are
  *   stored when space is available. If the process dies before that, it may admit an older copy of
- *   that peer. Every other node that saw the later start refuses the copy, which stops it. Raft
- *   ignores superseded peers, because they are in no membership.
+ *   that peer. Every other node that saw the later start refuses the copy, and a refused copy shuts
+ *   down. Raft ignores superseded peers, because they are in no membership.
  *
  * The list of groups prevents a directory from losing a group unnoticed. A group is added to the
  * list after its log is durable and before its replica joins the group. From then on, a missing
@@ -406,8 +406,8 @@ export class DataDirectory {
 
   /**
    * Stores a bootstrap record, replacing an older one that never took effect. Throws
-   * `wrong_cluster` if files of an earlier cluster were set aside, because an empty cluster must
-   * not replace it.
+   * `wrong_cluster` if files of an earlier cluster were set aside, because a new, empty cluster
+   * must not replace the earlier one.
    */
   prepare(bootstrapRecord: StoredBootstrapRecord): void {
     assert(!this.isMember(), "a member must not bootstrap a cluster");

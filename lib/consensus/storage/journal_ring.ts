@@ -9,8 +9,9 @@
  * ones were durable.
  *
  * The newest readable batch determines which batches are needed. A file is therefore overwritten
- * only after that batch states that nothing in the file is needed. Otherwise, a write that a power
- * failure interrupts would look like corruption.
+ * only after that batch states that nothing in the file is needed. Otherwise, a power failure
+ * during the overwrite could destroy batches that still count as needed, which would look like
+ * corruption.
  *
  * The journal holds copies of recent writes to many segments, so that one sync makes them all
  * durable.
@@ -33,7 +34,8 @@ import type { Start } from "./start_count.ts";
 const STEP_BYTES = 1024 * 1024;
 const ZEROS = new Uint8Array(STEP_BYTES);
 /**
- * The journal uses at most this fraction of its own size plus the free space. Each file gets half.
+ * The fraction of the available space that the journal may use, half of it for each file. The
+ * available space is the disk's free space plus the journal's current size.
  */
 const SHARE_OF_DISK = 1 / 8;
 

@@ -8,7 +8,7 @@
  * synced directly.
  *
  * The invariant is that a lap of the journal (one pass over a journal file) is overwritten only
- * after every segment has been synced directly since its last write went into that lap.
+ * after every segment write that was copied into that lap has been made durable by a direct sync.
  *
  * A write is staged while a copy of it waits in memory for the next journal batch. A direct sync is
  * a sync of the segment file itself. A start is one run of a server process on a data directory,

@@ -7,8 +7,8 @@
  *
  * If the unsynced tail is moved to a new segment, that segment takes effect when it is renamed.
  * After a crash before the rename, the old tail is still there. After the rename, the new header
- * states how many bytes of the old segment belong to the log, and this opening or the next
- * truncates the rest.
+ * states how many bytes of the old segment belong to the log, and recovery truncates the rest. If a
+ * crash prevents that, the next recovery does it.
  *
  * A marker is a record that holds nothing but the number of synced bytes in its segment.
  */
@@ -116,8 +116,8 @@ function setAside(
 }
 
 /**
- * Makes the end of the newest segment durable if it contains only markers. They are rewritten in
- * place, because losing them would lose only their synced positions.
+ * Makes the unsynced tail of the newest segment durable. The tail must contain only markers. They
+ * can safely be rewritten in place, because they hold no entries or hard state.
  */
 function syncTail(file: DiskFile, { path, syncedBytes, end, sizeBytes }: Newest): void {
   if (sizeBytes > end) file.truncate(end);

@@ -2,11 +2,11 @@
  * This module reserves disk space for use when the disk is full. The files are filled with non-zero
  * bytes, so that no file system stores them as holes. Their content is irrelevant.
  *
- * The file `reserve` is for the term and vote. It is deleted so that elections can continue, and
- * entries are refused until it exists again. The file `spare` is for the entries of a log that must
- * keep working, such as the managers' log, without which no topic could be deleted to free space.
- * It is released one block at a time, because other processes on the disk are waiting for space
- * too. Its last part is kept for terms and votes.
+ * The file `reserve` is for the term and vote. It is deleted when the disk is full, so that
+ * elections can continue. Entries are then refused until the file exists again. The file `spare` is
+ * for the entries of a log that must keep working, such as the managers' log, without which no
+ * topic could be deleted to free space. It is released one block at a time, because other processes
+ * on the disk are waiting for space too. Its last part is kept for terms and votes.
  */
 
 import { type Disk, isDiskFull, tryWrite, withFile } from "./disk.ts";

@@ -68,8 +68,8 @@ const rewritten = record({
   /** The number of bytes that now follow the header. */
   bodyBytes: whole,
   /**
-   * Superseded commands before this entry were discarded. It is 0 after a repair, which may restore
-   * them.
+   * The log index below which the rewrite discarded commands that later commands had superseded. It
+   * is 0 after a repair, because a repair may restore such commands.
    */
   before: whole,
 });

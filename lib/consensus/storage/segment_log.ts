@@ -4,17 +4,19 @@
  * much of its segment was known to be synced. A segment is synced before its successor gets its
  * final name.
  *
- * On a full disk, entries are refused while the `reserve` file cannot be kept. That file is deleted
- * to make space for the term and vote, a base record, or the new segment after an installed
- * snapshot.
+ * On a full disk, entries are refused if there is no space for the `reserve` file, which holds disk
+ * space for emergencies (reserve.ts). That file is deleted to make space for the term and vote, a
+ * base record, or the new segment after an installed snapshot.
  *
  * Trimming is safe against crashes because the base record is synced before the first file is
- * removed. Files are removed oldest first. Opening the log ignores and removes everything below a
- * gap, after checking that the entries above it reach back to the base.
+ * removed. Files are removed oldest first. Opening the log ignores and removes all segments before
+ * a gap in the segment numbers. It first checks that the remaining segments hold every entry after
+ * the base.
  *
- * `adoptSnapshot` is also safe against crashes. If the tail is kept, the term and the base are
- * written together, and each is valid without the other. Otherwise, a new segment that is marked as
- * a reset takes effect when it is renamed, and older segments are no longer read.
+ * `adoptSnapshot` is also safe against crashes. If the entries after the snapshot are kept, the
+ * hard state and the base record are written together, and each is valid without the other.
+ * Otherwise, a new segment that is marked as a reset takes effect when it is renamed, and older
+ * segments are no longer read.
  *
  * The base of a log is the snapshot after which the log starts. The sync mark is a small file that
  * records how many bytes of the newest segment are synced. A run is a range of consecutive entries
@@ -450,8 +452,8 @@ class SegmentLog implements LogStore {
   }
 
   /**
-   * The removal is not synced. A file that reappears after a crash lies below a gap or the base,
-   * and is removed again.
+   * The removal is not synced. A file that reappears after a crash precedes a gap in the segment
+   * numbers or holds no entry after the base, so it is removed again.
    */
   private removeSegment({ number, first }: SegmentFile): void {
     const { disk, directory } = this.logDir;
@@ -492,8 +494,8 @@ class SegmentLog implements LogStore {
   }
 
   /**
-   * Updates the sync mark if it is far behind. See `LogStore.mark` for logs that are not under
-   * load.
+   * Updates the sync mark if it is far behind. A log with few writes relies on its owner to call
+   * `LogStore.mark` instead.
    */
   private markIfFarBehind(): void {
     const { segmentFile, synced } = this.active;

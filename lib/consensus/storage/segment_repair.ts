@@ -152,9 +152,9 @@ export class SegmentRepair {
   }
 
   /**
-   * Yields the live entries in order, from the file or from `supplied`, until some are missing from
-   * both, and returns their range. If none is missing, it returns an empty range for a corrupt file
-   * and null for an intact one.
+   * Yields the live entries in order, from the file or from `supplied`, until it reaches entries
+   * that are missing from both. Returns the range of those missing entries. If none is missing, it
+   * returns an empty range for a corrupt file and null for an intact one.
    */
   private *scan(
     old: Segment,

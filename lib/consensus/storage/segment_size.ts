@@ -1,7 +1,7 @@
 /**
  * This module determines the size at which a segment is full. Only whole segments are deleted, so a
- * log must have several before any data can be deleted. A segment is therefore a fraction of both
- * the log's size limit and the available disk space.
+ * log must have several before any data can be deleted. The segment size is therefore limited to a
+ * fraction of the log's size limit or of the available disk space, whichever is smaller.
  */
 
 import { limits } from "../../base/limits.ts";

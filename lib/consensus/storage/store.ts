@@ -83,8 +83,9 @@ export interface LogStore {
    */
   rollAfterMs: number;
   /**
-   * `retainedBytes` is the log's retention size, or 0 for no limit. Segments are limited to an
-   * eighth of it, but not below 1 MiB, so that the log exceeds the limit only slightly.
+   * `retainedBytes` is the log's retention size, or 0 for no limit. A segment is limited to an
+   * eighth of that size or to 1 MiB, whichever is larger, so that the log exceeds its retention
+   * size only slightly.
    */
   readonly segmentSize: { retainedBytes: number };
 

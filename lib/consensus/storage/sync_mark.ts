@@ -8,10 +8,10 @@
  *     24  u64  number of the segment
  *     32  u64  number of its bytes that are synced
  *
- * The 40 bytes are overwritten in place within one sector, so the write works on a full disk and
- * can tear nothing else. The mark is written after the sync that it describes, and is itself synced
- * only when the log is closed. A mark that is lost in a crash or corrupted can only hide
- * corruption at the end of the log, and never makes an intact log look corrupt.
+ * The 40 bytes are overwritten in place within one sector, so the write works on a full disk and a
+ * crash during it cannot damage other data. The mark is written after the sync that it describes,
+ * and is itself synced only when the log is closed. A mark that is lost in a crash or corrupted can
+ * only hide corruption at the end of the log, and never makes an intact log look corrupt.
  */
 
 import { viewOf } from "../../base/bytes.ts";

@@ -32,7 +32,7 @@ export class Session {
   readonly target: ActionTarget;
   readonly observer: Observer;
   ending: RunResult | null = null;
-  /** The actions that have been performed so far, starting with those of the plan. */
+  /** The actions of the plan and of the user that have been performed so far, in order. */
   readonly performedActions: TimedAction[] = [];
   /** The actions of the plan that have not been performed yet. */
   readonly pendingActions: TimedAction[];

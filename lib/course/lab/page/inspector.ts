@@ -90,8 +90,8 @@ function nodeButtons({ name, state, faults, role }: NodeView, act: Act): VNode {
 }
 
 /**
- * Renders a checkbox for each direction of each link of a node. It is the keyboard alternative to
- * dragging.
+ * Renders a checkbox for each direction of each link of a node. The checkboxes let a keyboard user
+ * cut a link without dragging the pointer.
  */
 function links({ name }: NodeView, nodes: readonly NodeView[], player: Player, act: Act): VNode {
   const others = nodes.filter((other) => other.name !== name);

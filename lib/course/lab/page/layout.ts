@@ -6,8 +6,8 @@
 import { between, CANVAS_SIZE, nodePosition, onRing, type Point } from "./shapes.ts";
 
 /**
- * The gap between two network partitions, and the maximum circumference of the ring. The unit of
- * both is the length of the arc that one node occupies.
+ * The gap between two sides of a network partition, and the maximum circumference of the ring. The
+ * unit of both is the length of the arc that one node occupies.
  */
 const GAP = 1.4;
 const MAX_CIRCUMFERENCE = 10;

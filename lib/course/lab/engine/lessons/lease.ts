@@ -1,6 +1,6 @@
 /**
  * This lesson shows why a leader must check its lease against the clock before each local read. The
- * action `prompt` sends a command to a specific node (see `../actions.ts`). The response to a stored
+ * action `ask` sends a command to a specific node (see `../actions.ts`). The response to a stored
  * command is `word N`.
  */
 

@@ -1,6 +1,6 @@
 /**
  * This lesson shows how a leader repairs logs that lack entries or contain conflicting ones. The
- * action `power` cuts a node's power, and `prompt` sends a command to a specific node (see
+ * action `power` cuts a node's power, and `ask` sends a command to a specific node (see
  * `../actions.ts`). The response to a stored command is `word N`.
  */
 

@@ -1,6 +1,6 @@
 /**
  * This lesson shows that a leader on the minority side of a network partition cannot commit. The
- * action `prompt` sends a command to a specific node (see `../actions.ts`). The response to a stored
+ * action `ask` sends a command to a specific node (see `../actions.ts`). The response to a stored
  * command is `word N`.
  */
 

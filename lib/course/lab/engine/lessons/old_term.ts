@@ -1,7 +1,7 @@
 /**
  * This lesson reproduces figure 8 of the Raft paper, in which an entry on a majority of nodes is
  * still not committed. `../actions.ts` describes the actions, such as `power` (cut the power) and
- * `prompt` (send a command to a specific node).
+ * `ask` (send a command to a specific node).
  */
 
 import { after, immediately, type Lesson, type Scene } from "../director.ts";
@@ -22,7 +22,10 @@ function lastIndex(scene: Scene, alias: string): number {
   return scene.status(scene.nodeOf(alias))?.synced ?? 0;
 }
 
-/** The aliases follow the figure. S1 and S2 have x, and S5 has a different entry. */
+/**
+ * The aliases follow the figure. S1 and S2 have the command `x`, and S5 has a different entry at
+ * the same index.
+ */
 export const oldTerm: Lesson = {
   title: "An entry of an old term",
   summary:
