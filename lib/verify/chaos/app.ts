@@ -184,7 +184,8 @@ class AppRun {
     const { code } = await process.status;
     this.process = null;
     pollTimer.cancel();
-    // The delay keeps a program that exits immediately from using up all its starts at once.
+    // Without this delay, a program that exits immediately would reach `MAX_IDLE_STARTS` before the
+    // next check of whether its group has finished.
     await sleep(systemClock, POLL_INTERVAL_MS);
     return { code, errors: (await errors).trim() };
   }

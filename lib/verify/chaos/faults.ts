@@ -18,8 +18,8 @@ export interface ActiveFault {
   /** A description of the fault and the affected servers, for the report. */
   readonly description: string;
   /**
-   * The servers that no other fault may use while this one is active. A cut link reserves no
-   * servers.
+   * The servers that this fault reserves. No other fault may target them while this one is active.
+   * A fault that cuts links reserves no servers.
    */
   readonly servers: readonly Server[];
   /** The names of the servers whose links the fault has cut. */
@@ -276,8 +276,9 @@ async function readError(fleet: Fleet, random: Prng, victim: Server): Promise<Ac
 
 /**
  * Makes the wall clock jump far in either direction. It also makes the monotonic clock jump
- * forward, as it would after a pause. The monotonic jump is small, because the kernel's clock does
- * not jump with it, so every wait for an absolute deadline in the process takes that much longer.
+ * forward, as it would after a pause. The kernel's clock does not jump, so each wait for an
+ * absolute deadline in the process becomes longer by the size of the monotonic jump. That jump is
+ * therefore kept small.
  */
 function clock(_: Fleet, random: Prng, victim: Server): ActiveFault {
   const shim = shimOf(victim);

@@ -1,6 +1,7 @@
 /**
- * This module runs the servers of the bank or the key-value store as one Raft group, with a client
- * terminal at each node.
+ * This module runs the servers of the bank or the key-value store as one Raft group, and creates
+ * one terminal for each server. A terminal is a client that executes command lines. The servers are
+ * also called nodes.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -47,8 +48,8 @@ export class GroupServers {
   private readonly workers = new Workers();
   private readonly caller = newCaller({}, "chaos");
   /**
-   * The backends for status requests. The clients' backends cannot be used, because they switch to
-   * the leader after a while.
+   * One connection (`Backend`) per node, for status requests. The clients' connections cannot be
+   * used for these requests, because they switch from their own node to the leader after a while.
    */
   private readonly nodes: readonly Backend[];
 

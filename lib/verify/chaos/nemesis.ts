@@ -28,7 +28,10 @@ const TARGET_LEADER_PROBABILITY = 0.5;
 const FAULT_MS = [300, 4_000] as const;
 /** The maximum delay between faults. */
 const MAX_GAP_MS = 1_500;
-/** The time that the servers need to report their states to each other. */
+/**
+ * The delay between the end of a fault that may have destroyed a replica and the health check. The
+ * servers need this time to report the loss to each other.
+ */
 const REPORT_MS = 2_000;
 /**
  * If a kind of fault has had no effect by the end of the run, the run is extended until that fault

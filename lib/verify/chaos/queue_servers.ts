@@ -13,8 +13,8 @@ import type { RunContext } from "./workload.ts";
 
 const MANAGERS = 3;
 /**
- * The timeout for finding the leaders. A leader that is not found in time is not singled out for a
- * fault.
+ * The timeout for finding the leaders. Faults prefer to target leaders. If the request times out,
+ * they choose among all servers equally.
  */
 const LEADER_TIMEOUT_MS = 1_000;
 const STATUS_TIMEOUT_MS = 5_000;

@@ -117,8 +117,8 @@ type Pair = readonly [key: Value, value: Value];
 /**
  * Moves the key out of each operation's value, or returns the operations unchanged if some value is
  * not a pair. Jepsen's `independent` workloads test many objects at once, and write every value as
- * `[key value]`. The history does not declare this, but the values reveal it, because an ordinary
- * read is invoked with nil.
+ * `[key value]`. A history does not say whether it comes from such a workload. The values show it,
+ * because in other workloads a read is invoked with nil instead of a pair.
  */
 function withKeysExtracted(operations: readonly Operation[]): readonly Operation[] {
   const isIndependent = operations.every(({ f, key, input, outcome, output }) => {

@@ -6,9 +6,9 @@
  * linearizable if and only if the history of each object is, so each object (a "part") is searched
  * separately.
  *
- * The searches run round-robin in slices, so that an intractable object does not hide a violation
- * in another. The first violation ends all searches. Without a time budget, the same history always
- * produces the same report.
+ * The searches take turns. In each turn (a "slice"), one search runs for a limited number of steps,
+ * so that an intractable object does not hide a violation in another. The first violation ends all
+ * searches. Without a time budget, the same history always produces the same report.
  */
 
 import type { Operation } from "./history.ts";

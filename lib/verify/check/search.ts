@@ -6,9 +6,10 @@
  * invoked before every operation that is not yet linearized returned.
  *
  * A configuration is the set of linearized operations together with the resulting state. The set is
- * stored compactly. Every operation that returned before the first outstanding return is in the
- * set, and no operation that was invoked after that return is. Only the remaining operations need a
- * bit, and operations that never overlap share one.
+ * stored compactly. The "first outstanding return" is the earliest return of an operation that is
+ * not yet linearized. Every operation that returned before it is in the set, and no operation that
+ * was invoked after it is. Only the remaining operations need a bit, and operations that never
+ * overlap share one.
  *
  * Three rules prune orders that cannot change the result:
  * - A read-only step that can be linearized next is linearized immediately, because it cannot
@@ -147,7 +148,10 @@ export class Search {
     return this.longestState;
   }
 
-  /** Continues the search for at most `limit` steps. May throw `OutOfMemory`. */
+  /**
+   * Continues the search for at most `limit` iterations, each of which tries a step or backtracks.
+   * May throw `OutOfMemory`.
+   */
   advance(limit: number): "running" | "ordered" | "impossible" {
     const end = this.stepsTaken + limit;
     while (this.verdict === "running" && this.stepsTaken < end) {

@@ -5,7 +5,8 @@
  * The history (the record of clients' operations) is relaxed gradually, in three ways that never
  * rule out a valid order:
  * - A read is omitted.
- * - A change is allowed to take effect at any later time, or never.
+ * - A change (an operation that modifies the state) may take effect at any time after its
+ *   invocation, or never.
  * - The operations that end before the window begins are dropped, and the search may instead start
  *   from any state that some order of them can produce.
  *

@@ -1,8 +1,8 @@
 /**
- * PURE. This module explains failures that the simulator reports although their cause is not
- * visible in the recording (the externally visible behaviour of the servers). Each explanation has
- * a caption for each of the three frames of the failure view, which show the moments before, at and
- * after the violation.
+ * PURE. This module explains failures that the simulator reports but whose cause is not in the
+ * recording of the run. A recording holds only the externally visible behaviour of the servers.
+ * Each explanation has a caption for each of the three frames of the failure view, which show the
+ * moments before, at and after the violation.
  */
 
 import type { RuleName } from "./rules.ts";

@@ -168,8 +168,8 @@ function cutAfter(run: Run, { atMs, step }: Finding): RunPoint {
 }
 
 /**
- * Builds the frames for a failure that the recording does not show. They show the last state
- * changes and highlight the servers that the text names.
+ * Builds the frames for a failure whose cause is not in the recording of the servers' behaviour.
+ * The frames show the last state changes and highlight the servers that the text names.
  */
 function lastFrames(run: Run, text: string, explanation: Explanation | null): Failure["frames"] {
   const faultyServers = [...text.matchAll(/\bn(\d)\b/g)].map(([, number]) => Number(number) - 1)

@@ -99,8 +99,8 @@ export class Cluster extends World<SimNode> implements ClusterContext, ClusterAc
   auditReplicas(): void {
     this.groups.forEach(({ name, oracle }, group) => {
       const members = this.votersOf(group);
-      // A diverged replica that was removed from its group is harmless and is never detected, so it
-      // is skipped.
+      // The audit skips a diverged replica that was removed from its group. Its divergence is
+      // harmless, and the group never detects it.
       const audited = this.nodes.filter((node) =>
         members.includes(node) || !node.hasDiverged(name)
       );

@@ -92,8 +92,8 @@ function actionOf(operation: Operation, append: Append): model.Action<Log> | nul
 }
 
 /**
- * The placeholder for any message with an unknown outcome that appears in no response. No real
- * value has this canonical text.
+ * The placeholder for a message whose append has an unknown outcome and that no client has read. No
+ * real value has this canonical text.
  */
 const UNSEEN = "unseen";
 

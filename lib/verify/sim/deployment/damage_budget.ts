@@ -18,8 +18,8 @@ interface Damage {
   readonly machine: Machine;
   readonly group: string;
   /**
-   * The number of times that the replica had been created before the damage. `replicaId` is the
-   * identity that the replica's machine had at the time of the damage.
+   * The number of times that the replica had started with an empty log before the damage.
+   * `replicaId` is the identity that the replica's machine had at the time of the damage.
    */
   readonly incarnations: number;
   readonly replicaId: string | null;

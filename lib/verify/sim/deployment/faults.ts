@@ -130,9 +130,10 @@ export function deploymentScheduleOf(seed: number, options: DeploymentOptions): 
 }
 
 /**
- * Generates at most four address changes, one manager replacement, and two interrupted moves. The
- * first manager never moves, because clients and brokers that were cut off for a long time find the
- * other managers through the first one.
+ * Generates at most four address changes, one manager replacement, and two partition moves during
+ * which replicas are lost. The first manager keeps its address and is never replaced, because
+ * clients and brokers that were cut off for a long time find the other managers through the first
+ * one.
  */
 function relocations(seed: number, options: DeploymentOptions): DeploymentFault<Relocation>[] {
   const { managers, brokers, electionTimeoutMs, faultEveryMs, faultsMs, kinds } = options;

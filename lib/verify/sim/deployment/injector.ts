@@ -45,7 +45,8 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
 
   protected override inject(fault: DeploymentFault): boolean {
     const hasFewServers = (this.deployment.metadata?.brokers.size ?? 0) < 3;
-    // A drain would move the only vote to the second server, which has lost its disk.
+    // With two servers, each Raft group has only one voter. A drain would make the second server
+    // that voter, although it has lost its disk.
     if (fault.kind === "drain" && this.fired.has("lost_copy") && hasFewServers) return false;
     switch (fault.kind) {
       case "drain":
@@ -113,8 +114,9 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
   }
 
   /**
-   * Checks the damage limit like `mayDamage`, and also records that the files are corrupt instead
-   * of missing.
+   * Returns whether the file at `path`, or the whole disk if `path` is null, may be damaged without
+   * exceeding the failures that its Raft groups tolerate. If so, this method records the damage,
+   * and marks the files as corrupt instead of missing.
    */
   protected override tryDamage(machine: Machine, path: string | null): boolean {
     if (!this.mayDamage(machine, path)) return false;

@@ -46,7 +46,10 @@ export interface DeploymentContext extends MachineWorld<Machine> {
 /** The server program that is running on a machine. */
 export interface Program {
   readonly server: ServerProcess;
-  /** The manager, if the process also runs a broker. `server` is the broker in that case. */
+  /**
+   * The manager of a process that runs both a manager and a broker. In such a process, `server` is
+   * the broker.
+   */
   readonly manager?: ServerProcess;
   /** Shuts down as on SIGTERM. */
   stop(): Promise<void>;

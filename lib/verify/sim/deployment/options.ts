@@ -112,7 +112,10 @@ export interface DeploymentOptions extends WorldOptions {
   readonly kinds: readonly DeploymentFaultKind[];
 }
 
-/** The kinds of faults that are drawn from the main schedule. `faults.ts` describes each kind. */
+/**
+ * The kinds of faults that the seed's main random generator enables or disables for a run.
+ * `faults.ts` describes each kind.
+ */
 const DRAWN_KINDS = [
   ...MACHINE_FAULTS,
   "starve",

@@ -26,8 +26,9 @@ import { PAUSE_TOPICS, PauseAll } from "./pause_all.ts";
 import { SimulatedWork } from "./work_group.ts";
 
 /**
- * The length of the longest chain of awaits that completes within one event. Server code has longer
- * chains than the Raft core.
+ * The number of microtask turns that the scheduler runs after each simulated event. A longer chain
+ * of awaits continues during the next event. The number is above the scheduler's default, because
+ * server code has longer chains than the Raft core.
  */
 export const MICROTASK_TURNS = 24;
 

@@ -40,7 +40,10 @@ interface Delivery {
    */
   readonly requestedMs: number;
   readonly atMs: number;
-  /** Whether the job was not to start at once, in which case an expired lease costs no attempt. */
+  /**
+   * Whether the worker fetched the job in advance, to start it later. If the lease of such a job
+   * expires, the delivery does not count as an attempt.
+   */
   readonly isPrefetched: boolean;
   /**
    * The worker's result and the time at which it was first sent. Until then, they are null and
@@ -228,8 +231,9 @@ export class WorkChecker {
   }
 
   /**
-   * Returns the earliest time at which a job's lease may expire. Under a new coordinator, only a
-   * call that lists the job as held renews the lease.
+   * Returns the earliest time at which a job's lease may expire. Normally, every call of the worker
+   * renews the lease. After the coordinator has changed, only a call that lists the job as `held`
+   * renews it.
    */
   private jobLeaseEndMs({ worker, renewedBy: { term, sentMs } }: Delivery): number {
     const isSameCoordinator = term !== null && term === this.coordinatorTerm();
