@@ -10,8 +10,8 @@ import type { Server } from "./implementation.ts";
 import type { World } from "./world.ts";
 
 /**
- * The basic time unit of the scenarios. Twice this time is enough for any expected event, such as
- * an election.
+ * The basic time unit of the scenarios. Any event that a scenario expects, such as an election,
+ * fits into two units.
  */
 export const TIME_UNIT_MS = 1000;
 

@@ -4,7 +4,8 @@
  *
  * The submission runs in the same process. It is loaded last, after the output functions have been
  * captured and the built-in objects frozen. The grader accepts only output lines that carry a
- * secret token, which only this file has read.
+ * secret token. This module reads the token from stdin before it loads the submission, so the
+ * submission cannot forge results.
  */
 
 import { basename } from "@std/path";

@@ -232,8 +232,8 @@ async function unreliableAgreement(world: World): Promise<void> {
 
 /**
  * Figure 8 of the Raft paper, with cut links instead of crashes. A majority receives an entry of an
- * old term. A server without that entry may still win an election and replace the entry, so no
- * leader is allowed to have committed that entry.
+ * old term. A server without that entry may still win an election and replace the entry, so a
+ * leader must not commit the entry merely because a majority has it.
  */
 async function entryOfAnOldTerm(world: World): Promise<void> {
   const cluster = new RaftCluster(world, 5);

@@ -14,8 +14,8 @@ export interface JobTotals {
 }
 
 /**
- * The space that the groups may take in one record. A whole day of such records fills about half of
- * the history.
+ * The maximum length of the groups' JSON in one record. The records of one day, each at this limit,
+ * take about half of the space that the managers allow for the cluster's history.
  */
 const MAX_CHARACTERS = 400;
 
@@ -28,12 +28,16 @@ const MAX_ABSENCES = 3;
 export class JobActivity {
   /** The last totals of each queue. `seenAt` is the value of `completeMeasurements` at that time. */
   private readonly totals = new Map<string, JobTotals & { readonly seenAt: number }>();
-  /** The number of measurements that included all groups. After one, an unknown group must be new. */
+  /**
+   * The number of measurements that included all groups. Once there has been such a measurement, a
+   * group that is not in `totals` can only be a new group.
+   */
   private completeMeasurements = 0;
 
   /**
    * Returns the activity since the last call, busiest groups first. `isComplete` is false if some
-   * coordinators did not report, whose groups are then accounted for when they report again.
+   * coordinators did not report. The activity of their groups is counted when those coordinators
+   * report again.
    */
   measure(queues: readonly JobTotals[], isComplete: boolean): Pick<Moment, "jobs" | "moreJobs"> {
     const increases = new Map<string, readonly [number, number]>();

@@ -28,8 +28,8 @@ const METADATA_TIMEOUT_MS = 3_000;
 
 /**
  * Returns the route of the Raft view. The URL parameter `subject` names the Raft group, which
- * `find` locates. The URL parameter `after` lists the newest event that the page has from each
- * server, such as `b1:17,b2:4`.
+ * `locateGroup` locates. The URL parameter `after` lists the newest event that the page has from
+ * each server, such as `b1:17,b2:4`.
  */
 export function raftRoute(
   locateGroup: (subject: string) => Promise<GroupLocation>,

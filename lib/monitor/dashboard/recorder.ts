@@ -26,8 +26,8 @@ import { JobActivity } from "./job_activity.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 /**
- * The polling interval per partition. Building the status of 10,000 partitions takes the leader
- * about 50 ms.
+ * The polling interval is at least this time multiplied by the number of partitions. Building the
+ * status of 10,000 partitions takes the leader about 50 ms.
  */
 const POLL_MS_PER_PARTITION = 1;
 const METRICS_INTERVAL_MS = 60_000;

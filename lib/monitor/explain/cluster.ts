@@ -254,7 +254,10 @@ function noMajorityFinding(evidence: Evidence): Finding {
   };
 }
 
-/** Returns the findings about some managers and brokers. A server that runs both has one finding. */
+/**
+ * Returns the findings about some managers and brokers. If the manager and the broker of one
+ * `trilog server` are both unavailable, they share one finding.
+ */
 export function explainServers(
   { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
   evidence: Evidence,

@@ -101,7 +101,8 @@ export function lowReplicationOf(
 }
 
 /**
- * Describes the topics that an unfinished restore keeps closed, or returns null if there are none.
+ * Describes the topics that clients cannot use (closed topics) because a restore from a backup has
+ * not finished, or returns null if there are none.
  */
 export function closedTopicsText({ closedTopics }: ClusterStatus): string | null {
   if (closedTopics === 0) return null;

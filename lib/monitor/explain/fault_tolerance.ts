@@ -22,8 +22,8 @@ import {
 import { absenceOf } from "./outage.ts";
 
 /**
- * A replica that lacks more log entries than this is catching up. A burst of traffic causes less
- * lag.
+ * A replica that lacks more log entries than this is catching up. The limit is above the lag that a
+ * normal burst of traffic causes.
  */
 const CATCHING_UP_ENTRIES = 500;
 

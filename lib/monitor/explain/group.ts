@@ -36,8 +36,8 @@ export interface ContactedNode {
 }
 
 /**
- * A node that lacks more entries than this is reported as behind. A burst of traffic causes less
- * lag.
+ * A node that lacks more entries than this is reported as behind. The limit is above the lag that a
+ * normal burst of traffic causes.
  */
 const BEHIND_ENTRIES = 100;
 

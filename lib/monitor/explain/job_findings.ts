@@ -8,13 +8,19 @@ import { clientCommand } from "./commands.ts";
 import type { Evidence, Finding } from "./evidence.ts";
 import type { QueueReport, RetentionReport, UnclaimedReport } from "./job_reports.ts";
 
-/** Jobs may wait this long without a worker, a group or their key before that is reported. */
+/**
+ * A job is reported once it has waited this long for a worker, for a work group to start consuming
+ * its topic, or for an earlier job with the same key.
+ */
 const MAX_WAIT_MS = 60_000;
 /** A group with workers is reported as behind when a ready job has waited this long. */
 const BACKLOG_MS = 300_000;
 /** A dead or lost job is reported for this long. */
 const RECENT_MS = 3_600_000;
-/** An open job is reported when it has used up this share of a retention limit. */
+/**
+ * An unfinished job is reported when its age reaches this fraction of the topic's retention time,
+ * or when the messages from that job onwards fill this fraction of the topic's size limit.
+ */
 const RETENTION_RATIO = 0.5;
 
 /** Restricts a diagnosis to one topic or one group. */
@@ -48,7 +54,10 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
   ];
 }
 
-/** Returns a finding with the counts of each queue in a scope that has no finding about them. */
+/**
+ * Returns a `fine` finding, with the job counts, for each queue in the scope in which `QUEUE_RULES`
+ * find no problem.
+ */
 export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
   const command: CommandLine = (args) => clientCommand(evidence.status, args);
   return (evidence.jobs?.queues ?? []).filter(isIn(scope))
@@ -165,7 +174,10 @@ function stuckKey(queue: QueueReport, command: CommandLine): Statement | null {
   };
 }
 
-/** `reports` holds the partitions of one topic. */
+/**
+ * Reports a topic whose jobs no group has started to consume. `reports` holds the reports about the
+ * partitions of that topic.
+ */
 function withoutGroup(
   reports: readonly UnclaimedReport[],
   evidence: Evidence,

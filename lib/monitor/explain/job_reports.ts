@@ -26,7 +26,10 @@ export interface QueueReport {
   readonly fullPartitions: number;
   /** The age of the oldest ready job, or 0 if no job is ready. */
   readonly oldestReadyMs: number;
-  /** How long the first blocked job has been the first, or 0 if no job is blocked. */
+  /**
+   * How long the same job has been the blocked job with the lowest offset in its partition, or 0 if
+   * no job is blocked. A blocked job waits for an earlier job with the same key.
+   */
   readonly stuckKeyMs: number;
   /** The time since the newest dead job died, or infinity if no job is dead. */
   readonly sinceDeathMs: number;
@@ -34,7 +37,10 @@ export interface QueueReport {
   readonly sinceLossMs: number;
 }
 
-/** The messages of an `--until-done` partition on which no group has started. */
+/**
+ * The messages of a partition that no group has started to consume. They are reported only for
+ * `--until-done` topics, which keep each message until the groups have finished it.
+ */
 export interface UnclaimedReport {
   readonly server: string;
   readonly topic: string;
@@ -43,7 +49,10 @@ export interface UnclaimedReport {
   readonly oldestMs: number;
 }
 
-/** The share of a retention limit that a group's oldest open job in a partition has used up. */
+/**
+ * How close retention is to deleting a group's oldest unfinished job in a partition. `ratio` is the
+ * fraction of the time limit or the size limit that has been reached.
+ */
 export interface RetentionReport {
   readonly server: string;
   readonly group: string;

@@ -21,8 +21,8 @@ const MIN_TREND_INTERVAL_MS = 10_000;
 const MIN_TREND_FRACTION = 0.25;
 
 /**
- * Returns the trend of a lag in time. `beforeMs` is the earlier lag, `waitedMs` is the current lag,
- * and `elapsedMs` is the time between the two observations.
+ * Returns the trend of a lag that is measured in milliseconds. `beforeMs` is the earlier lag,
+ * `waitedMs` is the current lag, and `elapsedMs` is the time between the two observations.
  */
 export function trendOf(
   beforeMs: number | null,

@@ -23,9 +23,9 @@ export type ServerMoment = readonly [state: string, leads: number, repairs: numb
 export type TopicMoment = readonly [partitions: number, weak: number, stopped: number];
 
 /**
- * One sample of the cluster, stored as JSON. Every field except the measurements from `rate` on is omitted if
- * it has not changed since the previous sample, so a minute without changes takes about forty
- * bytes.
+ * One sample of the cluster, stored as JSON. `rate`, `behind`, `jobs` and `moreJobs` are
+ * measurements that apply only to their own sample. Every other field is omitted if it has not
+ * changed since the previous sample, so a minute without changes takes about forty bytes.
  */
 export interface Moment {
   /** The severity and the text of the most severe statement in the cluster's diagnosis. */

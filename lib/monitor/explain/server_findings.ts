@@ -54,7 +54,10 @@ export function mergeServerFindings(
   return [...findings, ...parts.brokers.filter((finding) => !merged.has(finding))];
 }
 
-/** Returns whether the voting managers that respond besides one are a majority, and says so. */
+/**
+ * Counts the voting managers other than `absentId` that respond. Returns whether they are a
+ * majority, and a text that states how many are left and how many are needed.
+ */
 export function remainingManagers(
   absentId: string,
   { status, contacts }: Evidence,
@@ -79,8 +82,9 @@ function symptomOf({ id }: ManagerStatus, { status, contacts }: Evidence): strin
 }
 
 /**
- * Returns the remedy for a server. If its process has ended, the command restarts it, and the advice
- * quotes the commands that its manager and its broker need if it is permanently lost.
+ * Returns the remedy for a server. If its process has ended, the command restarts it, and the
+ * advice quotes the commands that replace or remove its manager and its broker, in case the server
+ * is permanently lost.
  */
 function remedyOf(
   manager: ManagerStatus,

@@ -27,8 +27,8 @@ import { explainGroups } from "./missed_messages.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 
 /**
- * A replica that lacks more entries than this is reported as behind. A burst of traffic causes less
- * lag.
+ * A replica that lacks more entries than this is reported as behind. The limit is above the lag
+ * that a normal burst of traffic causes.
  */
 const BEHIND_ENTRIES = 100;
 

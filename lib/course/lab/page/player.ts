@@ -51,8 +51,8 @@ export const SHOWN_ENTRIES = 24;
 
 export class Player {
   /**
-   * The run, followed by the same run with a deliberate implementation mistake if the lesson
-   * compares the two.
+   * The runs on the page. If the lesson demonstrates an implementation mistake, a second track
+   * holds the same run with that mistake.
    */
   tracks: Track[] = [];
   playing = false;

@@ -32,8 +32,9 @@ const RETRY: KvAnswer = { value: null, done: false };
 /** The interval at which a server checks that it still leads the term of a pending request. */
 const LEADERSHIP_CHECK_INTERVAL_MS = 100;
 /**
- * The minimum number of commands between two snapshots. Unapplied entries can keep the log large
- * even after a snapshot.
+ * The minimum number of commands between two snapshots. Unapplied entries can keep the log above
+ * its size limit even after a snapshot. Without this minimum, every command would then cause
+ * another snapshot.
  */
 const SNAPSHOT_MIN_COMMANDS = 10;
 

@@ -50,7 +50,10 @@ export function Groups({ segments: [selectedId] }) {
   `;
 }
 
-/** Adds a work group's queue to its row. Its ready jobs are its lag. */
+/**
+ * Adds a work group's job counts and health (`queue`) to the group's table row. The lag of a work
+ * group is the number of jobs that wait for a worker.
+ */
 function withQueue(group, queue) {
   if (queue === undefined) return group;
   const lag = waitingJobs(queue.counts);

@@ -1,5 +1,5 @@
 // This module shows one job: a summary with its actions, and its body, headers and failed attempts.
-// Everything that a producer or a worker wrote reaches the page as a text node.
+// Text from a producer or a worker is always inserted as a DOM text node, never as HTML.
 
 import { html, useMemo, useState } from "./preact.js";
 import { store } from "./store.js";
@@ -77,7 +77,10 @@ function Facts({ job }) {
   }</span>`;
 }
 
-/** Returns the `text` or the `base64` of a job's or a schedule's body, or neither if it is deleted. */
+/**
+ * Returns the `text` or the `base64` of a job's or a schedule's body, or neither if the message
+ * that held the body has been deleted.
+ */
 export function bodyOf({ message, message_base64: base64, time }) {
   if (time === null) return {};
   return base64 === undefined ? { text: message } : { base64 };

@@ -18,7 +18,8 @@ const LEFT = 40;
 
 /**
  * Sums intervals into the bars of a range. An interval has `fromMs`, `untilMs`, `completed` and
- * `failed`, and is spread evenly over the bars that it overlaps. A bar without any is unknown.
+ * `failed`, and is spread evenly over the bars that it overlaps. A bar that no interval overlaps
+ * has `isKnown` set to false.
  */
 export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
   const startMs = Math.ceil(nowMs / stepMs) * stepMs - lengthMs;
@@ -38,7 +39,10 @@ export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
   return bars;
 }
 
-/** Returns the intervals between samples of totals. The totals of a recreated group start again. */
+/**
+ * Returns the intervals between samples of totals. If a group is deleted and created again, its
+ * totals restart at 0, so a decrease counts as no activity.
+ */
 export function sampledIntervals(samples) {
   return samples.slice(1).map((sample, at) => ({
     fromMs: samples[at].atMs,
@@ -49,8 +53,10 @@ export function sampledIntervals(samples) {
 }
 
 /**
- * Returns a group's intervals in the history, followed by the page's samples since the last record.
- * A record omits groups without activity, and has `moreJobs` if it omits others too.
+ * Returns a group's intervals from the managers' history records (`moments`), followed by those
+ * from the page's samples since the last record. A group that a record omits had no activity,
+ * unless the record has `moreJobs`. That field means that some active groups did not fit into the
+ * record, so the activity of an omitted group is unknown.
  */
 export function recordedIntervals(moments, { group, samples }) {
   const measured = moments.filter(({ behind }) => behind !== undefined);

@@ -102,7 +102,10 @@ export function messageOf({ text, isJson, key, headers, priority }) {
 }
 
 export function SendDialog({ group, topics, perform, close }) {
-  /** The last request. Its id is reused for the same job, in case its response was lost. */
+  /**
+   * The last request. If the user sends the same job again, the request id is reused, so that a
+   * retry after a lost response adds no duplicate.
+   */
   const last = useRef(null);
   const send = async ({ topic, id, delay, ...values }) => {
     const message = {

@@ -1,4 +1,5 @@
-// This module lists a queue's jobs in one state, page by page, and shows a single job by its address.
+// This module lists a queue's jobs in one state, page by page, and shows a single job by its
+// address (`TOPIC/PARTITION/OFFSET`).
 
 import { html, useEffect, useState } from "./preact.js";
 import { callApi } from "./store.js";

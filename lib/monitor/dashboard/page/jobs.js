@@ -64,9 +64,10 @@ function NoQueues() {
 const OTHER_TABS = { schedules: "Schedules", workers: "Workers", settings: "Settings" };
 
 /**
- * Returns the functions with which the views change a queue. `perform` runs an action that returns a
- * message for the user, and then reloads the views, which depend on `revision`. `attempt` also shows
- * the action's error. `open` shows a dialog, which thus outlives the job or row that opened it.
+ * Returns the functions with which the views change a queue. `perform` runs an action that returns
+ * a message for the user, and then reloads the views, which depend on `revision`. `attempt` does
+ * the same, and shows the error if the action fails. `open` shows a dialog. This hook renders the
+ * dialog, so the dialog stays open even if the job or row that opened it disappears.
  */
 function useActions(location) {
   const [notice, setNotice] = useState(null);

@@ -81,7 +81,10 @@ export function Messages({ topic, partition }) {
   }</section>`;
 }
 
-/** Links a dead letter to its job, whose page shows the errors and can retry it. */
+/**
+ * Returns a link from a message in a dead-letter topic to the page of the job that failed. That
+ * page shows the job's errors and lets the user retry the job.
+ */
 function deadJobLink(headers) {
   const [group, ...address] = ["group", "topic", "partition", "offset"].map((part) =>
     headers.findLast(([name]) => name === `trilog-dead-${part}`)?.[1]?.text

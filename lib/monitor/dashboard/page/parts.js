@@ -171,7 +171,10 @@ export function Failure({ text }) {
   return text !== null && html`<${Note} kind="failed">${text}<//>`;
 }
 
-/** Shows the error of a pending request, or `text` if there is none. */
+/**
+ * Shows a placeholder for data that has not loaded yet. The placeholder is the error `failure`, or
+ * `text` if no request has failed.
+ */
 export function Waiting({ failure, text }) {
   return html`<${Note} kind=${failure === null ? "loading" : "failed"}>${failure ?? text}<//>`;
 }
@@ -181,8 +184,9 @@ export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")
 
 /**
  * Fetches `path` now and then every `everyMs`, or only once if `everyMs` is null. Returns the last
- * response (`answer`) and the last error (`failure`). `read` replaces the fetch if each response
- * builds on the previous one. A change of `revision` causes a fetch at once.
+ * response (`answer`) and the last error (`failure`). If `read` is given, it is called instead of
+ * fetching `path`, and receives its own previous result. A change of `revision` causes a fetch at
+ * once.
  */
 export function useResponse(path, everyMs = null, read = () => callApi(path), revision = 0) {
   const [state, setState] = useState({ path, answer: null, failure: null });

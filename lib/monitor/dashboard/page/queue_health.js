@@ -1,19 +1,31 @@
 // PURE. This module judges whether a queue (a work group) needs attention. A queue is an entry of
 // `GET /groups`, and a sample holds its totals of `completed` jobs and `failed` attempts at one time.
 
-/** Workers that use HTTP are absent between their requests, so a short wait is no problem. */
+/**
+ * A queue without workers is reported only after a job has waited this long, because a worker that
+ * uses HTTP is not counted between its requests.
+ */
 const BRIEF_WAIT_MS = 10_000;
-/** The wait without a worker from which `trilog explain` reports a queue too. */
+/**
+ * If a job has waited this long and its queue has no worker, the severity rises to `trouble`.
+ * `trilog explain` uses the same threshold.
+ */
 const LONG_WAIT_MS = 60_000;
-/** The wait from which a queue's workers count as too few. */
+/** If a ready job has waited this long, its queue counts as having too few workers. */
 const BACKLOG_WAIT_MS = 300_000;
-/** A queue is failing if most of its attempts in this time failed, and at least this many. */
+/**
+ * A queue is failing if, within the last `FAILING_WINDOW_MS`, most of its attempts failed and at
+ * least `MIN_FAILED_ATTEMPTS` failed.
+ */
 const FAILING_WINDOW_MS = 60_000;
 const MIN_FAILED_ATTEMPTS = 5;
 
 const LEVELS = ["fine", "idle", "suspect", "trouble"];
 
-/** Returns the number of jobs that wait for a worker. Unscanned messages are most likely ready. */
+/**
+ * Returns the number of jobs that wait for a worker. The number includes the messages that the
+ * coordinator has not read yet (`unscanned`), because they are most likely ready jobs.
+ */
 export const waitingJobs = ({ ready, unscanned }) => ready + unscanned;
 
 export const oldestReadyAgeMs = ({ oldest_ready_age_seconds: seconds }) =>

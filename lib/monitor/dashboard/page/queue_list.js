@@ -14,7 +14,10 @@ export const STATES = {
   dead: "Dead",
 };
 
-/** The number of rows on the overview. Queues that need attention may take more. */
+/**
+ * The usual number of rows on the overview. If more queues than this need attention, the table
+ * grows to at most `MAX_SUMMARY_ROWS`.
+ */
 const SUMMARY_ROWS = 5;
 const MAX_SUMMARY_ROWS = 12;
 /** The number of cards or links that are drawn. Further queues are found by searching. */

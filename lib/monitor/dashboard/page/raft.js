@@ -192,7 +192,10 @@ function Ring({ nodes, names, isFirst }) {
 const MAX_INNER_NAME_LENGTH = 8;
 const MAX_LABEL_WIDTH = 160;
 
-/** Draws a node. Long names do not fit into the circle, so their lines go outside it. */
+/**
+ * Draws a node. If any node has a name that is too long for its circle, the name and the vote of
+ * every node are written outside the circle.
+ */
 function RingNode({ node, position: [x, y], names, hasLongNames }) {
   const { name, failure, role, term, vote, timerMs, leaseMs, quiescent } = node;
   const timer = leaseMs === null

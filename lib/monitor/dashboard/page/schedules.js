@@ -73,7 +73,10 @@ function Schedule({ schedule, edit, remove }) {
   `;
 }
 
-/** Returns whether the form can hold a schedule's message. Saving would corrupt binary data. */
+/**
+ * Returns whether the form can hold a schedule's message. The form holds only text, so saving it
+ * would corrupt a binary message.
+ */
 function isEditable(schedule) {
   return typeof bodyOf(schedule).base64 !== "string";
 }
@@ -118,7 +121,7 @@ function ScheduleDialog({ topics, schedule, perform, close }) {
   `;
 }
 
-/** Throws if a schedule exists, because the API would replace it without a word. */
+/** Throws if a schedule with this name exists, because the API would silently replace it. */
 async function refuseExisting(topic, name) {
   const { schedules } = await callApi(schedulesPath(topic));
   if (!schedules.some((schedule) => schedule.name === name)) return;
