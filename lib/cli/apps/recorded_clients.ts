@@ -46,8 +46,8 @@ class RecordedClient {
   }
 
   /**
-   * Runs and records an operation. Nothing is recorded if `operation` is null. `toDefiniteOutcome` converts the
-   * outcome, and returns null if it is unknown whether the operation took effect.
+   * Runs and records an operation. Nothing is recorded if `operation` is null. `toDefiniteOutcome`
+   * converts the outcome, and returns null if it is unknown whether the operation took effect.
    */
   async record<Outcome>(
     request: object,

@@ -47,8 +47,8 @@ type BackupFlags = QueueFlags & {
 export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
   readonly withData: boolean;
   /**
-   * The highest feature level that a reader of the file may need. The default is the cluster's
-   * level.
+   * The file uses only the formats of this feature level and lower ones. The default is the
+   * cluster's level.
    */
   readonly maxLevel?: number | undefined;
   readonly limits?: BackupLimits;
@@ -156,7 +156,7 @@ function metadataReader(
   };
 }
 
-/** Reads the contents of a backup without `--with-data`. */
+/** Reads from the cluster what a backup contains if `--with-data` is not given. */
 async function readSettings(
   client: Client,
   readMetadata: () => Promise<ClusterMetadata>,

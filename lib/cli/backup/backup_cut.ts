@@ -61,8 +61,8 @@ interface Cut {
   readonly metadata: ClusterMetadata;
   readonly committedOffsets: readonly SavedOffset[];
   /**
-   * The cut of each partition, by Raft group id. Topics that were deleted during the cut are
-   * absent.
+   * The offset range and the open transactions of each partition at the cut, by Raft group id.
+   * Topics that were deleted while the cut was taken are absent.
    */
   readonly partitions: ReadonlyMap<string, PartitionCut>;
 }
@@ -133,8 +133,8 @@ export class ConsistentBackup {
   }
 
   /**
-   * Takes a cut. Returns null if a coordinator lost its lease and so may have committed a
-   * transaction.
+   * Takes a cut. Returns null if the lease on a coordinator ended early, because that coordinator
+   * may then have committed a transaction while the cut was taken.
    */
   private async cutUnderLease(leaseMs: number): Promise<Cut | null> {
     const { client: { clock } } = this.context;

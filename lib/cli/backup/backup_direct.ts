@@ -1,7 +1,7 @@
 /**
- * This module reads a cluster below feature level 3, which cannot take a consistent snapshot (a
- * *cut*). It reads the groups first, and then copies each partition up to the end offset that the
- * partition has when its copy begins.
+ * This module reads a cluster below feature level 3 for a backup. Such a cluster cannot provide a
+ * consistent snapshot (a *cut*). The module reads the groups first, and then copies each partition
+ * up to the end offset that the partition has when its copy begins.
  */
 
 import { sleep } from "../../base/clock.ts";

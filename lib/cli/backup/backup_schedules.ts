@@ -18,7 +18,8 @@ type SavedSchedule = ResponseOf<typeof saveSchedulesMethod>["schedules"][number]
 
 /**
  * Writes a `schedule` part for each schedule of `topics`. The cluster must be at feature level 3.
- * `formatLevel` is the highest feature level that a reader of the file may need.
+ * The file may use only the formats of feature level `formatLevel` and lower ones. A *part* is one
+ * record of the backup file.
  */
 export async function writeSchedules(
   context: BackupContext,

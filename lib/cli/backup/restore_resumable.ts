@@ -20,15 +20,15 @@ import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 const MANAGER_TIMEOUT_MS = 30_000;
 /**
  * A long timeout, because thousands of new partitions can take a minute to start, and a user's
- * request quota can delay a request for as long.
+ * request quota can also delay a request by a minute.
  */
 const LONG_TIMEOUT_MS = 90_000;
 const CONCURRENT_STEPS = 16;
 
 /**
  * Throws `topic_exists` if a topic of the backup already exists, unless this restore created it.
- * `restoreTopics` holds the topics that this restore created, and `closedTopics` holds the topics of all
- * unfinished restores.
+ * `restoreTopics` holds the topics that this restore created, and `closedTopics` holds the topics
+ * of all unfinished restores.
  */
 export async function refuseExisting(
   client: Client,

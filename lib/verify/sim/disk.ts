@@ -1,5 +1,5 @@
 /**
- * This module simulates a disk that can lose power, corrupt data and fail calls on request. The
+ * This module simulates a disk that a test can tell to lose power, corrupt data or fail calls. The
  * disk outlives the processes of its machine. `crash` ends the process that uses it, and `attach`
  * passes the disk to the next process.
  */
@@ -49,7 +49,8 @@ export class SimDisk implements Disk {
   private directoryTree = new DirectoryTree();
   private locks = new Set<string>();
   /**
-   * The number of the process that uses the disk. File handles of earlier processes are invalid.
+   * A counter that increases when a process ends. File handles that were opened at an earlier value
+   * are invalid.
    */
   private generation = 0;
   /** The number of power losses. A sync that is in flight during a power loss never completes. */

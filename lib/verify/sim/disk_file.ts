@@ -3,9 +3,10 @@
  * together with the pending writes that are not yet synced.
  *
  * The medium writes sectors of 512 bytes atomically, in pages of 4,096 bytes, in any order. After a
- * power loss, each unsynced page independently reflects some prefix of the pending writes. A page
- * may also be torn, in which case each of its sectors reflects its own prefix. The file's length is
- * written separately, so the file may end in zeros that no process wrote.
+ * power loss, each unsynced page holds the result of the first n pending writes, where n is chosen
+ * separately for each page. A page may also be torn, in which case n is chosen separately for each
+ * of its sectors. The file's length is written separately, so the file may end in zeros that no
+ * process wrote.
  */
 
 import { allocateTemporary, copyTemporary } from "../../base/bytes.ts";

@@ -13,8 +13,8 @@ import type { SimMachine } from "./sim_machine.ts";
 import type { World } from "./world.ts";
 
 /**
- * Injects the faults that all systems share. `SystemFault` is the type of the faults that are specific to
- * one system.
+ * Injects the faults that all systems share. `SystemFault` is the type of the faults that are
+ * specific to one system.
  */
 export abstract class FaultInjector<SystemFault extends Timed, Machine extends SimMachine> {
   /** The number of faults of each kind that took effect. */

@@ -3,8 +3,9 @@
  * fully determines a run, and a failing run can be shrunk by omitting faults.
  *
  * An intact replica always remains. Faults that damage durable data (corruption, misdirected
- * writes, wiped disks, and failing reads and syncs) hit only a designated node, called the victim,
- * and only if the other nodes form a quorum without the victim. See {@link toleratesNodeLoss}.
+ * writes, wiped disks, and failing reads and syncs) hit only one or two designated nodes, called
+ * the victims, and only if the other nodes form a quorum without the victims. See
+ * {@link toleratesNodeLoss}.
  */
 
 import { Prng } from "../../base/prng.ts";
@@ -81,7 +82,10 @@ export interface SharedFields {
   starve: { nodes: number[]; forMs: number; onMs: number; offMs: number };
 }
 
-/** The additional faults of the simulations of bare Raft groups. */
+/**
+ * The additional faults of the simulations that run Raft groups without managers. Those groups run
+ * the example bank, the key-value store ("the store"), or the queue's partitions.
+ */
 interface Fields extends SharedFields {
   /** The directory of a group is removed while the node is down. */
   delete_group: { node: number; group: number; forMs: number };
@@ -109,11 +113,11 @@ interface Fields extends SharedFields {
   /** The operator changes the voters of a group to the given nodes. */
   membership: { group: number; voters: number[] };
   transfer: { group: number; to: number };
-  /** A group of the bank or the store is raised to the next feature level. */
+  /** A group of the bank or the store is raised to the highest feature level. */
   level: { group: number };
   /**
-   * A broker learns that the cluster has reached the next feature level. The broker then raises the
-   * level of each group that it leads, at the next write to that group.
+   * A broker learns that the cluster has reached the highest feature level. The broker then raises
+   * the level of each group that it leads, at the next write to that group.
    */
   heard_level: { node: number };
 }
@@ -151,8 +155,8 @@ export function scheduleOf(seed: number, options: SimOptions): Fault[] {
 }
 
 /**
- * Adds faults that are drawn at random intervals from `fromMs` on to `faults`, and returns them all
- * sorted by time.
+ * Draws faults at random intervals, starting at `fromMs`, and adds them to `faults`. Returns
+ * `faults`, sorted by time.
  */
 export function addRandomFaults<FaultType extends Timed>(
   faults: FaultType[],

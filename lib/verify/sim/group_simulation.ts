@@ -1,6 +1,6 @@
 /**
- * This module simulates hosts that run Raft groups, with the bank, the store or the queue's
- * partitions on top.
+ * This module simulates nodes that run Raft groups. The groups replicate the example bank, the
+ * key-value store, or the queue's partitions.
  */
 
 import { Prng } from "../../base/prng.ts";

@@ -28,8 +28,8 @@ const OPEN_FILES = 3;
 
 export class HostedGroups {
   /**
-   * The groups whose replica stays inactive until the group has removed it. In production, this is
-   * recorded on disk.
+   * The groups whose replica on this node is damaged. Such a replica stays inactive until its group
+   * has removed it from the membership. In production, this set is recorded on disk.
    */
   readonly quarantined = new Set<string>();
   /** For each recreated replica, the log position from which it may participate again. */

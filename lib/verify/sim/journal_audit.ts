@@ -1,7 +1,9 @@
 /**
  * This module checks the invariant of the journal (see lib/consensus/storage/DESIGN.md) from
- * outside the process. The journal reuses a fixed set of files in rotation. When a file is reused,
- * all data that the file held must already be durable in the segments.
+ * outside the process. The journal holds a copy of recent writes to the segments of all logs, so
+ * that one sync makes all those writes durable. The journal reuses a fixed set of files in
+ * rotation. When a file is reused, all data that the file held must already be durable in the
+ * segments.
  */
 
 import { equalBytes } from "../../base/bytes.ts";
@@ -50,8 +52,8 @@ function* partsIn(bytes: Uint8Array, seed: number): Generator<journal.JournaledW
 }
 
 /**
- * Returns whether a part of the journal is durable in its segment, or is no longer needed by that
- * segment.
+ * Returns whether a write that the journal holds is also durable in its segment, or is no longer
+ * needed by that segment.
  */
 function isDurable(
   disk: SimDisk,

@@ -1,7 +1,7 @@
 /**
  * This module defines the simulated workload of the key-value store, and its reference model. The
- * model tracks the entries after each command, and removes the entries that have expired by the
- * command's timestamp.
+ * model tracks the store's entries (its key-value pairs) after each command, and removes the
+ * entries that have expired by the command's timestamp.
  */
 
 import { textOf, utf8 } from "../../base/bytes.ts";
@@ -75,7 +75,10 @@ interface State {
 class KvReference implements Reference<Command, Read, KvResponse> {
   readonly versions: Index[] = [0];
   private readonly states: State[] = [{ entries: new Map(), revision: 0 }];
-  /** The expected response to each request, by the index of its first command. */
+  /**
+   * The expected response to each request, by the log index at which the request first appears. A
+   * retried request can appear in the log several times.
+   */
   private readonly expectedResponses = new Map<Index, KvResponse>();
   private entries = new Map<string, KeyValue>();
   private revision = 0;

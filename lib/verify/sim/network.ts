@@ -5,8 +5,8 @@
  *
  * Connections behave like those of the real transport. A connection is made only if the process at
  * the address has the expected identity. It closes when the process at either end exits, and
- * reports `unreachable` once when a redial is refused. A cut link refuses nothing, and silently
- * drops all traffic.
+ * reports `unreachable` once when a redial is refused. A cut link silently drops all traffic, so a
+ * dial across it is never refused.
  */
 
 import {
@@ -171,9 +171,9 @@ export class SimNetwork extends LinkFaults {
   }
 
   /**
-   * Transports bytes from one process to another, or loses them. `onArrival` runs in the receiver each
-   * time that the bytes arrive, which is twice for a duplicated frame. `onLeftLink` runs once, when the
-   * bytes have left the link or are lost.
+   * Transports bytes from one process to another, or loses them. `onArrival` runs in the receiver
+   * each time that the bytes arrive, which is twice for a duplicated frame. `onLeftLink` runs once,
+   * when the bytes have left the link or are lost.
    */
   transmit(
     from: SimProcess,

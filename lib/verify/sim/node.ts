@@ -1,7 +1,7 @@
 /**
  * This module defines one machine of a simulated cluster. The machine's disk and clock outlive its
- * successive processes. Each process runs production code: a host with a replica of every group on
- * segment logs, and one service per group for clients.
+ * successive processes. Each process runs production code. It has a replica of every Raft group,
+ * each with its log in segment files, and one service per group for clients.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -51,7 +51,7 @@ export interface ClusterContext extends MachineWorld<SimNode> {
 
 export class SimNode extends SimMachine {
   readonly address: string;
-  /** The identity of the current disk contents. */
+  /** The node's replica id, which changes when the disk is wiped. */
   id: ReplicaId;
   host: Host | null = null;
   /** Whether the node's next process serves reads under leases. */
@@ -253,8 +253,8 @@ export class SimNode extends SimMachine {
 
   /**
    * Makes a broker find that its replica of a group is corrupt. If `isMuted` is true, the frames
-   * that the replica sends at that moment are lost. Returns false if the node cannot lose single
-   * groups or has already lost this one.
+   * that the replica sends at that moment are lost. Returns false if the node is not a broker, or
+   * if it has no open replica of this group.
    */
   reportCorruption(at: number, isMuted: boolean): boolean {
     const { name } = this.world.groups[at];
@@ -305,7 +305,8 @@ export class SimNode extends SimMachine {
     const isExpected = error.code === "diverged"
       ? this.hasDiverged(group)
       : this.mayHaveLostData(group);
-    // If no majority agrees on a state, the operator must decide. See `Cluster.recover`.
+    // A correct replica also reports `diverged` if no majority agrees on a state. The node then
+    // exits, and the operator must decide which replicas to rebuild. See `Cluster.recover`.
     if (!isExpected && error.code === "diverged") return this.exit(error);
     if (!isExpected) {
       return this.exit(new Error(`the node has no damage, but reported: ${error.message}`));
@@ -466,7 +467,7 @@ export class SimNode extends SimMachine {
   }
 }
 
-/** Returns the identity of a node's n-th disk as 16 hexadecimal digits. */
+/** Returns a node's replica id after `incarnations` disk wipes, as 16 hexadecimal digits. */
 function identityOf(node: number, incarnations: number): ReplicaId {
   return (node + 1).toString(16).padStart(8, "0") + incarnations.toString(16).padStart(8, "0");
 }

@@ -8,7 +8,7 @@ import { Prng } from "../../base/prng.ts";
 import { PAGE_BYTES } from "../../consensus/storage/journal_batch.ts";
 import { type LinkOptions, perfectLink } from "./network.ts";
 
-/** The systems that run as bare Raft groups on hosts that the simulator assembles. */
+/** The systems that run as bare Raft groups, which means without managers or complete servers. */
 const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
@@ -38,7 +38,10 @@ export interface WorldOptions {
   /** The minimum and maximum duration of a sync. */
   readonly syncMs: readonly [number, number];
   readonly segmentBytes: number;
-  /** The size in bytes of the journal of a process with many logs, or 0 for no journal. */
+  /**
+   * The size in bytes of a process's journal, or 0 for no journal. The journal is a write-ahead log
+   * that all Raft logs of the process share.
+   */
   readonly journalBytes: number;
   /** The virtual time during which faults are injected. */
   readonly faultsMs: number;
@@ -87,7 +90,7 @@ export interface SimOptions extends WorldOptions {
    * nodes.
    */
   readonly victims: number;
-  /** Whether the store initially serves reads under leases. */
+  /** Whether the key-value store initially serves reads under leases. */
   readonly leases: boolean;
   /**
    * The idle time after which a group stops ticking. The default is that of production. See
@@ -98,7 +101,7 @@ export interface SimOptions extends WorldOptions {
   readonly sliceBytes: number;
   /** Whether the run begins with `replacedMajority` (`faults.ts`). */
   readonly replacesMajority?: boolean;
-  /** Whether the groups are raised to the next feature level during the run. */
+  /** Whether the groups are raised to the highest feature level during the run. */
   readonly raisesLevel?: boolean;
   /**
    * Whether partitions are compacted by key. Their groups then start at the highest feature level.
@@ -118,8 +121,8 @@ export interface ClientBehavior {
   /** The fraction of operations before which a client forgets which node is the leader. */
   readonly forgetLeaderProbability: number;
   /**
-   * The fraction of operations that go to the first group, so that the other groups become
-   * quiescent.
+   * The fraction of operations that go to the first group, so that the other groups become idle and
+   * stop ticking.
    */
   readonly firstGroupProbability: number;
   /** The maximum time that a client waits for a response, in election timeouts. */
@@ -151,8 +154,8 @@ export const FAULT_KINDS = [
 export type FaultKind = typeof FAULT_KINDS[number];
 
 /**
- * The kinds of faults that are scheduled separately. Faults of the other kinds are drawn one at a
- * time.
+ * The kinds of faults that have their own generator in `faults.ts`. Faults of the other kinds come
+ * from one shared random sequence, which draws a time and a kind for each fault.
  */
 const SEPARATELY_SCHEDULED_KINDS = [
   "starve",

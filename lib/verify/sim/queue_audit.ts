@@ -33,8 +33,8 @@ interface FetchObservation {
 }
 
 /**
- * An answered request of a consumer group's member. The request is an offset commit or a claim,
- * with which the member takes over the partition and fences the previous owner.
+ * An answered request of a consumer group's member. The request is an offset commit or a claim.
+ * With a claim, the member takes over the partition and fences the previous owner.
  */
 export interface OffsetObservation {
   readonly command: CommandOf<"claim"> | CommandOf<"commit">;

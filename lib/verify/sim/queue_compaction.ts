@@ -68,7 +68,8 @@ export class CompactedMessages {
   /**
    * Checks that a compacted batch omits only messages that may be removed, and returns the batch as
    * consumers see it. The command `place` stores such a batch; its field `ended` is not null for
-   * the last batch of a compaction round. `start` is the first retained offset.
+   * the last batch of a compaction round. A compaction round is one pass over the partition.
+   * `start` is the first retained offset.
    */
   applyCompactedBatch(
     { batch, ended }: CommandOf<"place">,

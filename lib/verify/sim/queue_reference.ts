@@ -90,9 +90,9 @@ export class QueueReference {
   private readonly messages = new CompactedMessages(this.assertInvariant);
   /** The value at each offset. */
   readonly values: string[] = [];
-  /** For each trim so far, its own index and the index at which the log then begins. */
+  /** For each `trim` command so far, its log index and the index at which the log then begins. */
   private readonly trims: { readonly index: Index; readonly to: Index }[] = [];
-  /** For each deletion so far, its index and the resulting start offset. */
+  /** For each `delete_before` command so far, its index and the resulting start offset. */
   private readonly deletions: { readonly index: Index; readonly offset: number }[] = [];
   private readonly byName = new Map<string, StoredBatch>();
   private readonly nextSequences = new Map<number, number>();

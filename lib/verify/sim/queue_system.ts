@@ -165,8 +165,8 @@ export class QueueSystem implements system.System {
     // messages that the group still retains.
     const dropped = Math.min(partition.startOffset, observed.diskFullStartOffset);
     const from = Math.max(startOffset, dropped, reference.startAfter(Infinity));
-    // A replica that is still catching up may not have reached the batches that a compaction has
-    // rewritten, so it is skipped.
+    // A replica that is still catching up may lack some messages, because compaction copies the
+    // surviving messages to the end of the log. Such a replica is not checked.
     const highest = recorder.inOrder().at(-1)?.index ?? 0;
     const isBehind = this.options.isCompacted === true && replica.appliedIndex < highest;
     if (isBehind && machine.lowestIndex < replica.store.firstIndex()) return;

@@ -107,7 +107,10 @@ const LONG_TAILS: Theme = {
   },
 };
 
-/** Quiescent groups whose leader is quarantined while its process keeps serving other groups. */
+/**
+ * Idle groups that have stopped ticking. The leader of such a group is closed as corrupt
+ * (quarantined), while its process keeps serving other groups.
+ */
 const QUIESCENT: Theme = {
   ...SMALL,
   groups: 3,

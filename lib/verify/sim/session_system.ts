@@ -1,7 +1,7 @@
 /**
- * This module simulates an application that uses client sessions, such as the bank or the store.
- * Clients send requests to any node, and the service on that node responds. `WorkloadSpec`
- * describes the application.
+ * This module simulates an application that uses client sessions, such as the example bank or the
+ * key-value store. Clients send requests to any node, and the service on that node responds.
+ * `WorkloadSpec` describes the application.
  */
 
 import type { Prng } from "../../base/prng.ts";
@@ -156,7 +156,8 @@ function earliestCorrectPosition<Command, Query, Answer>(
   const { versions } = reference;
   let version = versions.length - 1;
   while (versions[version] > from) version -= 1;
-  // The commands of the last entry have fractional positions below the next index.
+  // An entry may hold several commands. Their positions are fractions between the entry's index and
+  // the next index, so the search extends up to that next index.
   const end = Math.floor(Math.max(from, appliedIndexAtEnd)) + 1;
   for (; version < versions.length && versions[version] < end; version += 1) {
     if (reference.isCorrectIn(version, query, answer)) return Math.max(from, versions[version]);

@@ -11,7 +11,10 @@ import type { SimProcess } from "./process.ts";
 /** The delay before the first retransmission of a segment. */
 const RETRANSMIT_MS = 200;
 
-/** Returns a socket error with the name that the runtime would give it. See `isRefusal`. */
+/**
+ * Returns a socket error with the name that the runtime would give it. `isRefusal` in
+ * `lib/consensus/net/tcp.ts` recognises these names.
+ */
 export function socketError(kind: "refused" | "reset" | "broken"): Error {
   const names = { refused: "ConnectionRefused", reset: "ConnectionReset", broken: "BrokenPipe" };
   const error = new Error(`connection ${kind}`);

@@ -1,7 +1,7 @@
 /**
  * This module defines the interface between a simulated cluster and the system that runs on it. A
  * system provides a state machine for each replica, a request handler on each node, clients, and
- * reference models that check the clients' responses.
+ * reference models that check the responses that the clients receive.
  */
 
 import type { Clock } from "../../base/clock.ts";

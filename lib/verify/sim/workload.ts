@@ -14,7 +14,7 @@ import type { SimProcess } from "./process.ts";
 import type { ClusterAccess, ReplicaEnvironment, SimClient } from "./system.ts";
 import type { GroupService } from "../../consensus/node/group_service.ts";
 
-/** The maximum number of attempts for one mutation. */
+/** The maximum number of attempts for one mutation, which is a command that a client sends. */
 const MAX_ATTEMPTS = 6;
 
 /** The requests that clients send, and the reference model that checks the responses. */
@@ -39,8 +39,8 @@ export interface WorkloadSpec<Command, Query, Answer, Machine extends StateMachi
   drawCommand(random: Prng, requestId: string): Command;
   drawQuery(random: Prng): Query;
   /**
-   * Returns a command that a healed group must accept. `probeQuery` is a query that it must
-   * answer.
+   * Returns a command that a group must accept after all faults have ended. `probeQuery` is a query
+   * that the group must then answer.
    */
   probeCommand(random: Prng, requestId: string): Command;
   readonly probeQuery: Query;
@@ -57,7 +57,7 @@ export interface Reference<Command, Query, Answer> {
   readonly versions: readonly Index[];
   /**
    * Describes how a response differs from the expected one, or returns null if it is correct.
-   * `index` is the index of the request's first command.
+   * `index` is the log index at which the request first appears, because retries can repeat it.
    */
   checkResponse(index: Index, command: Command, answer: Answer): string | null;
   /** Returns whether a response to a query is correct in the given version. */

@@ -16,7 +16,9 @@ import { DEAD_LETTERS } from "./options.ts";
 import type { WorkChecker } from "./work_checker.ts";
 
 export const WORK_GROUP = "jobs";
-/** The delay before a worker restarts if the cluster does not support work groups yet. */
+/**
+ * The restart delay of a worker that failed because the cluster does not support work groups yet.
+ */
 const RESTART_DELAY_MS = 500;
 
 export class WorkerSlot extends MemberSlot {

@@ -9,7 +9,8 @@ import { addRandomFaults, type FaultOf, type Link, type SharedFields } from "../
 import type { TransactionFaultKind, TransactionOptions } from "./options.ts";
 
 /**
- * The steps of a transaction, which add participants, write messages, commit offsets, and end it.
+ * The steps of a transaction. They add participants (the partitions and groups that the transaction
+ * writes to), write messages, commit offsets, and end the transaction.
  */
 export type Step = "add" | "produce" | "offsets" | "end";
 
@@ -18,7 +19,7 @@ export type Step = "add" | "produce" | "offsets" | "end";
  * request.
  */
 export interface Hold {
-  /** The number of the program whose transactions are disturbed. */
+  /** The index of the client program whose transactions are disturbed. */
   readonly program: number;
   /** The hold ends `delayMs` after the program has opened this many further transactions. */
   readonly transactions: number;
@@ -32,7 +33,10 @@ interface Fields extends Pick<SharedFields, "pause" | "partition" | "crash"> {
   hold_forwarded: Hold & { step: Step };
   /** A commit or an abort is held between the coordinator and a participant. */
   hold_decision: Hold;
-  /** A request takes effect, but its response is held. A successor process may start meanwhile. */
+  /**
+   * A request takes effect, but its response is held. If `hasSuccessor` is true, a second process
+   * of the same program starts meanwhile.
+   */
   hold_answer: { program: number; step: Step; forMs: number; hasSuccessor: boolean };
   /**
    * A program that uses the client library is paused, and a second process of that program starts.

@@ -153,7 +153,7 @@ abstract class LibraryProgram extends Program {
   }
 }
 
-/** Runs several transactions at a time, with and without an id. */
+/** Runs several transactions at a time, with and without a transactional id. */
 export class LibraryWriter extends LibraryProgram {
   readonly group = null;
   protected readonly usesId = true;
@@ -178,7 +178,10 @@ export class LibraryWriter extends LibraryProgram {
   }
 }
 
-/** The exactly-once loop of the library's documentation. */
+/**
+ * Consumes the input topic, and writes to the output topic in transactions that also commit the
+ * consumed offsets. This is the exactly-once loop that the client library's documentation shows.
+ */
 export class LibraryCopier extends LibraryProgram {
   readonly group = "copiers";
   protected readonly usesId = this.random.chance(0.3);

@@ -1,8 +1,8 @@
 /**
  * This module reports the committed offsets of groups to the ledger (the record of all
  * transactions, see `ledger.ts`) after every step of the simulation. The module reads the
- * coordinator's state machine, because a polling client would miss an offset that decreases only
- * until the next commit.
+ * coordinator's state machine, because a polling client would miss an offset that decreases and is
+ * then raised again by the next commit.
  */
 
 import { coordinatorPartitionOf } from "../../../queue/client/coordinators.ts";

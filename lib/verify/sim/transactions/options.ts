@@ -27,7 +27,7 @@ export const TRANSACTION_FAULT_KINDS = [
 ] as const;
 export type TransactionFaultKind = typeof TRANSACTION_FAULT_KINDS[number];
 
-/** A seed runs one workload, which keeps it short and aims all its faults at that workload. */
+/** A seed runs only one workload, so that the run is short and all its faults hit that workload. */
 export const WORKLOADS = [
   "kafka_writers",
   "kafka_members",
