@@ -7,6 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import { permissions } from "../../../lib/queue/protocol/mod.ts";
+import { ACTIONS } from "../../../lib/queue/sqs/actions/mod.ts";
 import { fileRoutes } from "../../../lib/monitor/dashboard/files.ts";
 import { OPERATIONS } from "../../../lib/monitor/dashboard/operations.ts";
 import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
@@ -18,6 +19,7 @@ import { grantIn, type Row } from "./table/row.ts";
 /** Returns the names of all operations, from the dispatch tables of a running server. */
 function servedOperations({ time, broker, api }: SecuredCluster, protocol: Protocol): string[] {
   if (protocol === "kafka") return Object.keys(apis);
+  if (protocol === "sqs") return Object.keys(ACTIONS);
   if (protocol === "native") {
     const manager = time.deployment.brokers[0].serverOf(METADATA_GROUP)!;
     return [manager, broker.process].flatMap(({ rpc }) => [...rpc["methods"].keys()]);

@@ -11,9 +11,15 @@ import { httpRows } from "./http.ts";
 import { kafkaRows } from "./kafka.ts";
 import { nativeRows } from "./native.ts";
 import { grantIn, type Row } from "./row.ts";
+import { sqsRows } from "./sqs.ts";
 
 /** The rows by protocol. Each key is also the name of the file that defines the rows. */
-export const TABLE = { native: nativeRows, http: httpRows, kafka: kafkaRows } as const;
+export const TABLE = {
+  native: nativeRows,
+  http: httpRows,
+  kafka: kafkaRows,
+  sqs: sqsRows,
+} as const;
 export type Protocol = keyof typeof TABLE;
 export const PROTOCOLS = Object.keys(TABLE) as Protocol[];
 
