@@ -71,7 +71,8 @@ export function describeGroup(
   { flags, args, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
-    // The counts come first, because the coordinator scans new messages before it returns them.
+    // The job counts are requested first, because that request makes the coordinator scan new
+    // messages. The description that is requested next then includes those messages.
     const counts = await jobCountsOf(client, args.group);
     const workGroup = await describeWork(client, args.group);
     if (workGroup !== null) {

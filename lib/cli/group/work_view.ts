@@ -158,7 +158,8 @@ function partitionLines(
   counts: GroupJobCounts | null,
 ): string[] {
   const countsByName = new Map(counts?.partitions.map((one) => [partitionLabel(one), one.counts]));
-  // The total of finished jobs includes dead-lettered ones, which the counts show as dead.
+  // The field `finished` includes dead-lettered jobs, whereas `counts` reports those jobs as dead.
+  // The column therefore has a different title if its numbers come from `counts`.
   const finishedTitle = counts === null ? "FINISHED" : "COMPLETED";
   const titles = ["PARTITION", "OPEN", "RUNNING", "DELAYED", "DEAD", finishedTitle, "END"];
   return tableLines(

@@ -6,7 +6,7 @@ import { printable } from "../../base/visible.ts";
 import type { JobAttempt, JobDetails } from "../../queue/client/job_types.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 
-/** The number of characters of a value or an error that a row of a list shows. */
+/** The maximum length of a job's value or error in the job table, in characters. */
 const CELL_CHARACTERS = 60;
 
 /**
@@ -72,7 +72,7 @@ export function jobLines(job: JobDetails): string[] {
 
 function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): string[] {
   const title = `attempt ${attempt} failed at ${timeText(atMs)}${worker && ` on ${worker}`}:`;
-  // A JavaScript stack begins with the message.
+  // A JavaScript stack trace begins with the error message, which is then not printed separately.
   const texts = stack?.split("\n", 1)[0].endsWith(message) ? [stack] : [message, stack ?? ""];
   return ["", printable(title), ...texts.filter((text) => text !== "").flatMap(indented)];
 }

@@ -116,7 +116,10 @@ function noSuchJob(action: string, group: string, job: JobReference): TrilogErro
   return new TrilogError("no_such_job", `Cannot ${action} job ${name} of group ${group}: ${hint}`);
 }
 
-/** A group's name has no slash, so a slash shows that an address has taken its place. */
+/**
+ * Returns the error for wrong arguments. A group's name never contains a slash. If `group` contains
+ * one, the user has omitted the group and has given only the address of a job.
+ */
 function usageError(action: string, choices: string, group: string): TrilogError {
   const reason = group.includes("/")
     ? "give the name of the work group before the address"

@@ -25,7 +25,10 @@ export interface CommonFields {
   readonly headers: readonly OutgoingHeader[];
 }
 
-/** The flags that control when and in which order work groups deliver a message, and its id. */
+/**
+ * The job properties that flags set for every message: the job id, the priority, the due time and
+ * the time to live.
+ */
 export interface Schedule extends Pick<JobProperties, "id" | "priority"> {
   readonly delayMs: number | undefined;
   readonly atMs: number | undefined;

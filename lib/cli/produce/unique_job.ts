@@ -1,4 +1,7 @@
-/** This module implements `trilog produce --id`, which sends one message unless its id is taken. */
+/**
+ * This module implements `trilog produce --id`, which sends one message as a job with an id. The
+ * message is not stored if the topic still remembers an earlier job with the same id.
+ */
 
 import { unlessAborted } from "../../base/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -12,8 +15,9 @@ import { receiptLine } from "../verify/receipts.ts";
 import type { MessageReader } from "./message_readers.ts";
 
 /**
- * Reads the input to its end and returns its only message. It throws `usage` before anything is
- * sent if there are more, because all but the first would be dropped as duplicates.
+ * Reads the input to its end and returns its only message. Throws `usage` if the input has no
+ * message or several messages. Several messages would share one id, so all but the first would be
+ * dropped as duplicates.
  */
 export async function readOnlyMessage(
   batches: AsyncGenerator<Uint8Array[], void, void>,
@@ -53,7 +57,8 @@ export async function produceUnique(
   const unique = { ...options, partition: message.partition, identity };
   try {
     const delivery = await appendUnique(client, topic, encodeMessage(message), unique);
-    // A duplicate's offset holds the original message, which may have another value.
+    // A duplicate gets no receipt. The offset in its response is that of the original message,
+    // which may have a different value.
     if (!delivery.duplicate) file?.add(receiptLine(topic, message, delivery));
     const address = formatJobAddress({ topic, ...delivery });
     if (output.json) await printResult(output, { ...delivery, address }, []);

@@ -143,7 +143,8 @@ export function runServer(
 
 /**
  * Prints the address for the program that started this server, after the broker has registered. The
- * wait is limited, because a server of a cluster may need others that the program starts only later.
+ * wait for the registration is limited, because the registration may require other servers, which
+ * the program may start only after it has read this address.
  */
 async function printAddress(
   terminal: Terminal,

@@ -14,7 +14,7 @@ import { clientAccess } from "../credentials/caller.ts";
 /** How long a command waits without a response before it prints what it is waiting for. */
 const NOTICE_MS = 2_000;
 
-/** The flags of a client command. No command line sets `runtime`. */
+/** The flags of a client command. The field `runtime` is not a command-line flag. */
 export interface ClientFlags extends QueueFlags {
   /** Replaces the system's clock, randomness and network, so that a command can be simulated. */
   readonly runtime?: Required<Pick<ClientOptions, "clock" | "random" | "newRequestId" | "sockets">>;

@@ -5,7 +5,10 @@ import { findIdMethod } from "../../queue/protocol/mod.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { withClient } from "../shared/queue_client.ts";
 
-/** Ids are spread by their hash, so a few partitions show whether a topic has any. */
+/**
+ * The maximum number of partitions that are asked whether they remember job ids. Job ids are spread
+ * across partitions by their hash, so it is enough to ask some of the partitions.
+ */
 const MAX_ASKED_PARTITIONS = 32;
 const REQUEST_MS = 1_000;
 

@@ -279,7 +279,8 @@ function withOffsets(flags: QueueFlags, rows: readonly Row[]): Promise<Row[]> {
           .partitionRequest(topic, partition, compactedMethod, {}, bounds)
           // Brokers of earlier releases do not support compaction.
           .catch(() => ({ last: null }));
-        // A result without a time describes the removal of finished jobs, not a compaction by key.
+        // If `timeMs` is 0, the result does not describe a compaction. It describes the removal of
+        // finished jobs from a topic with `--until-done`, and is not shown.
         return { ...row, startOffset, endOffset, ...(last?.timeMs ? { compacted: last } : {}) };
       } catch {
         return row;

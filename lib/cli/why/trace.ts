@@ -218,8 +218,9 @@ async function workGroupTraces(client: Client, location: MessageLocation): Promi
 }
 
 /**
- * Reads the part of a group's state that contains a job, if the group has state for it. Released
- * servers can only send the whole state, which may not fit into a response.
+ * Reads the part of a work group's state that contains the job at `offset`. Returns undefined if
+ * the group has no state for the partition. If the server runs an earlier release, this function
+ * must request the group's whole state, which may not fit into a response.
  */
 async function savedJobsAround(
   client: Client,

@@ -27,16 +27,19 @@ const FULL_PIPE_RETRY_MS = 5;
 export class DenoLauncher implements CommandLauncher {
   /** The process ids of the running commands, which are also the ids of their groups. */
   private readonly running = new Set<number>();
-  /** The copying of standard error, for each pipe that is still open. */
+  /**
+   * The tasks that copy the commands' standard error. Each pipe that is still open has one task.
+   */
   private readonly copies = new Set<Promise<void>>();
   private readonly reaper: OrphanReaper | null;
   private readonly watchdog: Watchdog | null;
   private readonly killAll = () => this.running.forEach(killGroup);
 
-  /** `warn` reports a protection that is unavailable on this system. */
+  /** `warn` is called if this process is process 1 and cannot reap orphaned processes. */
   constructor(private readonly clock: Clock, warn: (text: string) => void) {
     restoreUserEnvironment();
-    // When process 1 ends, the kernel kills all other processes, so it needs no watchdog.
+    // The watchdog is a process that kills the commands if this process dies. Process 1 needs no
+    // watchdog, because the kernel kills all other processes when process 1 ends.
     const isFirstProcess = Deno.pid === 1;
     this.reaper = isFirstProcess ? OrphanReaper.start(this.running, warn) : null;
     this.watchdog = isFirstProcess ? null : Watchdog.start();
@@ -47,7 +50,8 @@ export class DenoLauncher implements CommandLauncher {
     const child = spawn(command, variables);
     const { pid } = child;
     this.running.add(pid);
-    // Nothing waits for the input, because a background process may hold the pipe without reading.
+    // The write to standard input is not awaited. It may never finish, because a background process
+    // of the command may keep the pipe open without reading from it.
     this.sendInput(child, input).catch(() => {});
     let errorOutput = EMPTY_BYTES;
     const copy = this.copyErrors(child.stderr, (chunk) => {
@@ -80,7 +84,10 @@ export class DenoLauncher implements CommandLauncher {
     await this.watchdog?.stop();
   }
 
-  /** The command gets its job only when the watchdog knows it, so no job outlives this process. */
+  /**
+   * Writes the job to the command's standard input. The command is registered with the watchdog
+   * first, so that a command that has received its job is always killed if this process dies.
+   */
   private async sendInput({ pid, stdin }: Deno.ChildProcess, input: Uint8Array): Promise<void> {
     const writer = stdin.getWriter();
     await this.watchdog?.add(pid);

@@ -43,8 +43,10 @@ export class OrphanReaper {
   }
 
   /**
-   * Reaps the orphans that have exited. An own child that has exited hides the others, so call this
-   * again when the runtime has received its status.
+   * Reaps the orphans that have exited. `waitid` reports only one exited process at a time. If that
+   * process is in `ownChildren`, this function must leave it to the runtime and cannot see the
+   * remaining orphans. Call this function again after the runtime has received the exit status of
+   * that process.
    */
   readonly reap = (): void => {
     while (!this.isStopped) {

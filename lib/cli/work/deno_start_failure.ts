@@ -9,7 +9,7 @@ import { visible } from "../../base/visible.ts";
 /** Kernels read at most this much of a script's first line. */
 const FIRST_LINE_BYTES = 256;
 
-/** Returns the reason for an error that starting `program` has thrown. */
+/** Returns the reason that `program` could not be started. `thrown` is the runtime's error. */
 export function startFailureReason(program: string, thrown: unknown): string {
   if (thrown instanceof Deno.errors.PermissionDenied) {
     return "it is not an executable file. If it is a script, run chmod +x on it";

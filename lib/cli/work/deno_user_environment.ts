@@ -1,7 +1,7 @@
 /**
- * This module undoes the changes that the launcher script has made to the environment (see
- * `lib/terminal/save_environment.sh`). Otherwise a command that uses Deno would, for example, fill
- * trilog's cache and ignore its own package.json.
+ * This module undoes the changes that the shell script which starts trilog has made to the
+ * environment (see `lib/terminal/save_environment.sh`). Otherwise a command that uses Deno would,
+ * for example, fill trilog's cache and ignore its own package.json.
  */
 
 const NAMES_VARIABLE = "TRILOG_LAUNCHER_VARIABLES";

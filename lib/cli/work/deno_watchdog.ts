@@ -1,8 +1,9 @@
 /**
- * This module kills the commands of a worker that dies without a chance to do so itself, as with
- * kill -9 or when memory runs out. Otherwise they would keep running beside the retries of their
- * jobs. A small shell process reads the ids of the running process groups from a pipe, which closes
- * however the worker ends.
+ * This module kills the commands that a `trilog work` process (the *worker*) has started, if the
+ * worker dies before it can kill them itself. That happens after kill -9 or when memory runs out.
+ * The commands would otherwise keep running while other workers retry their jobs. The *watchdog* is
+ * a small shell process that reads the ids of the commands' process groups from a pipe. The pipe
+ * closes when the worker ends for any reason, and the watchdog then kills those process groups.
  */
 
 import { utf8 } from "../../base/bytes.ts";

@@ -40,7 +40,10 @@ const RELEASE_DELAY_MS = 1_000;
  */
 const MAX_VARIABLES_BYTES = 100_000;
 
-/** The end of standard error that is stored with a failed attempt, and its last line. */
+/**
+ * The number of bytes at the end of standard error that are stored with a failed attempt.
+ * `ERROR_LINE_CHARACTERS` limits the last line, which is also added to the error message.
+ */
 const ERROR_OUTPUT_BYTES = 1_200;
 const ERROR_LINE_CHARACTERS = 240;
 
@@ -66,14 +69,16 @@ export async function runJobs(
   const abortReason = killOnAbort(jobs, command);
   const { status, signal } = await command.exited;
   const reason = abortReason();
-  // A command may have succeeded just before it was killed. After a timeout that is too late.
+  // A command may have succeeded just before it was killed. The success counts unless the command
+  // had timed out, because `killOnAbort` has then already reported its jobs as failed.
   if (status === 0 && !isTimeout(reason)) return verdict("done", (job) => job.done());
   const [{ address, attempt }] = jobs;
   const otherJobsText = jobs.length > 1 ? ` and ${jobs.length - 1} more` : "";
   const subject = `job ${address}${otherJobsText}: attempt ${attempt}`;
   if (reason !== null) {
     reportFailure(`${subject} was killed: ${errorReason(reason)}`);
-    // After a timeout, this only returns the confirmation of the failure, which came first.
+    // Only the first outcome that is reported for a job takes effect. After a timeout, the failure
+    // has already been reported, so `release` only waits until that failure is durable.
     return verdict("failed", (job) => job.release());
   }
   reportFailure(`${subject} ended with status ${status}`);
@@ -131,7 +136,8 @@ function killOnAbort(jobs: readonly Job[], command: LaunchedCommand): () => Tril
 
 /**
  * Describes a failed attempt. The message ends with the last line of standard error, so that a
- * search for errors finds it. The end of standard error takes the place of a stack.
+ * search for errors finds it. The field `stack` holds the end of standard error instead of a stack
+ * trace.
  */
 function errorOf(summary: string, command: LaunchedCommand): ReportedError {
   const output = displayText(utf8(command.errorOutput().trimEnd()).subarray(-ERROR_OUTPUT_BYTES));

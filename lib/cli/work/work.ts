@@ -74,7 +74,9 @@ export const workFlags = {
 export type WorkFlags = FlagValues<typeof workFlags>;
 type WorkInvocation = Omit<Invocation<WorkFlags, RequiredArgs<"topic">>, "rawFlags" | "commands">;
 
-/** The surroundings of a worker, which tests replace. All its timers use the client's clock. */
+/**
+ * The dependencies of a worker, which tests replace. The worker's timers use the client's clock.
+ */
 export interface WorkEnvironment {
   readonly client: Client;
   readonly launcher: CommandLauncher;

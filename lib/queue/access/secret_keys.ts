@@ -1,6 +1,7 @@
 /**
- * This module derives the secret keys with which users sign SQS requests. A signature needs a secret
- * that both sides know, and servers know only the verifiers of a password.
+ * This module derives the secret keys with which users sign SQS requests. A signature needs a
+ * secret that both the client and the server know. The user's password cannot be that secret,
+ * because servers store only its SCRAM verifiers.
  */
 
 import { createHmac } from "node:crypto";
@@ -13,8 +14,9 @@ import type { UserVerifiers } from "../../consensus/net/credentials.ts";
 export const TOKEN_ACCESS_KEY = "trilog~client";
 
 /**
- * Returns a user's secret key. `peerKey` is known only to servers, so neither a backup nor the client
- * token reveals the result. A new password or cluster token changes it.
+ * Returns a user's secret key. `peerKey` is known only to servers, so neither a backup nor the
+ * client token reveals the result. The secret key changes when the user's password or the cluster
+ * token changes.
  */
 export function secretKeyOf(peerKey: Uint8Array, user: string, verifiers: UserVerifiers): string {
   return createHmac("sha256", peerKey).update(`trilog sqs key\n${user}\n`)

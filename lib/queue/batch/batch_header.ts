@@ -43,9 +43,9 @@ export const NO_PRODUCER = -1;
 export const FIRST_SINGLE_BATCH_PRODUCER_ID = 2 ** 52;
 
 /**
- * Producer ids from this value up to {@link FIRST_SINGLE_BATCH_PRODUCER_ID} belong to Kafka clients.
- * These clients do not restart their sequence after a partition has forgotten them, so the
- * partition accepts any first sequence number.
+ * Producer ids from this value up to {@link FIRST_SINGLE_BATCH_PRODUCER_ID} belong to Kafka
+ * clients. These clients do not restart their sequence after a partition has discarded their
+ * producer state, so the partition accepts any first sequence number.
  */
 export const FIRST_KAFKA_PRODUCER_ID = 2 ** 51;
 

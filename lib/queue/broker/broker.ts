@@ -594,8 +594,9 @@ export class Broker {
   }
 
   /**
-   * Returns the feature level that a Raft group may rise to. A partition that still stores
-   * committed offsets itself must wait until the coordinator partitions are ready.
+   * Returns the feature level that a Raft group may rise to. At feature level 1, a partition stores
+   * the committed offsets of consumer groups in its own log. Such a partition must stay at that
+   * level until the coordinator partitions are ready.
    */
   private targetLevel(raftGroup: string): number {
     if (this.committedOffsets.partitionLevel === this.level) return this.level;
