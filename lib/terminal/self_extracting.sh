@@ -30,7 +30,7 @@ refuse() {
 
 # can_run: checks that the cache is not on a file system mounted with noexec.
 can_run() {
-  temporary=$cache/probe.$$.tmp
+  temporary=$cache/probe.$unique.tmp
   { echo '#!/bin/sh' >"$temporary" && chmod 700 "$temporary"; } 2>/dev/null ||
     refuse "no permission" || return
   "$temporary" 2>/dev/null || refuse "programs may not run there (noexec)" || return
@@ -39,7 +39,7 @@ can_run() {
 }
 
 unpack_program() {
-  temporary=$program.$$.tmp
+  temporary=$program.$unique.tmp
   mkdir "$temporary" 2>/dev/null || refuse "no permission" || return
   part "$stub_size" @ARCHIVE_SIZE@ | tar -xof - -C "$temporary" 2>/dev/null ||
     refuse "no space" || return
@@ -53,7 +53,7 @@ unpack_program() {
 }
 
 unpack_deno() {
-  temporary=$deno.$$.tmp
+  temporary=$deno.$unique.tmp
   part "$((stub_size + @ARCHIVE_SIZE@))" @DENO_SIZE@ >"$temporary" || refuse "no space" || return
   chmod 700 "$temporary" || refuse "no permission" || return
   [ "$(cksum <"$temporary")" = "@DENO_SUM@" ] ||
@@ -107,6 +107,9 @@ use() {
   is_trusted "$cache" && [ "$installed" = no ] || refuse "it belongs to another user" || return
   # Remove the temporary files of earlier runs that were killed.
   find "$cache" -name '*.tmp' -prune -mmin +60 -exec rm -rf {} + 2>/dev/null
+  # Containers that share a cache may have the same process id.
+  unique=$(head -c 8 /dev/urandom 2>/dev/null | cksum)
+  unique=$$-${unique%% *}
   can_run || return
   program_is_valid || unpack_program || return
   deno_is_valid || unpack_deno

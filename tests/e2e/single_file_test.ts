@@ -127,6 +127,15 @@ unpacking.test("a first start that is killed midway does not break a later start
   assertEquals(whole, ["deno-HASH", "trilog-HASH"]);
 });
 
+unpacking.test("a first start ignores the files of a container with the same process id", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  assertEquals((await run(cache, ["--version"])).code, 0);
+  const script = 'for p in "$XDG_CACHE_HOME"/trilog/trilog-*; do mv "$p" "$p.$$.tmp"; done; ' +
+    'exec "$0" --version';
+  const { code, stderr } = await run(cache, ["-c", script, FILE], "sh");
+  assertEquals([code, stderr], [0, ""]);
+});
+
 unpacking.test("a truncated copy reports the damage and leaves no partial files", async (harness) => {
   const cache = harness.temporaryDirectory();
   const damaged = join(cache, "damaged");
