@@ -187,3 +187,16 @@ Deno.test("a worker that leaves in the round in which its request is served gets
   assertEquals(jobs, []);
   assertEquals(world.table().count("taken"), 1);
 });
+
+Deno.test("a worker that waits for longer than a lease is listed until it disconnects", async () => {
+  const world = filled(0, { leaseMs: SHORT_MS });
+  let isGone = false;
+  const request = world.request("idle", { ...TAKE, maxWaitMs: LONG_MS });
+  void world.leader.work(request, "host", () => isGone);
+  for (const waitMs of [SHORT_MS / 2, 2 * SHORT_MS]) {
+    await world.run(waitMs);
+    assertEquals(world.leader.workersOf("g").map(({ id }) => id), ["idle"]);
+  }
+  isGone = true;
+  assertEquals(world.leader.workersOf("g"), []);
+});

@@ -277,9 +277,17 @@ export class WorkGroupCoordinator {
     this.checkTimer.reschedule();
   }
 
-  /** Returns the live workers of a group, with the jobs that they hold. */
+  /**
+   * Returns the live workers of a group, with the jobs that they hold. An idle worker may wait for
+   * jobs for longer than a lease, and is live for as long as it waits.
+   */
   workersOf(group: string): readonly Worker[] {
-    return this.workers.of(group);
+    const live = new Map(this.workers.of(group).map((worker) => [worker.id, worker]));
+    for (const { worker, isCancelled } of this.waitingRequests) {
+      if (worker.group !== group || live.has(worker.id) || worker.hasLeft) continue;
+      if (!isCancelled()) live.set(worker.id, worker);
+    }
+    return [...live.values()];
   }
 
   /**
