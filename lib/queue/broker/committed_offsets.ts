@@ -144,8 +144,9 @@ export class CommittedOffsets {
 
   /**
    * Returns the offset range for a `dequeue` command, which gives a consumer of the HTTP API its
-   * next message. Compaction or an aborted transaction can leave offsets without a message.
-   * Such offsets at the consumer's position are added to the range's `missing` list, so that the coordinator skips them.
+   * next message. Compaction or an aborted transaction can leave offsets without a message. If the
+   * consumer's position is at such offsets, they are added to the range's `missing` list, so that
+   * the coordinator skips them.
    */
   private async rangeForDequeue(
     partition: ServedPartition,

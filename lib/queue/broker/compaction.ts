@@ -1,9 +1,9 @@
 /**
  * This module compacts partitions by key, one partition at a time, so that only the last message of
  * each key remains. In a "round" of compaction, the leader appends the surviving messages of the
- * oldest batches to the log again, with their original offsets (see `../partition/compacted_batches.ts`). The
- * log can then start after the old batches, and every replica deletes them as it does after a trim.
- * A stored entry is never modified.
+ * oldest batches to the log again, with their original offsets (see
+ * `../partition/compacted_batches.ts`). The log can then start after the old batches, and every
+ * replica deletes them as it does for retention. A stored entry is never modified.
  *
  * The active segment is not compacted, so that a consumer near the end of the log sees every
  * message. Messages after the start of an open transaction are not compacted either. Aborted

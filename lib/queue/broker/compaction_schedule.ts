@@ -4,7 +4,7 @@
  * write:
  *
  * - The dirty part of the log has reached `min.cleanable.dirty.ratio`. The active segment counts
- *   once it is older than `segment.ms`.
+ *   towards that ratio only once it is older than `segment.ms`.
  * - A dirty message is older than `max.compaction.lag.ms`.
  * - A dirty tombstone is older than {@link tombstoneLagMs}.
  * - A compacted tombstone has been kept for `delete.retention.ms`.

@@ -349,8 +349,8 @@ export function batchAt(
 
 /**
  * Yields the entries that contain the offsets from `offset` on, in offset order, with their
- * locations. Other entries are skipped, because compaction appends old batches again between newer
- * ones.
+ * locations. Other entries are skipped, because compaction copies old batches to the end of the
+ * log, so that the log is not in offset order.
  */
 export function* entriesFromOffset(
   { machine }: Pick<ServedPartition, "machine">,

@@ -1,10 +1,10 @@
 /**
  * This module deletes finished messages from topics that were created with `--until-done`. A
  * consumer group has finished a message when it has committed a later offset, and a work group has
- * finished a message when its job is no longer open. A segment is deleted when at least one group
- * consumes the partition and every such group has finished all messages in the segment. Nothing is
- * deleted while any coordinator is unreachable. `open_job_compaction.ts` frees the segments that
- * a few open jobs would keep.
+ * finished a message when it no longer needs the job. Until then the job is "open". A segment is
+ * deleted when at least one group consumes the partition and every such group has finished all
+ * messages in the segment. Nothing is deleted while any coordinator is unreachable.
+ * `open_job_compaction.ts` frees the segments that a few open jobs would keep.
  */
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
@@ -18,14 +18,17 @@ import { isTrimWorthwhile, segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
 /**
- * The size limit that is assumed for a topic without one when the size of its segments is chosen.
- * Small segments allow finished messages to be deleted in small steps.
+ * The size of a topic's segments is derived from its size limit. If the topic has no size limit,
+ * this value is used instead. Small segments allow finished messages to be deleted in small steps.
  */
 const RETAINED_BYTES = 32 * 1024 * 1024;
 
 export class FinishedMessages {
   private readonly deletions: BackgroundTasks;
-  /** A round may wait for those of other partitions, so it is a task of its own. */
+  /**
+   * The runs of `OpenJobCompaction`, which are called rounds. A round may have to wait for the
+   * rounds of other partitions, so it runs separately from the partition's deletions.
+   */
   private readonly rounds: BackgroundTasks;
   private readonly compaction: OpenJobCompaction;
 
@@ -85,7 +88,8 @@ function segmentDeletion(partition: ServedPartition, finished: number): Deletion
 
 /**
  * Does the same as {@link segmentDeletion} for a partition whose first messages are in compacted
- * batches. These lie after newer messages in the log, so they are deleted by offset.
+ * batches. Compaction has copied those messages to the end of the log, behind newer ones, so they
+ * are deleted by offset and not by log index.
  */
 function compactedDeletion(partition: ServedPartition, finished: number): Deletion | null {
   const { compactedBatches, startOffset, lowestIndex, trimmedTo } = partition.machine;
@@ -94,7 +98,8 @@ function compactedDeletion(partition: ServedPartition, finished: number): Deleti
     [...compactedBatches].findLast(({ to }) => to <= finished)?.to ?? 0,
     segmentDeletion(partition, finished)?.before ?? 0,
   );
-  // A round that was interrupted leaves segments without messages, which any deletion removes.
+  // An interrupted compaction leaves segments whose messages have all been copied or dropped. Any
+  // deletion command removes those segments.
   const hasEmptySegments = trimCandidates(partition).some((first) =>
     first > trimmedTo && first <= lowestIndex
   );

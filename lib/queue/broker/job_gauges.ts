@@ -1,7 +1,8 @@
 /**
- * This module computes the metrics of jobs that only a partition's leader knows: the jobs for which
- * there is no group, and how close open jobs are to the topic's retention limits. The coordinators
- * report all other metrics of jobs (see `../coordinator/work_groups/job_metrics.ts`).
+ * This module computes the metrics of jobs that only a partition's leader knows: the number and age
+ * of the jobs that no group consumes, and how close open (unfinished) jobs are to the topic's
+ * retention limits. The coordinators report all other metrics of jobs (see
+ * `../coordinator/work_groups/job_metrics.ts`).
  */
 
 import type { OffsetMetrics } from "./committed_offsets.ts";

@@ -29,8 +29,8 @@ import { checkBatch } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 
 /**
- * How long an expired id may wait for another job to remove it, before the leader appends an entry
- * for that purpose.
+ * Appending a job with an id also removes expired ids. If an id is still stored this long after it
+ * expired, the leader appends an entry only to remove it.
  */
 const IDLE_REMOVAL_MS = 60_000;
 const ACTION = "use job ids in";

@@ -6,10 +6,10 @@
  * the log then starts after those segments.
  *
  * A round uses the commands of compaction by key, and is safe against the same failures (see
- * `compaction.ts`). A finished job stays finished, so a round may act on an old response of a
- * coordinator. Only a new or reset group opens such a job again, so a long round asks again every
- * second, and ends if that has happened. A coordinator that does not respond postpones the
- * round.
+ * `compaction.ts`). A finished job normally stays finished, so a round may act on an old response
+ * of a coordinator. The exception is that a new or reset group may need finished jobs again. A long
+ * round therefore asks the coordinators again every second, and stops if a group needs such a job.
+ * A coordinator that does not respond postpones the round.
  *
  * A round is not recorded as a completed round of compaction by key. That record states that each
  * key occurs only once, on which the topic would rely if it were later compacted by key.
@@ -42,7 +42,10 @@ const CHECKED_BYTES_PER_MS = 4 * 1024;
 const MAX_PAUSE_MS = 3_600_000;
 /** A pause ends early when the log has grown by this factor. */
 const GROWTH_FACTOR = 1.5;
-/** The time for which a round relies on a response, for each page of that response. */
+/**
+ * A round relies on the coordinators' list of finished offsets for this time, multiplied by the
+ * number of pages in the list. It then requests the list again.
+ */
 const TRUST_PER_PAGE_MS = 1_000;
 
 export type FinishedRangeSource = Pick<CommittedOffsets, "finishedRangesIn" | "prepare">;
@@ -80,7 +83,7 @@ export class OpenJobCompaction {
     private readonly logger: Logger,
   ) {}
 
-  /** Runs a round if that frees at least half of the segments that it rewrites. */
+  /** Runs a round if the copied jobs would take at most half the space of the deleted segments. */
   async compactIfWorthwhile(partition: ServedPartition): Promise<void> {
     const { pauseUntilMs, logBytes } = this.lastChecks.get(partition) ?? NO_CHECK;
     const hasGrown = partition.replica.store.bytes() >= GROWTH_FACTOR * logBytes;

@@ -13,8 +13,9 @@
  * Until then a replica with a longer log may still deliver messages beyond the limits, but no
  * replica lacks a message within the limits.
  *
- * Batches that compaction has appended again are older than their log entries. Their original
- * append times are recorded in the state machine, and they are deleted by offset.
+ * Compaction keeps old messages by copying them to the end of the log. These compacted batches are
+ * therefore older than their log entries. Their original append times are recorded in the state
+ * machine, and they are deleted by offset.
  */
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";

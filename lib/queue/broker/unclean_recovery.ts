@@ -61,8 +61,9 @@ function initialCommands(from: LogStore, offset: number): PartitionCommand[] {
   const { membership } = memberships.at(-1) ?? { membership: baseMembership };
   const index = Math.max(from.firstIndex(), (snapshot?.last.index ?? 0) + 1);
   return [
-    // The replica may have been catching up with a compacted log when the other replicas were lost,
-    // so it may lack compacted batches. The `lose` command turns their offsets into gaps.
+    // Compaction copies old messages to the end of the log. If this replica was still catching up
+    // when the other replicas were lost, it may have neither the originals nor the copies. The
+    // `lose` command turns their offsets into gaps.
     ...(levelOf(membership) >= COMPACTION_LEVEL ? [{ kind: "lose", index } as const] : []),
     // The offsets of lost messages are never reused.
     { kind: "advance", offset },

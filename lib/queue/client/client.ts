@@ -230,8 +230,8 @@ export class Client {
    * any other value as JSON. The job is stored exactly once, even if the client has to retry.
    *
    * Rejects with `invalid_argument`, `message_too_large` or `no_such_topic`, or with `storage_full`
-   * if the partition cannot remember another id. After 30 seconds without a response it rejects with
-   * `unavailable` or `outcome_unknown`. A job with an `id` can then safely be enqueued again.
+   * if the partition's table of job ids is full. After 30 seconds without a response it rejects
+   * with `unavailable` or `outcome_unknown`. A job with an `id` can then safely be enqueued again.
    */
   enqueue(topic: string, value: unknown, options: EnqueueOptions = {}): Promise<Enqueued> {
     const producer = this.jobProducer ??= this.producer({ lingerMs: 0 });

@@ -35,8 +35,9 @@ export type ConsumerAccess = PartitionRequests & GroupAccess;
 export interface UncommittedPartition extends TopicPartition {
   readonly raftGroupId: string;
   /**
-   * The offset after the last delivered message, with the member and the group incarnation that own
-   * the partition.
+   * The offset after the last delivered message, and the member that owns the partition. `born` is
+   * the generation in which the group was created, which distinguishes the group from a deleted one
+   * of the same name.
    */
   readonly handedOut: {
     readonly generation: number;

@@ -57,7 +57,7 @@ export interface ConsumerOptions {
    */
   readonly doneBy?: "next" | "settle";
   /**
-   * Whether to commit messages that are done automatically. This happens about every
+   * Whether the consumer automatically commits the messages that are done. This happens about every
    * `autoCommitMs`, when a partition is revoked, and when the consumer stops. Defaults to true. If
    * it is false, call {@link Consumer.commit} yourself.
    */

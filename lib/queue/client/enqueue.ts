@@ -18,7 +18,7 @@ import { choiceOption, requireKnownOptions } from "./options.ts";
 import { copyMessage, type EncodedMessage, encodeMessage } from "./outgoing.ts";
 import type { Producer } from "./producer.ts";
 
-/** The default time for which a job is retried, which is the same as for a producer's message. */
+/** The default time for which the client retries sending a job. A producer has the same default. */
 const DELIVERY_MS = 30_000;
 
 const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [

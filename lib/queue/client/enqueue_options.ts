@@ -6,7 +6,8 @@ import type { BytesOrText, OutgoingHeader } from "./outgoing.ts";
 export interface EnqueueOptions {
   /**
    * The job's id, of up to 512 bytes. While the topic remembers the id, enqueueing it again adds no
-   * job and returns the address of the original one. Use an id with the same key every time.
+   * job and returns the address of the original one. Whenever you repeat an id, pass the same
+   * `key`, because each partition remembers only its own ids.
    */
   readonly id?: string | undefined;
   /** The key. Jobs with the same key go to the same partition. */
@@ -20,7 +21,10 @@ export interface EnqueueOptions {
   readonly delayMs?: number | undefined;
   /** Work groups skip the job once it has been due for this long. */
   readonly expiresInMs?: number | undefined;
-  /** The job's share of deliveries while workers are busy. Defaults to `normal`. */
+  /**
+   * The priority. While jobs of all three priorities are waiting, `high`, `normal` and `low` jobs
+   * are delivered in the ratio 16:4:1. Defaults to `normal`.
+   */
   readonly priority?: "high" | "normal" | "low" | undefined;
   /** How long the id is remembered after the job is due. Defaults to one hour. */
   readonly uniqueForMs?: number | undefined;

@@ -89,7 +89,9 @@ export class Job {
     this.attempt = job.attempt;
   }
 
-  /** The address of the job, `topic/partition/offset`, by which commands and calls name it. */
+  /**
+   * The address of the job, `topic/partition/offset`, which identifies it in the CLI and the API.
+   */
   get address(): string {
     return formatJobAddress(this);
   }
@@ -156,8 +158,9 @@ export class Job {
   }
 
   /**
-   * Reports that the application has moved on without an outcome, which normally means that the job
-   * is done. An application that uses the signal may instead have stopped because it was aborted.
+   * Reports an outcome for a job that the application has left without reporting one. Normally the
+   * job counts as done. If the application has read `signal` and that signal was aborted, the work
+   * may be incomplete, so the job is released instead.
    *
    * @internal
    */

@@ -1,6 +1,6 @@
 /**
- * This module completes listed jobs with their messages. A coordinator stores only the state of a
- * job, so the message is read from its partition.
+ * This module adds the message of each job to a list of jobs. A coordinator stores only the state
+ * of a job, so the message is read from its partition.
  */
 
 import { displayText } from "../../base/bytes.ts";
@@ -27,8 +27,8 @@ const PAGE_BYTES = 8 * 1024 * 1024;
 const DELETED = ["offset_out_of_range", "no_such_topic", "no_such_partition", "topic_replaced"];
 
 /**
- * Returns the details of the first jobs, which must be ordered by address. It returns all of them
- * unless their messages exceed the size of a page, and always at least one.
+ * Returns the details of `jobs`, which must be ordered by address. If their messages exceed the
+ * size of a page, the result covers only the start of the list, but always at least one job.
  */
 export async function readDetails(
   client: PartitionClient,

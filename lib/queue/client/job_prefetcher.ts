@@ -48,8 +48,9 @@ const LONG_WAIT_MS = 10_000;
  */
 const FIRST_WAIT_MS = 3_000;
 /**
- * The long-poll time of a request that only prefetches. It is short because it cannot receive the
- * jobs that must start at once, and the worker may be ready for those a moment later.
+ * The long-poll time of a request that only prefetches. Some jobs are delivered only to a worker
+ * that can start them at once, so such a request never receives them. The wait is short because the
+ * worker may become free for those jobs a moment later.
  */
 const PREFETCH_WAIT_MS = 50;
 /** The timeout of a request in addition to its long-poll time. It allows for a leader change. */
@@ -258,7 +259,8 @@ export class JobPrefetcher {
     if (response === null) return;
     const sinceMs = this.fetchedMs = this.clock.monotonicMs();
     this.wasLastFetchFull = response.jobs.length >= capacity;
-    // If a suspect crashes this worker, jobs prefetched behind it would wait for their leases.
+    // A job is a suspect if its lease has expired before, so it may crash this worker. Any jobs
+    // prefetched with it would then be stuck until their leases expired.
     if (response.jobs.some(({ isSuspect }) => isSuspect)) {
       this.window = 1;
       this.wasLastFetchFull = false;

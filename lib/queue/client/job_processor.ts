@@ -87,8 +87,9 @@ export class JobProcessor {
 
   /**
    * Stops the worker. It releases prefetched jobs at once, and waits up to `graceMs` for running
-   * handlers. It then aborts their signals and releases their jobs, which costs no attempt. Resolves
-   * when all outcomes have been reported. A later call can shorten the wait.
+   * handlers. It then aborts their signals and releases their jobs, which does not count as a
+   * failed attempt. Resolves when all outcomes have been reported. A later call can shorten the
+   * wait.
    */
   async stop({ graceMs = DEFAULT_GRACE_MS }: StopProcessingOptions = {}): Promise<void> {
     const delayMs = numberOption("graceMs", graceMs, 0);
@@ -98,7 +99,9 @@ export class JobProcessor {
     timer.cancel();
   }
 
-  /** Runs one loop for each place, and reports the last outcomes when all loops have ended. */
+  /**
+   * Runs `concurrency` loops in parallel, and reports the last outcomes when all loops have ended.
+   */
   private async run(concurrency: number): Promise<void> {
     const loops = await Promise.allSettled(Array.from({ length: concurrency }, () => this.loop()));
     await this.worker.stop();
@@ -129,7 +132,7 @@ export class JobProcessor {
 
   /**
    * Runs the handler and reports the outcome. The next job does not wait for the confirmation. If
-   * an outcome cannot be reported, the job is delivered again after its lease.
+   * an outcome cannot be reported, the job is delivered again when its lease expires.
    */
   private async handle(job: Job): Promise<void> {
     let reported: Promise<void>;

@@ -86,7 +86,9 @@ export interface JobFilter {
   readonly state?: JobState | undefined;
   /** The topic of the job. */
   readonly topic?: string | undefined;
-  /** A text that the message or the stack of one of the job's errors contains, in any case. */
+  /**
+   * A text that the message or the stack of one of the job's errors contains, ignoring letter case.
+   */
   readonly error?: string | undefined;
 }
 

@@ -97,8 +97,9 @@ export class MetadataCache {
   }
 
   /**
-   * Like {@link topic}, but waits for the refresh if the client has been idle. An idle client would
-   * otherwise use metadata of any age once. It does not wait while the managers are unreachable.
+   * Like {@link topic}, but waits for the refresh if the client has been idle. Otherwise the first
+   * request after an idle period would use the cached metadata, however old it is. It does not wait
+   * while the managers are unreachable.
    */
   async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const topic = await this.topic(name, deadlineMs);
