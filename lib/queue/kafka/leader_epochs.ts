@@ -2,9 +2,9 @@
  * This module implements leader epochs (KIP-320) for Kafka clients. A leader epoch is a Raft term.
  *
  * Clients order positions by epoch first, so the epochs that a reader sees must never decrease. The
- * term of a batch's log entry does not guarantee that, because compaction appends old messages
- * again in a later term. Batches and offsets therefore carry the current term of the leader that
- * serves them.
+ * term of a batch's log entry does not guarantee that, because compaction copies the messages that
+ * it retains to the end of the log, so that old messages appear in entries of a later term. Batches
+ * and offsets therefore carry the current term of the leader that serves them.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -82,9 +82,9 @@ export class EpochCheck {
  * Returns whether messages are reported with the leader's current term instead of the terms of
  * their log entries. Below feature level 3, the terms of the entries are normally reported, because
  * the next leader may run an earlier release that reports those terms. A reader's epochs would
- * otherwise decrease after a leader change. Compacted partitions always report the current term,
- * because compaction leaves the terms of their entries out of order, so those terms would decrease
- * too.
+ * otherwise decrease after a leader change. Compacted partitions always report the current term. In
+ * such a partition, a lower offset can be in an entry of a higher term, so a reader would see the
+ * terms of the entries decrease.
  */
 export function reportsCurrentTerm(
   host: Pick<KafkaHost, "level">,

@@ -136,9 +136,9 @@ async function create(host: KafkaHost, peer: KafkaPeer, name: string): Promise<n
  * three cases:
  * - A new topic has no leaders yet. Some clients fail entirely if a partition has no leader.
  * - This broker is not registered yet.
- * - A partition has lost its leader, and this broker would report itself as a placeholder. Some
- *   clients keep using the placeholder. This wait is brief, and is skipped until the time
- *   `failoverWait.fromMs`.
+ * - A partition has lost its leader, and this broker would report itself as the leader, as a
+ *   placeholder until the real leader is known. Some clients keep using the placeholder. This wait
+ *   is brief, and is skipped until the time `failoverWait.fromMs`.
  */
 async function waitForLeaders(
   { clock }: KafkaHost,

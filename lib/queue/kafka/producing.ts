@@ -128,11 +128,12 @@ async function append(
 }
 
 /**
- * Returns the ticket operations for a batch; `tickets.ts` explains tickets. Other clients can be
- * made to retry a batch by rejecting it, but that is not safe for kafkajs. When kafkajs retries, it
- * assigns all messages of the `send` call to partitions again, so messages without a key could be
- * lost or duplicated. kafkajs is recognised by its old API versions and by the absence of a client
- * software name.
+ * Returns the functions that read and store the ticket for a batch. A ticket proves that a batch
+ * was not delayed from an earlier transaction (see `tickets.ts`). The broker can reject a batch to
+ * make the client retry it with a ticket. That is safe for every client except kafkajs. When
+ * kafkajs retries, it assigns all messages of the `send` call to partitions again, so messages
+ * without a key could be lost or duplicated. kafkajs is recognised by its old API versions and by
+ * the absence of a client software name.
  */
 function batchTicketOf(
   { tickets, version }: RequestContext,

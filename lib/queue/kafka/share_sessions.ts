@@ -69,8 +69,9 @@ function failure(outcome: Outcome, message: string, isAbandoned: boolean): Deliv
 
 /**
  * The ways in which a delivery ends. A member that crashes or hangs fails its whole batch, although
- * one message may be the cause. Those messages are abandoned, so the coordinator then delivers them
- * one at a time, and only the poison message uses up its deliveries.
+ * one message may be the cause. The messages of that batch are reported with `isAbandoned`, which
+ * tells the coordinator to redeliver them one at a time. Only the message that causes the failure
+ * then reaches the delivery limit.
  */
 export const DELIVERY_ENDS = {
   accepted: { outcome: "done", error: null },

@@ -76,8 +76,8 @@ const shareSettings: Readonly<Record<string, ShareSetting>> = {
 };
 
 /**
- * Returns the settings to send with the first request. A new group gets Kafka's defaults, and an
- * existing group keeps its settings.
+ * Returns the settings to send with a worker's first request to the group's coordinator. A new
+ * group gets Kafka's defaults, and an existing group keeps its settings.
  */
 export async function initialSettings(
   { queue }: CoordinatorAccess,

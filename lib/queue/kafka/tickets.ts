@@ -38,8 +38,8 @@ export interface RequestTickets {
   readonly hasClientName: boolean;
   /**
    * Returns the newest ticket for `subject` that the client could have received before it sent this
-   * request. A ticket counts as received once the response to the request that obtained it has been
-   * written.
+   * request. A ticket counts as received once the connection has started to write the response to
+   * the request that obtained the ticket.
    */
   present(subject: string, operation: string): string;
   /**

@@ -23,8 +23,8 @@ import { NO_UUID } from "./schema.ts";
 /** The number of partitions of a topic if the client does not specify it. */
 const DEFAULT_PARTITIONS = 4;
 /**
- * The number of topics that are created concurrently for one request. Clients time out after 30
- * seconds, even if a request creates a hundred topics.
+ * The number of topics that are created concurrently for one request. Concurrency is needed because
+ * a client waits only 30 seconds for the response, even if its request creates a hundred topics.
  */
 const CREATE_CONCURRENCY = 8;
 /** The value with which a client selects the server's default. */

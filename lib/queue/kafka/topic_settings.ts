@@ -53,8 +53,8 @@ function fixed(kind: ReturnType<typeof int>, value: string, documentation: strin
 }
 
 /**
- * Returns a boolean setting. `only` restricts the setting to false, for cases in which true would
- * enable a feature that trilog lacks.
+ * Returns a boolean setting. If the parameter `only` is given, the setting accepts no value other
+ * than false. It is given for settings in which true would enable a feature that trilog lacks.
  */
 function flag(defaultValue: string, documentation: string, only?: "false"): TopicSetting {
   const accepts = (value: string) =>

@@ -100,8 +100,9 @@ export class BrokerService {
     const replacedReplicaId = this.replaceableHolder(request, action);
     if (replacedReplicaId === null) await leadership.run(registerBroker, fields);
     else {
-      // The command replaces the unresponsive replica id that has the broker's name. If the command
-      // has no effect, the next heartbeat is refused and the broker registers again.
+      // The broker's name is still registered under another replica id, which has stopped sending
+      // heartbeats. The command replaces that id with the new one. If the command has no effect,
+      // the next heartbeat is refused and the broker registers again.
       await leadership.run(replaceBroker, {
         ...fields,
         silent: replacedReplicaId,

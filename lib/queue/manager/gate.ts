@@ -1,8 +1,8 @@
 /**
  * This module checks the permissions of callers before a manager executes their requests. Denied
- * requests are recorded in the audit log and in this manager's log, at a limited rate, so that a
- * client that is denied continuously cannot fill either log. In an audit entry, `who` is the
- * caller, `from` is its address, and `act` describes the operation.
+ * requests are recorded in the audit log and in this manager's diagnostic log, at a limited rate,
+ * so that a client that is denied continuously cannot fill either log. In an audit entry, `who` is
+ * the caller, `from` is its address, and `act` describes the operation.
  */
 
 import { toTrilogError } from "../../base/errors.ts";

@@ -7,7 +7,8 @@
  * running counts as silence. A leader that was itself paused (for example by a stalled disk)
  * restarts the count, because the heartbeats that it missed prove nothing about the brokers. A new
  * leader continues from the silence that earlier leaders have stored (`silences.ts`), but first
- * gives each broker a grace period, because a live broker contacts a new leader immediately.
+ * gives each broker a grace period in which to send a heartbeat. The period can be short, because a
+ * live broker contacts a new leader immediately.
  */
 
 import { assert } from "../../base/assert.ts";

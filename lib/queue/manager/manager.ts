@@ -325,7 +325,8 @@ export class Manager {
     serve(rpc, protocol.createCoordinatorTopicMethod, async ({ topics }, call) => {
       await leadership.awaitCurrentUsers(call);
       for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
-        // A producer needs the coordinator partitions for the schedules of its topic.
+        // The permission to produce is also sufficient, because the coordinator partitions store
+        // the schedules that produce messages to a topic.
         if (topic !== CLUSTER && gate.allows(call, "produce", topic)) continue;
         gate.require(call, "consume", topic);
       }

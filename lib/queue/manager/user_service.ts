@@ -105,7 +105,10 @@ export class UserService {
     }
   }
 
-  /** The key lets its holder act as the user, so the audit log records who has seen it. */
+  /**
+   * Returns a user's secret key. The key lets its holder act as the user, so the audit log records
+   * who has seen it.
+   */
   private async revealKey(user: string, call: Call): Promise<{ secretKey: string }> {
     const { leadership, machine, gate, token } = this.options;
     const { principal, from } = call;
@@ -153,8 +156,8 @@ export class UserService {
     serve(rpc, recordAuditMethod, async ({ requestId: _, ...entry }) => {
       if (entry.outcome !== "done") gate.recordDenial(entry);
       // The command has no request id, so a retry is recorded twice. That is accepted because Kafka
-      // clients may delete messages continuously, and their ids would fill the table of request
-      // ids.
+      // clients may delete messages continuously, and each deletion is audited. Request ids for all
+      // those audit entries would fill the managers' deduplication table.
       else await leadership.run(recordAuditEntries, { acts: [{ timeMs: 0, ...entry }] });
       return {};
     }, "peers");

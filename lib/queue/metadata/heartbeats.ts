@@ -4,7 +4,8 @@
  * state is empty after an election. A heartbeat is either full or incremental; an incremental one
  * lists only the changes since the previous heartbeat. A partition's placement is its list of
  * assigned replicas, and the placement version is the metadata version of the last change that
- * brokers must act on.
+ * brokers must act on. A heartbeat's `assignmentVersion` is the placement version that the broker
+ * has received.
  */
 
 import {

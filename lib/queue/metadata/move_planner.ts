@@ -7,9 +7,9 @@
  * Only a few partitions move at a time, because each move copies a log. The first moves separate
  * replicas that share a rack although another rack is available. Later moves balance the load. A
  * balancing move never increases rack sharing, so the process terminates. In a partition with one
- * or two replicas, no replica leaves its server for balancing, because all such partitions must
- * keep their voter on the same server. Preferred leaders are balanced when no replica is moving.
- * Changing a preferred leader copies no data.
+ * or two replicas, no replica leaves its server for balancing, because such a partition has only
+ * one voter, and one server must hold the voters of all such partitions. Preferred leaders are
+ * balanced when no replica is moving. Changing a preferred leader copies no data.
  */
 
 import { limits } from "../../base/limits.ts";
@@ -181,8 +181,9 @@ class Planner {
   }
 
   /**
-   * Replaces the lost replicas of a partition. A partition that is already moving is not charged to
-   * the budget of moves again.
+   * Replaces the lost replicas of a partition. A replica counts as lost if its broker is removed,
+   * draining or dead for too long, or if it shares a server with an earlier replica in the list. A
+   * partition that is already moving is not charged to the budget of moves again.
    */
   private replaceLost(partition: Partition): void {
     const lost = partition.replicas.filter((id, index) =>
@@ -368,8 +369,8 @@ class Planner {
   }
 
   /**
-   * Returns the partitions whose rack sharing does not increase if they move to any broker in the
-   * rack of `destination`.
+   * Returns the partitions whose replica on `source` can move to the rack of `destination` without
+   * sharing a rack with more of the partition's other replicas than it does now.
    */
   private rackCandidatesFor(source: Load, destination: Load): Partition[] {
     this.movableOf ??= this.movableByBroker();

@@ -6,8 +6,8 @@
  * Leaders are spread first, because a leader costs several times as much as a follower. The other
  * replicas go to racks that the partition does not use yet, and within those to the least loaded
  * brokers. Racks take priority over load, so the brokers in a small rack get more replicas. Rack
- * diversity is only a preference, but two replicas of a partition never share a server, which may
- * run one broker per core.
+ * diversity is only a preference, but two replicas of a partition never share a server. Different
+ * brokers can be on the same server, because a server may run one broker per core.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -2,11 +2,13 @@
  * MACHINE. This module implements unclean recovery, the last resort for a partition that has
  * permanently lost its majority. The log of one surviving replica continues in a new epoch. Each
  * epoch is a separate Raft group, so the old replicas can neither vote in it nor send it messages.
- * If the brokers of the old replicas return, they quarantine those replicas.
+ * If the brokers of the old replicas return, they quarantine those replicas, which keeps the
+ * replicas out of use until they are rebuilt.
  *
- * - The survivors' logs determine the voters, even during a move (`survivors.ts`). Nothing is
- *   recovered if the survivors can elect a leader. The survivors are queried a second time after a
- *   short delay, because the last messages of a lost leader may still arrive.
+ * - The survivors' logs determine the voters, even during a move (`survivors.ts`). The survivors
+ *   are the partition's intact replicas on live brokers. Nothing is recovered if the survivors can
+ *   elect a leader. The survivors are queried a second time after a short delay, because the last
+ *   messages of a lost leader may still arrive.
  * - The highest known offset is only a lower bound, because the managers store offsets every ten
  *   seconds. `--dry-run` states this, and the recovery runs only with `--accept-loss`.
  * - If a majority of the old replicas returns at the same time, they may serve the old epoch until

@@ -12,8 +12,9 @@ import { countServers } from "./placement.ts";
 import type { MetadataView } from "./state.ts";
 
 /**
- * Sets the minimum replication factor. The leader of the managers proposes it, because only Raft
- * knows how many managers vote.
+ * Sets the minimum replication factor. The leader of the managers computes the value and proposes
+ * this command, because the number of voting managers is part of the Raft membership, which the
+ * state machine cannot read.
  */
 export const setMinReplicas = leaderChange({
   name: "cluster.fewest_copies",

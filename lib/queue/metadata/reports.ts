@@ -16,8 +16,9 @@
  *   under this placement and with no membership change in progress. The stored membership may be
  *   out of date.
  * - The tombstone is kept until a heartbeat shows that the replica is gone. The broker must have
- *   sent that heartbeat after receiving the tombstone, and with no older assignment still in
- *   progress, because an earlier heartbeat might predate the creation of the replica.
+ *   sent that heartbeat after receiving the tombstone, and after it has finished applying all older
+ *   assignments. An earlier heartbeat might omit the replica only because the broker had not
+ *   created it yet.
  * - If a broker whose replica was retired is assigned the partition again, the broker joins with an
  *   empty replica after the old one is deleted.
  */

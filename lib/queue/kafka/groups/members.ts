@@ -25,8 +25,9 @@ import type { MembersHost, NamedMember } from "./permissions.ts";
 import { type GroupsHost, mayConsume, requestCoordinator } from "./host.ts";
 
 /**
- * The longest time for which the coordinator delays its response to a join. The broker then sends
- * the join again, which shows the coordinator that the client is still alive.
+ * The longest time for which the coordinator delays its response to a join. If the rebalance is not
+ * complete by then, the broker sends the join again, which shows the coordinator that the client is
+ * still alive.
  */
 const MAX_LONG_POLL_MS = 2_000;
 /** The range of session timeouts that Kafka allows by default. */

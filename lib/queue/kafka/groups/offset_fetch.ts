@@ -110,9 +110,10 @@ async function offsetsOf(
   if (!view || view.state === "dead") {
     return { errorCode, topics: topics.map((topic) => withoutOffsets(topic, errorCode)) };
   }
-  // Passing the current generation to a partition fences all earlier generations. Members of those
-  // generations can then no longer change the offset at which this member starts. `born`
-  // distinguishes the group from a deleted group of the same name.
+  // Each partition stores the offsets that groups commit for it. Passing the current generation to
+  // a partition fences all earlier generations. Members of those generations can then no longer
+  // change the offset at which the requesting consumer starts. `born` distinguishes the group from
+  // a deleted group of the same name.
   const isActive = view.members.length > 0 && view.protocolType !== "trilog";
   const generation = isActive ? view.generation : null;
   const request = { group: groupId, born: view.born, generation };

@@ -105,8 +105,9 @@ export function offsetCommitHandler(host: CommitsHost): Handler<"OffsetCommit"> 
 }
 
 /**
- * Returns the leader epoch to store with an offset. It is null if the client sent none, or if a
- * broker of an earlier release may have to store the offset.
+ * Returns the leader epoch to store with an offset. It is null if the client sent none. It is also
+ * null at feature level 1, because the partition's brokers may then run an earlier release that
+ * cannot store the epoch.
  */
 export function leaderEpochOf(
   { level }: GroupsHost,
