@@ -3,8 +3,8 @@
  * number of connections in total and per address, the pending requests per connection, and unread
  * responses.
  *
- * A connection with more than 32 pending requests is closed. One address must leave some of the
- * connections to others. At the limit, the connection that has been idle longest is closed. Unread
+ * A connection with more than 32 pending requests is closed. A single address may not use all of
+ * the connections. At the limit, the connection that has been idle longest is closed. Unread
  * responses may take 32 MiB in total.
  */
 

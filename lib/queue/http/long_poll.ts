@@ -1,7 +1,7 @@
 /**
- * This module leases jobs for one HTTP request, which acts as a worker of its own. The poll ends
- * with its connection, and jobs that the client cannot receive are released without costing an
- * attempt.
+ * This module leases jobs for one HTTP request, which the coordinator treats as a separate worker.
+ * The poll ends when its connection closes, and jobs that the client cannot receive are released
+ * without costing an attempt.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
@@ -49,7 +49,8 @@ export class LongPoll {
         return response;
       }
     } catch (thrown) {
-      // A needless late request would create the group again if it has just been deleted.
+      // The worker leaves only if it may hold jobs, because the request to leave would create the
+      // group again if the group has just been deleted.
       if (jobs.length > 0) await this.leave(jobs);
       else if (!signal.aborted && toTrilogError(thrown).outcomeUnknown) leave();
       throw thrown;
@@ -88,8 +89,9 @@ export class LongPoll {
     });
     const exchange: Exchange = {
       ...this.exchange,
-      // The caller may have lost its permission since it received the jobs. Without jobs, the
-      // server's own permissions would let a refused caller create the group.
+      // Jobs are released with the permissions of the client token, because the caller may have
+      // lost its own since it received them. A request without jobs uses the caller's permissions,
+      // so that a refused caller cannot create the group.
       principal: jobs.length > 0 ? { kind: "client" } : this.exchange.principal,
       signal: new AbortController().signal,
       remainingMs: () => Math.min(deadlineMs, limits.responseMs),

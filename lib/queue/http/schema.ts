@@ -165,7 +165,8 @@ export const time: Schema<string> = simple(
 export const base64: Schema<Uint8Array> = {
   read(value, path) {
     const encoded = rawText.read(value, path);
-    // The described pattern would overflow the stack on a long value, so this checks it in parts.
+    // The pattern in `describe` would overflow the stack on a long value, so the value is checked
+    // in parts.
     const isValid = encoded.length % 4 === 0 && !/[^A-Za-z0-9+/]/.test(encoded.slice(0, -2)) &&
       /^([A-Za-z0-9+/][A-Za-z0-9+/=]|==)?$/.test(encoded.slice(-2));
     if (isValid) return Uint8Array.fromBase64(encoded);

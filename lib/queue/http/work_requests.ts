@@ -24,7 +24,7 @@ type WorkFields =
 
 /**
  * Sends a request on behalf of the exchange's caller. By default it asks for no jobs and lists no
- * running ones, which makes the worker leave the group after its last job.
+ * running ones. The coordinator then removes the worker from the group once it holds no jobs.
  */
 export function sendWorkRequest(
   queue: Queue,

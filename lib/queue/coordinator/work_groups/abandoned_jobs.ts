@@ -1,7 +1,8 @@
 /**
- * PURE. This module handles abandoned jobs, to which the application gave no outcome. A Kafka member
- * abandons its batch when it crashes, and a `for await` loop abandons its job when it is left. The
- * job may be the cause, so it becomes a suspect, as it does when its lease expires.
+ * PURE. This module handles abandoned jobs, to which the application gave no outcome. A Kafka
+ * member abandons its batch when it crashes, and a `for await` loop abandons its job when the loop
+ * exits early. The job may have caused the crash or exit, so it becomes a suspect, as it does when
+ * its lease expires. A suspect is delivered without other jobs (see `job_picker.ts`).
  */
 
 import type { WorkResult, WorkSettings } from "../../protocol/work.ts";
@@ -23,7 +24,8 @@ export function resolveAbandoned(
   if (!isAbandoned || job?.state !== "taken" || job.mark !== delivery) return result;
   if (!job.isSuspect) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
   if (outcome !== "release") return result;
-  // The first time may be an ordinary `break`, which is no failure.
+  // A job that is abandoned for the first time has not failed, because the cause may be an ordinary
+  // `break`.
   if (!job.isSuspect) return { ...result, error: null };
   return { ...result, delayMs: backoffAfter(settings, job.attempts) };
 }

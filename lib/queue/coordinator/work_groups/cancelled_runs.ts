@@ -1,6 +1,7 @@
 /**
  * PURE. This module tracks the running jobs that were cancelled while their workers do not know it
- * yet. The tables show such jobs as finished, but they still count towards the concurrency limit.
+ * yet. The replicated tables of job states show such jobs as finished, but they still count towards
+ * the concurrency limit.
  */
 
 import type { Delivery } from "../../protocol/work.ts";

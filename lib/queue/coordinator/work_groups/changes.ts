@@ -45,15 +45,18 @@ const codes = {
   /** Waiting jobs of an ordered group wait for an earlier job with the same key. */
   block: 13,
   unblock: 14,
-  /** Dead jobs have been copied to the dead-letter topic, and stay listed. */
+  /** Dead jobs have been copied to the dead-letter topic, and stay in the list of dead jobs. */
   copy: 15,
-  /** Copied jobs are no longer listed. */
+  /** Copied jobs are removed from the list of dead jobs. */
   drop: 16,
-  /** Jobs in any state are finished without being completed. */
+  /** Jobs in any state are cancelled. They count as finished, but not as completed. */
   cancel: 17,
   /** Waiting jobs are finished because their expiry time has passed. */
   expire: 18,
-  /** Jobs that are due get one more attempt, and are hidden until a deadline without a lease. */
+  /**
+   * Jobs that are due get one more attempt, and are lent to an SQS client. A lent job has no lease,
+   * and is not delivered again before a stored deadline.
+   */
   lend: 19,
   /** Lent jobs get a new deadline. */
   extend: 20,

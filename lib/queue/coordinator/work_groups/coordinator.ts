@@ -51,7 +51,10 @@ export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly scanBudget: ScanBudget;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
-  /** Returns the feature level of the cluster, to which the next entry raises the partition. */
+  /**
+   * Returns the feature level of the cluster, which the coordinator partition adopts when it writes
+   * its next entry.
+   */
   readonly clusterLevel: () => number;
   /** Replicates a command, and also returns the log index of its entry. */
   readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
@@ -481,7 +484,8 @@ export class WorkGroupCoordinator {
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
       const isJobWithheld = this.assignJobs(pending, round);
       if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
-      // A worker that only prefetches must be told to stop that, or it would never get a suspect.
+      // Suspects (see `job_picker.ts`) are never prefetched. A request that only prefetches is
+      // therefore answered at once, and the response tells the worker to stop prefetching.
       if (isJobWithheld && request.immediate === 0 && worker.mayPrefetch) pending.deadlineMs = 0;
     }
   }

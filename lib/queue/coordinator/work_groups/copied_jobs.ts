@@ -1,6 +1,6 @@
 /**
- * PURE. This module limits how long and how many dead-lettered jobs stay listed. Such jobs are in
- * the state `copied`, and their `mark` is the time at which they died.
+ * PURE. This module limits how many dead-lettered jobs users can still list, and for how long. Such
+ * jobs are in the state `copied`, and their `mark` is the time at which they died.
  */
 
 import type { WorkSettings } from "../../protocol/work.ts";

@@ -1,4 +1,7 @@
-/** PURE. This module builds the copy of a dead job that is sent to the dead-letter topic. */
+/**
+ * PURE. This module builds the copy of a dead job that is sent to the dead-letter topic. That copy
+ * is called a letter.
+ */
 
 import { utf8 } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits.ts";
@@ -19,7 +22,10 @@ export interface Death {
   readonly errors: readonly FailedAttempt[];
 }
 
-/** These headers describe the original job. In a letter they would hide it from its workers. */
+/**
+ * These headers describe the original job. They are not copied, because an expiry time or a delay
+ * would keep the letter from the workers of the dead-letter topic.
+ */
 const DROPPED_HEADERS = [EXPIRES_HEADER, NOT_BEFORE_HEADER, DEAD_ERRORS_HEADER, ORIGIN_HEADER];
 /** An upper bound for the encoded lengths of a header's name and value. */
 const HEADER_OVERHEAD_BYTES = 10;

@@ -130,7 +130,8 @@ export class DeadLetters {
   ): void {
     const { machine, level } = this.options;
     const kind = level() >= THIRD_LEVEL ? "copy" : "finish";
-    // A job may have been retried while its letter was sent. If it has died again, it needs another.
+    // A job may have been retried while its copy was being sent. If the job has died again, it
+    // needs another copy.
     const unchanged = copied.filter(({ from, mark }) => {
       const job = table.at(from);
       return job?.state === "dead" && job.mark === mark;

@@ -22,7 +22,10 @@ interface ListedRange {
 
 /** The number of ranges that one search returns. */
 const MAX_RANGES = 1_024;
-/** The table is searched again when fewer jobs than this and half of the ranges are left. */
+/**
+ * The table is searched again when the list has fewer jobs than this, and also fewer than
+ * `MAX_RANGES / 2` ranges.
+ */
 const ENOUGH_JOBS = 8_192;
 
 export class DueJobs {
@@ -90,8 +93,9 @@ export class DueJobs {
   }
 
   /**
-   * Puts jobs that this round has made due before all others. In the order of offsets they get no
-   * such advantage, or a key with a backlog would keep a single worker from all other keys.
+   * Puts jobs that this round has made due before all others. If `order` is `offset`, they are
+   * sorted into the list instead. Otherwise a group with one worker would serve only a key that has
+   * a backlog, and no other keys.
    */
   prepend(offsets: readonly number[], round: Round): void {
     const ranges = offsets.map((offset) => ({ from: offset, to: offset + 1 }));

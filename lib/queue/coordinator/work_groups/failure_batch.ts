@@ -15,7 +15,10 @@ import { TextTable } from "./text_table.ts";
 export const MAX_ERROR_BYTES = 2_048;
 /** The size of the errors in one entry. */
 export const ENTRY_ERROR_BYTES = limits.entryBytes / 2;
-/** The part of {@link ENTRY_ERROR_BYTES} that workers' reports may fill. Expiries use the rest. */
+/**
+ * The part of {@link ENTRY_ERROR_BYTES} that workers' reports may fill. The errors of expired
+ * leases use the rest.
+ */
 const REPORTED_ERROR_BYTES = ENTRY_ERROR_BYTES * 3 / 4;
 /** An upper bound for the encoded size of an attempt without its texts. */
 const ATTEMPT_BYTES = 64;
@@ -54,8 +57,9 @@ export class FailureBatch {
   private readonly attempts: (EntryFailures["attempts"][number] & { to: number })[] = [];
 
   /**
-   * Records why a delivery failed. `worker` is null if the coordinator does not know it. Reports
-   * always fit (see {@link countFitting}), but the rest of a very large expiry is not recorded.
+   * Records why a delivery failed. `worker` is null if the coordinator does not know it. The errors
+   * that workers report always fit into the entry (see {@link countFitting}). If very many leases
+   * expire at once, the errors that do not fit are not recorded.
    */
   add({ sharePartition, offset, delivery }: Delivery, worker: WorkerName | null, error: JobError) {
     const bytes = this.table.bytes + (this.attempts.length + 1) * ATTEMPT_BYTES;

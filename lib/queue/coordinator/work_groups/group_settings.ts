@@ -46,7 +46,7 @@ export function configuredSettings(
   }
   const settings = {
     ...merged,
-    // A lower maximum would silently shorten the requested backoff.
+    // The maximum is raised if necessary, so that it does not shorten the requested backoff.
     longestBackoffMs: Math.max(merged.longestBackoffMs, backoffMs ?? 0),
     timeoutMs: timeoutMs ?? current.timeoutMs,
     keepDeadMs: keepDeadMs ?? current.keepDeadMs,

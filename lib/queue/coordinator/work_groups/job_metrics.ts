@@ -13,9 +13,9 @@ import type { WorkTable } from "./work_table.ts";
 
 /** The maximum number of queues for which one broker exports metrics. */
 const MAX_QUEUES = 1_000;
-/** Above that limit, a queue is preferred if it has had a problem for this long. */
+/** If there are more queues, those that have had a problem for this long are exported first. */
 const NOTABLE_SECONDS = 60;
-/** It is also preferred if a job has died or was lost within this time. */
+/** A queue is also exported first if one of its jobs has died or was lost within this time. */
 const RECENT_SECONDS = 3_600;
 const OBSERVATION_INTERVAL_MS = 5_000;
 

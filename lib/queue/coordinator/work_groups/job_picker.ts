@@ -3,9 +3,9 @@
  * decides the kind and priority of each job. Among the partitions that have such jobs, the one that
  * was served longest ago comes first.
  *
- * A suspect is a job whose lease has expired before. It is the only job in its response, is never
- * prefetched, and does not go to a worker that holds another suspect. A job that crashes its worker
- * therefore cannot use up the attempts of the jobs around it.
+ * A suspect is a job whose lease expired during an earlier delivery. It is the only job in its
+ * response, is never prefetched, and does not go to a worker that holds another suspect. A job that
+ * crashes its worker therefore cannot use up the attempts of the jobs around it.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -22,7 +22,10 @@ export class JobPicker {
   private readonly candidates: JobQueue[][] = Array.from({ length: QUEUE_COUNT }, () => []);
   /** For each queue number, the message of the next job. */
   private readonly heads: (BatchRecord | null)[] = new Array(QUEUE_COUNT).fill(null);
-  /** The bit masks of the queue numbers that have a next job, and that are waiting for one. */
+  /**
+   * The bit masks of the queue numbers whose next job can be delivered (`available`), and of those
+   * whose next job is still being loaded (`loading`).
+   */
   private available = 0;
   private loading = 0;
 

@@ -1,4 +1,7 @@
-/** PURE. This module finds the jobs of a group that match a query, in the order of their addresses. */
+/**
+ * PURE. This module finds the jobs of a group that match a query, ordered by topic, partition and
+ * offset.
+ */
 
 import {
   type ExpectedJobs,
@@ -140,7 +143,10 @@ function* jobsWithError(
   }
 }
 
-/** Returns a test for errors that contain a text in any case. Many jobs share the same texts. */
+/**
+ * Returns a test for errors that contain a text, ignoring case. The test caches its results,
+ * because many jobs share the same texts.
+ */
 function textMatcher(text: string): (error: FailedAttempt) => boolean {
   const wanted = text.toLowerCase();
   const results = new Map<string, boolean>();

@@ -47,7 +47,7 @@ export interface JobRange {
   readonly priority: JobPriority;
   /** Whether a lease of the jobs has expired. */
   readonly isSuspect: boolean;
-  /** Whether the jobs are running, but were not to be started at once. */
+  /** Whether the jobs were delivered to a worker that buffers them and starts them later. */
   readonly isPrefetched: boolean;
   /** Whether the jobs have been delivered before, even if that did not count as an attempt. */
   readonly wasDelivered: boolean;

@@ -1,7 +1,7 @@
 /**
  * This module supplies the dispatch rounds of a coordinator with jobs, from feature level 3 on. It
- * keeps every share partition of the coordinator partition scanned, and assigns due jobs to
- * requests.
+ * scans every share partition of the coordinator partition, which means that it reads new messages
+ * and records them as jobs. It also assigns due jobs to requests.
  */
 
 import { ChangeNotifier } from "../../../base/change_notifier.ts";
@@ -47,7 +47,10 @@ export interface JobSource {
 const REVIEW_INTERVAL_MS = 1_000;
 /** The longest time that a caller waits for the scan. */
 const MAX_SCAN_WAIT_MS = 1_000;
-/** A view does not wait for the scan of a partition that is behind by more offsets than this. */
+/**
+ * A request that lists or counts jobs does not wait for a scan that is behind by more offsets than
+ * this.
+ */
 const MAX_AWAITED_OFFSETS = 10_000;
 
 /** Returns the share partitions from which a request takes jobs. */
@@ -73,7 +76,7 @@ export class JobSupply implements JobSource {
   private readonly rotations = new Map<string, Rotation>();
   /** The share partitions that the next call of {@link endRound} must visit. */
   private readonly active = new Set<PartitionJobs>();
-  /** The workers that have been assigned a suspect in the current round. */
+  /** The workers that have been assigned a suspect (see `job_picker.ts`) in the current round. */
   private readonly suspectHolders = new Set<Worker>();
   private readonly reportedAsFull = new WeakSet<SharePartition>();
   private readonly progress: ChangeNotifier;
@@ -99,7 +102,10 @@ export class JobSupply implements JobSource {
     return hasSuspects && !mayTakeSuspect;
   }
 
-  /** Prepares partitions of a group for the requests of a round, and returns the group's turns. */
+  /**
+   * Prepares partitions of a group for the requests of a round, and returns the rotation that
+   * decides which of the group's queues supplies the next job.
+   */
   open({ name }: WorkGroup, partitions: readonly PartitionJobs[], round: Round): Rotation {
     for (const partition of partitions) {
       this.active.add(partition);

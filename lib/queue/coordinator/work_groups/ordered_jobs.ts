@@ -1,6 +1,7 @@
 /**
  * This module decides which jobs of an ordered group may be delivered from one partition. It checks
- * the keys of the next due jobs, blocks those whose key is locked, and unblocks them in turn.
+ * the keys of the next due jobs, blocks those whose key is locked, and unblocks them in turn. A job
+ * that has the lock of its key is called a holder.
  *
  * The locks are not replicated. A new coordinator recovers them before it delivers anything, by
  * reading first the running jobs and then the other jobs up to the last one that was started or
@@ -43,7 +44,10 @@ export class OrderedJobs {
   private readonly locks = new KeyLocks();
   /** The blocked jobs that have received their lock. */
   private unblocked: number[] = [];
-  /** The jobs that were lent together with the holder of their key. They keep their turns. */
+  /**
+   * The jobs that were lent (delivered until a deadline, without a lease) together with the holder
+   * of their key. They keep their places in the queue for the lock.
+   */
   private readonly lentFollowers = new Set<number>();
   /** The classes whose locks remain to be recovered. It is null before the first round. */
   private recoveryPasses: number[] | null = null;
@@ -95,7 +99,8 @@ export class OrderedJobs {
     for (const { from, to } of queue.remaining()) {
       for (let offset = from; offset < to; offset += 1) {
         if (holderCount === LOOKAHEAD_JOBS) break checking;
-        // The limit spares earlier jobs, because the holders that must run may be listed after them.
+        // `MAX_BLOCKED_JOBS` does not apply to jobs before `checkedTo`, because the holders that
+        // must run may be listed after those jobs.
         if (room <= 0 && offset >= this.checkedTo) break checking;
         const isHolder = this.locks.holds(offset) || this.acquire(offset, round);
         if (isHolder === null) break checking;

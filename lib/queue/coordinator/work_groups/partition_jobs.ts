@@ -1,7 +1,8 @@
 /**
  * This module keeps the jobs of one share partition ready for delivery. It combines the scan of the
  * partition, a queue of due jobs for each kind and priority, the cache of their messages, and the
- * key locks of an ordered group. None of this is replicated, and all of it follows from the table.
+ * key locks of an ordered group. None of this is replicated, and all of it can be rebuilt from the
+ * replicated table of job states.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -149,7 +150,8 @@ export class PartitionJobs {
       queue.due.shift();
     }
     queue.uncachedSinceMs = null;
-    // The next round lists the further jobs of this queue, which keeps its share until then.
+    // The next round lists more jobs of this queue. Until then the queue counts as loading, so that
+    // other queues do not take its share of the deliveries.
     return this.order === null && !queue.due.isComplete ? "loading" : null;
   }
 
@@ -238,7 +240,7 @@ export class PartitionJobs {
     return null;
   }
 
-  /** Starts a read unless one is running or has just failed, and returns whether it has. */
+  /** Starts a read unless one is running or has just failed, and returns whether it started one. */
   private load(offset: number | null): boolean {
     const { clock, messages, onRead, onFailed } = this.options;
     if (offset === null || this.isLoading || this.cache.keep(offset) !== null) return false;

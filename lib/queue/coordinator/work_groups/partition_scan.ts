@@ -1,7 +1,8 @@
 /**
- * This module scans a partition to its end for one work group, whether or not the group has workers.
- * It admits each message as a job with a priority and a due time, and records the messages that
- * retention has deleted. It reads one page at a time, and always continues at the end of the table.
+ * This module scans a partition to its end for one work group, whether or not the group has
+ * workers. It admits each message, which means that it adds a job with a priority and a due time to
+ * the table of job states, and records the messages that retention has deleted. It reads one page
+ * at a time, and always continues at the end of the table.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -151,9 +152,9 @@ export class PartitionScan {
   }
 
   /**
-   * Returns the time since which a message has been ready, in whole seconds so that neighbours share
-   * a span. The producer's timestamp is only trusted within what the coordinator has seen itself,
-   * and never goes back, so that jobs are delivered in offset order.
+   * Returns the time since which a message has been ready, in whole seconds so that adjacent jobs
+   * can be stored as one range. The producer's timestamp is clamped between `invisibleAtMs` and the
+   * current time. The result never decreases, so that jobs are delivered in offset order.
    */
   private readyTime(timestampMs: number, invisibleAtMs: number, nowMs: number): number {
     const sentMs = timestampMs > 0 ? Math.max(timestampMs, invisibleAtMs) : nowMs;

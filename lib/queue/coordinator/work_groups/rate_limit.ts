@@ -1,7 +1,8 @@
 /**
  * PURE. This module limits how many jobs of a group start within a period. It is a token bucket
- * that holds one period's tokens. A bucket alone would allow twice the limit within one period, a
- * full bucket and its refill, so the starts of the last period are counted too.
+ * that holds one period's tokens. A bucket alone would allow twice the limit within one period,
+ * because jobs could use both a full bucket and its refill. The module therefore also counts the
+ * starts of the last period.
  */
 
 /** The starts of one period are counted in at most this many slots. */

@@ -1,7 +1,8 @@
 /**
  * PURE. This module decides which queue of a work group supplies the next job. Priorities that have
  * due jobs share the deliveries 16:4:1. Within a priority, jobs that were delivered before take
- * turns with fresh jobs, and among the former, suspects take turns with the others.
+ * turns with fresh jobs, and among the former, suspects (jobs that may have crashed a worker) take
+ * turns with the others.
  */
 
 import { PRIORITIES } from "../../protocol/work.ts";
@@ -38,8 +39,9 @@ export class Rotation {
   }
 
   /**
-   * Records a delivery from a queue. Only turns that were contested count, so that the workers of
-   * one topic cannot upset the turns of another.
+   * Records a delivery from a queue. The rotation advances only among queues that had due jobs at
+   * the same time. The workers of one topic therefore cannot change which queue is next for another
+   * topic.
    */
   advance(queues: number, served: number): void {
     const priority = served % PRIORITIES.length;

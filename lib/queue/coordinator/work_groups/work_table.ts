@@ -132,7 +132,10 @@ export class WorkTable {
     return this.jobs.to;
   }
 
-  /** The offset from which all jobs of the table are ready, and were never delivered or delayed. */
+  /**
+   * The offset after the last job that was delivered, delayed or otherwise changed. All later jobs
+   * of the table have only been scanned, and are ready.
+   */
   get touchedTo(): number {
     return this.touchedEnd;
   }

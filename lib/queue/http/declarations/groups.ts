@@ -122,7 +122,7 @@ const id = optional(jobId, "Selects the job with this id.");
 const changeJobs = {
   path,
   takes: { address: optional(jobAddress, "Selects the job at this address."), id, ...filter },
-  // A request without any condition would change all jobs, which is more likely a mistake.
+  // A request without any condition would change all jobs, which is probably a mistake.
   rules: {
     needsOneOf: ["address", "id", ...Object.keys(filter)],
     excludes: { address: ["id", ...Object.keys(filter)], id: Object.keys(filter) },

@@ -13,7 +13,7 @@ import { map, nullable, text, whole } from "../schema.ts";
 import { deliveredValue, requestId } from "./messages.ts";
 
 const newTopic = withAlias("topic_name", topicField);
-// These routes answer an invalid name like the name of a topic that does not exist.
+// Routes that use this field treat an invalid name as the name of a topic that does not exist.
 const topic = withAlias("topic_name", required(text, topicField.description));
 const producerId = required(whole, "The id that the producer got when it registered.");
 const consumerId = required(whole, "The id that the consumer got when it registered.");
