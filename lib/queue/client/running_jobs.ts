@@ -17,7 +17,8 @@ export class RunningJobs {
   /** Records the start of a job. A `timeoutMs` of 0 means that the job may run for any time. */
   add(key: string, job: Job, timeoutMs: number): void {
     const timer = timeoutMs === 0 ? null : afterLongDelay(this.clock, timeoutMs, () => {
-      // The message omits the job's address, because identical errors are stored only once.
+      // The error message does not identify the job, so that all timeouts have the same text. The
+      // coordinator stores identical texts only once.
       const reason = `it ran longer than the group's timeout of ${formatDuration(timeoutMs)}`;
       job.timeOut(new TrilogError("deadline_exceeded", `Cannot finish the job: ${reason}`));
     });

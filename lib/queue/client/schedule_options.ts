@@ -3,11 +3,14 @@
 import type { RecordHeader } from "../batch/batch_writer.ts";
 import type { BytesOrText, OutgoingHeader } from "./outgoing.ts";
 
-/** The definition of a schedule. Only `cron` is required. All parts together may take 4 KiB. */
+/**
+ * The definition of a schedule. Only `cron` is required. The whole definition may be at most 4 KiB
+ * in size.
+ */
 export interface ScheduleOptions {
   /**
-   * A cron expression such as `0 3 * * *`, or a name such as `@hourly`. With six fields, the first
-   * is the second.
+   * A cron expression such as `0 3 * * *`, or a name such as `@hourly`. If the expression has six
+   * fields, the first field specifies the seconds.
    */
   readonly cron: string;
   /** The time zone of the expression, such as `Europe/Berlin`. Defaults to `UTC`. */
@@ -24,8 +27,9 @@ export interface ScheduleOptions {
   /** The priority of each job. Defaults to `normal`. */
   readonly priority?: "high" | "normal" | "low" | undefined;
   /**
-   * Which ticks are sent after an outage: only the `latest`, which is the default, or `all` of the
-   * last 1,000.
+   * Which missed ticks are sent after an outage. A tick is a time that matches the cron expression.
+   * With `latest`, the default, only the last missed tick is sent. With `all`, up to the last 1,000
+   * are sent.
    */
   readonly missed?: "latest" | "all" | undefined;
 }

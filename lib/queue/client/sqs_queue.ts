@@ -1,6 +1,7 @@
 /**
- * This module lets a server's SQS API receive, delete and move the messages of a queue. It needs a
- * server's own client, and checks neither permissions nor Amazon's limits.
+ * This module lets a server's SQS API receive, delete and move the messages of a queue. The
+ * `Client` that it uses must be authenticated as a server. The module checks neither permissions
+ * nor Amazon's limits.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
@@ -45,7 +46,10 @@ export interface ReceiveOptions {
 }
 
 export interface ReceivedMessage extends LentMessage {
-  /** The source of the message's id and send time, which it keeps in a dead-letter queue. */
+  /**
+   * The data that determines the message's id and send time. Both stay the same when the message
+   * moves to a dead-letter queue.
+   */
   readonly origin: MessageOrigin;
   /** The number of receives, including those from earlier queues. */
   readonly receiveCount: number;
@@ -82,7 +86,8 @@ export class SqsQueue {
     const { signal } = options;
     if (signal?.aborted) return [];
     const requestId = this.client.newRequestId();
-    // If this request fails, the poll runs to its end, and its messages are returned below.
+    // If the request to end the poll fails, the poll continues until its time is over. Any messages
+    // that it receives are made visible again below.
     const end = () =>
       void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(() => {});
     signal?.addEventListener("abort", end, { once: true });
@@ -93,7 +98,10 @@ export class SqsQueue {
     return [];
   }
 
-  /** Deletes messages. Only a FIFO queue refuses a receipt, which it reports as `expired`. */
+  /**
+   * Deletes messages. A receipt is Amazon's receipt handle, which identifies one receive of a
+   * message. Only a FIFO queue refuses an outdated receipt, with the result `expired`.
+   */
   delete(receipts: readonly Receipt[]): Promise<readonly ReceiptResult[]> {
     return this.change(receipts.map((receipt) => ({ receipt, visibilityMs: null })));
   }
@@ -116,7 +124,8 @@ export class SqsQueue {
     await this.withTopic(async (fields, { partitions }) => {
       const endOffsets = await Promise.all(partitions.map(async ({ partition, raftGroupId }) => {
         const endOffset = await client.offset(topic, partition, "latest");
-        // The ids go first. Otherwise a new message could count as a duplicate of a purged one.
+        // The deduplication ids are freed before the purge. Otherwise a new message could count as
+        // a duplicate of a purged one.
         await forgetJobIdsBefore(client, { topic, partition, raftGroupId }, endOffset);
         return endOffset;
       }));
@@ -126,7 +135,8 @@ export class SqsQueue {
 
   /**
    * Starts to move the messages of this dead-letter queue. Returns false if another task is
-   * running. The caller must be allowed to send to `destination`, or else to all `origins`.
+   * running. The caller must be allowed to send to `destination`, or, if there is no destination,
+   * to all `origins`, which are the queues to which messages may return.
    */
   async startMove(
     task: Pick<MoveTask, "id" | "destination" | "origins" | "maxPerSecond">,

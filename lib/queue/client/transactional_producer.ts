@@ -13,8 +13,8 @@
  * | stale                | begin, naming the last identity, succeeds | ready      |
  * | stale                | that begin is fenced                      | fenced     |
  *
- * `fencedError` is final. The identity is never discarded, because a `begin` without one would fence
- * the current owner of the id.
+ * The state `fenced` is final. The identity, which is the producer id and epoch, is never
+ * discarded, because a `begin` without one would fence the current owner of the transactional id.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";

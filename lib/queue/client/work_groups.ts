@@ -194,8 +194,8 @@ export async function deleteWork(client: PartitionClient, group: string): Promis
 }
 
 /**
- * Restarts a group without workers at new offsets, or removes partitions from it. See
- * `resetWorkMethod`.
+ * Restarts a group at new offsets, or removes partitions from it. The group must have no workers.
+ * See `resetWorkMethod`.
  */
 export async function resetWork(
   client: PartitionClient,

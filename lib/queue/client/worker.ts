@@ -48,9 +48,9 @@ export class Worker implements AsyncIterable<Job> {
 
   /**
    * Iterates over jobs. Each job is marked as done when you request the next one. Leaving the loop
-   * stops the worker, and returns the current job to its group without counting the attempt. From
-   * the second time on, that job first waits for the group's backoff. `client.process` also stores
-   * the error and limits the attempts.
+   * stops the worker, and returns the current job to its group without counting the attempt. If a
+   * loop is left during the same job again, the job is redelivered only after the group's backoff.
+   * Use `client.process` instead to store a handler's error and to limit the attempts.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     let last: Job | null = null;

@@ -6,7 +6,10 @@
  * response has been decoded, so it cannot affect replicated state.
  */
 
-/** Each pair holds a released phrase and its replacement. Every pair that matches is applied. */
+/**
+ * Each pair holds a phrase as a state machine returns it, and the replacement that users read.
+ * Every pair that matches is applied.
+ */
 const REWORDINGS: readonly (readonly [released: RegExp, replacement: string])[] = [
   // Managers.
   [/: there is none of that name$/, ": it does not exist"],

@@ -223,15 +223,19 @@ const commandTypes = {
      */
     memberId: t.since(THIRD_LEVEL, t.nullable(t.text), null),
   }),
-  /** Creates or changes a schedule. This and the next three commands require feature level 3. */
+  /**
+   * Creates or changes a schedule, which sends a message at each time that matches its cron
+   * expression. Such a time is called a tick. This and the next three commands require feature
+   * level 3.
+   */
   set_schedule: defineCommand(123, {
     name: t.name,
     /** The partition that receives the messages. */
     target: partitionRef,
     definition: scheduleDefinition,
     /**
-     * The first tick after `plannedAtMs`. It is ignored if the cron expression, the zone and the
-     * partition are unchanged.
+     * `nextAtMs` is the first tick after `plannedAtMs`. Both fields are ignored if the cron
+     * expression, the zone and the partition are unchanged.
      */
     plannedAtMs: t.whole,
     nextAtMs: t.nullable(t.whole),

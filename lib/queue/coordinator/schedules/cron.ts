@@ -1,4 +1,7 @@
-/** This module computes the ticks of a cron expression in a time zone. */
+/**
+ * This module computes the ticks of a cron expression, which are the times that match the
+ * expression in a given time zone.
+ */
 
 import { Cron } from "croner";
 import { TrilogError } from "../../../base/errors.ts";

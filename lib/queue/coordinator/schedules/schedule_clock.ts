@@ -1,7 +1,10 @@
 /**
- * This module decides whether a coordinator may send ticks at the time that its clock shows. It
- * applies retention's check for forward jumps. A tick that was sent far too early would silence its
- * schedule until that time really came, because ticks must rise.
+ * This module decides whether a coordinator may trust its clock to send the messages of schedules.
+ * A tick is a time at which a schedule sends a message. If the clock jumps forward, ticks wait for
+ * a while. Log retention detects such jumps with the same check.
+ *
+ * A partition drops any tick that is not later than the last one of the same schedule. A tick that
+ * was sent far too early would therefore block its schedule until the real time reached that tick.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -9,8 +12,9 @@ import { checkClock, type ClockCheck } from "../../partition/retention_plan.ts";
 import type { ClockRecord } from "./schedule_table.ts";
 
 /**
- * How often the time is recorded in the log. It is well below the largest trusted jump, so that a
- * new leader of an otherwise idle partition trusts its clock.
+ * How often the time is recorded in the log. A new leader compares its clock with the recorded
+ * time. The interval is much shorter than the difference that counts as a jump, so the new leader
+ * trusts its clock even if the partition was idle.
  */
 const RECORD_INTERVAL_MS = 10 * 60_000;
 
@@ -37,7 +41,8 @@ export class ScheduleClock {
     let check = checkClock(previous, now, record.trustedMs || now.wallMs);
     if (check.distrustUntilMs === null) this.jumpedToMs = 0;
     else if (previous === null && record.jumpedToMs > 0 && record.jumpedToMs <= now.wallMs) {
-      // The wait began under an earlier leader. Otherwise frequent restarts would never end it.
+      // The wait began under an earlier leader, so the time that has already passed is deducted.
+      // Otherwise frequent restarts could prolong the wait forever.
       this.jumpedToMs = record.jumpedToMs;
       const waitedMs = now.wallMs - record.jumpedToMs;
       check = { ...check, distrustUntilMs: check.distrustUntilMs - waitedMs };

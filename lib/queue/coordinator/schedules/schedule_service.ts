@@ -28,7 +28,10 @@ import { CronTicks } from "./cron.ts";
 import { areSameDefinitions, type ScheduleTable, type StoredSchedule } from "./schedule_table.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** The maximum number of schedules in a response. That many of the largest fit in one frame. */
+/**
+ * The maximum number of schedules in a response. The response fits in one frame even if every
+ * schedule has the maximum size.
+ */
 const MAX_PAGE_SCHEDULES = 100;
 
 export interface ScheduleServiceOptions {
@@ -110,8 +113,8 @@ async function setSchedule(
   if (nextAtMs === null && !isRestore) {
     throw refusal("its cron expression matches no time in the future");
   }
-  // Only the partition that has received a tick can recognise it, so the partition changes only if
-  // a new key requires it.
+  // A tick is one scheduled message. Only the partition that has received a tick can detect a
+  // duplicate of it, so a schedule changes its partition only if a new key requires that.
   const { key } = definition;
   const formerKey = existing?.definition.key ?? null;
   const keepsPartition = existing !== null &&

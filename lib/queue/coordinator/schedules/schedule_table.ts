@@ -1,7 +1,8 @@
 /**
  * MACHINE. This module stores the schedules of the topics whose names hash to one coordinator
  * partition. It never evaluates a cron expression, because replicas may have different time zone
- * data. The leader computes every tick and writes it into a command.
+ * data. The leader computes every tick (a time that matches the expression) and writes it into a
+ * command.
  */
 
 import { equalBytes } from "../../../base/bytes.ts";

@@ -1,7 +1,9 @@
 /**
  * This module sends the ticks of the schedules in one coordinator partition, during one term as its
- * leader. It appends a tick's message first and records the following tick afterwards. A crash
- * between the two steps makes the next leader send the tick again, and the partition drops it.
+ * leader. A tick is a time that matches a schedule's cron expression, and sending a tick means
+ * appending the schedule's message to its topic. The scheduler appends the message first and
+ * records the following tick afterwards. After a crash between the two steps, the next leader sends
+ * the tick again, and the topic's partition drops it as a duplicate.
  */
 
 import { BackgroundTasks } from "../../../base/background_tasks.ts";
@@ -27,7 +29,10 @@ import { type ScheduleCommand, scheduleResponse, type StoredSchedule } from "./s
 const MAX_MISSED_TICKS = 1_000;
 /** The maximum number of schedules that start sending in one step. The others follow in later ones. */
 const MAX_STARTS_PER_STEP = 100;
-/** A schedule that was planned this far in the future was planned by a wrong clock. */
+/**
+ * If a schedule's next tick was computed at a time (`plannedAtMs`) that is more than this far in
+ * the future, the clock that computed it was wrong.
+ */
 const MISPLANNED_MS = 3_600_000;
 const REQUEST_MS = 5_000;
 /** The delay after a failure doubles from the first to the longest value. */
@@ -45,9 +50,12 @@ interface Failure {
 
 export class Scheduler {
   private readonly scheduleClock: ScheduleClock;
-  /** The running tasks, whose subjects are the versions of their schedules. */
+  /** The running tasks. A task that sends ticks is identified by the version of its schedule. */
   private readonly tasks: BackgroundTasks;
-  /** The last failure of each stored schedule. A success or a change replaces the key. */
+  /**
+   * The last failure of each stored schedule. A success or a change replaces the `StoredSchedule`
+   * object, so the failure is then forgotten.
+   */
   private readonly failures = new WeakMap<StoredSchedule, Failure>();
   /** How much longer ticks wait because the clock is distrusted. */
   private waitMs = 0;
@@ -57,7 +65,7 @@ export class Scheduler {
     this.tasks = new BackgroundTasks(options.logger, "cannot advance schedules");
   }
 
-  /** Returns the time by which ticks are due. */
+  /** Returns the current time for schedules. Ticks at or before this time are due. */
   nowMs(): number {
     return this.scheduleClock.nowMs();
   }

@@ -1,6 +1,7 @@
 /**
- * This module adds the new partitions of a topic to the work groups that consume it. Workers cause
- * that too, but the jobs of a group without workers must also be counted and listed.
+ * This module adds the new partitions of a topic to the work groups that consume it. The requests
+ * of workers also add new partitions. A group without workers needs them too, so that its jobs can
+ * be counted and listed.
  */
 
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
@@ -28,7 +29,8 @@ export async function followTopic(
     return known.length > 0 && known.length < partitions.length;
   };
   if (!hasOnlySome()) return;
-  // A restore adds the partitions itself. Until it ends, a read of them would wait for its timeout.
+  // A restore from a backup adds the partitions itself. While the restore is running, a read of
+  // those partitions would block until the read timed out.
   const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
   const isBeingRestored = topics.some((restored) => restored.topic === topic && !restored.isOpen);
   if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);

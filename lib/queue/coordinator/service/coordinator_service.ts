@@ -378,7 +378,7 @@ export class CoordinatorService {
 
   /**
    * Starts and stops the coordinators as leadership changes, even without requests, and sends the
-   * ticks that are due.
+   * messages of schedules that are due.
    */
   private checkLeaderships(): void {
     if (this.options.clock.monotonicMs() >= this.nextTopicCheckMs) void this.followTopics();

@@ -10,7 +10,10 @@ import type { finishedRangesMethod, ResponseOf } from "../../protocol/mod.ts";
 import type { PartitionReaders } from "../machine.ts";
 import type { WorkTable } from "../work_groups/work_table.ts";
 
-/** The number of spans that one response examines. This many take a few milliseconds. */
+/**
+ * The number of spans that one response examines. A span is a range of adjacent jobs with the same
+ * state. Examining this many takes a few milliseconds.
+ */
 const PAGE_SPANS = 10_000;
 
 /** Returns the first page of the finished offsets in [from, to). */

@@ -82,7 +82,10 @@ class GroupCall {
     );
   }
 
-  /** Returns the group once it includes the new jobs that the first page of a query could match. */
+  /**
+   * Returns the group. Before the first page of a query that could match new jobs, it waits for the
+   * coordinator to scan the group's partitions for such jobs.
+   */
   async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
     this.current();
     const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
@@ -144,7 +147,10 @@ export function serveJobs(options: JobServiceOptions): void {
   });
 }
 
-/** Returns a job. It never reports a job as missing only because the scan has not reached it. */
+/**
+ * Returns a job, or null if it does not exist. The coordinator finds new jobs by scanning their
+ * partition. If the scan has not reached the job after a wait, this function throws `unavailable`.
+ */
 async function getJob({ queue }: JobServiceOptions, group: GroupCall, position: JobPosition) {
   const { topic, partition, offset } = position;
   const { sharePartitions } = group.current().group;

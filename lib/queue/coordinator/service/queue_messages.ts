@@ -44,8 +44,10 @@ export class QueueMessages implements MessageSource {
       const fetched = await reads.fetch(offset, READ_BYTES, { maxWaitMs: READ_WAIT_MS });
       const records = recordsFrom(fetched, offset);
       const last = fetched.batches.at(-1);
-      // Compaction has removed all messages in these batches, so reading continues after them.
-      // At the end of the partition that would only wait, while the offsets counted as unscanned.
+      // Compaction has removed all messages in these batches, so reading continues after them. If
+      // the batches reach the end of the partition, the empty result is returned instead. Another
+      // read would only wait for new messages, and until it ended the coordinator would count the
+      // removed offsets as jobs that it has not read yet.
       if (records.length === 0 && last !== undefined && endOffsetOf(last) < fetched.endOffset) {
         return await this.read(topicPartition, endOffsetOf(last));
       }

@@ -27,7 +27,10 @@ export class FirstReceives {
     times.append(offset + 1, 0, nowMs);
   }
 
-  /** Forgets a deleted message, so that an old unfinished one does not keep all later times. */
+  /**
+   * Forgets the time of a deleted message. Otherwise one old unfinished message would keep the
+   * times of all later messages in memory.
+   */
   forget(sharePartition: SharePartition, offset: number): void {
     if (this.of(sharePartition, offset) === null) return;
     this.times.get(sharePartition)!.set(offset, offset + 1, 0, 0);

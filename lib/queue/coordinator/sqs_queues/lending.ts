@@ -1,7 +1,11 @@
 /**
- * This module takes part in the dispatch rounds of a work group coordinator on behalf of SQS. It
- * lends messages to polls, and deletes or hides messages for the holders of receipts. A lent message
- * has a stored deadline and no lease, so all state here is about requests in progress.
+ * This module serves SQS requests in the dispatch rounds of a work group coordinator. A round
+ * writes the changes of many requests as one log entry.
+ *
+ * A poll is a receive request that may wait for messages. To lend a message means to deliver it to
+ * a poll and to hide it until a deadline. The receiver gets a receipt (Amazon's receipt handle),
+ * with which it can delete the message or change the deadline. The deadline is replicated, so this
+ * module needs to track only the requests in progress.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -37,7 +41,10 @@ export interface PollRequest extends PickOptions {
 interface Poll {
   readonly request: PollRequest;
   readonly arrivedMs: number;
-  /** Whether the scan knows where the partitions ended when the poll arrived. */
+  /**
+   * Whether the scan knows the end offsets that the partitions had when the poll arrived. The scan
+   * is the coordinator's reading of the partitions to find new messages.
+   */
   ends: "unknown" | "requested" | "known";
   /** Whether a round has found that the queue has nothing for the poll. */
   hasSeenAll: boolean;
@@ -57,7 +64,10 @@ interface PendingChanges {
 
 /** The longest time for which a poll waits to see the messages that were sent before it. */
 const CATCH_UP_MS = 1_000;
-/** The number of requests with receipts that one round takes, which bounds its entry. */
+/**
+ * The maximum number of requests with receipts in one round. It limits the size of the round's log
+ * entry.
+ */
 const MAX_ROUND_REQUESTS = 1_000;
 
 export class Lending {
@@ -72,7 +82,7 @@ export class Lending {
 
   constructor(private readonly options: LendingOptions) {}
 
-  /** Whether the current round answers for receipts, which only the leader may do. */
+  /** Whether the current round responds to requests with receipts, which only the leader may do. */
   get hasJudgedReceipts(): boolean {
     return this.servedChanges.length > 0;
   }
@@ -159,11 +169,15 @@ export class Lending {
     for (const { reject } of [...this.servedPolls.splice(0), ...this.servedChanges.splice(0)]) {
       reject(thrown);
     }
-    // The supply has been discarded, so the waiting polls must open their partitions again.
+    // The coordinator has discarded its cache of deliverable messages (`supply`), so the waiting
+    // polls must examine their partitions again.
     for (const poll of [...this.waiting.values()].flat()) poll.hasSeenAll = false;
   }
 
-  /** Rejects all waiting and later requests. A round in progress still answers its own. */
+  /**
+   * Rejects all waiting and later requests. A round in progress still responds to the requests that
+   * it has served.
+   */
   stop(reason: TrilogError): void {
     this.stopReason = reason;
     for (const { reject } of [...this.waiting.values(), this.queuedChanges.splice(0)].flat()) {
@@ -204,7 +218,8 @@ export class Lending {
         reject(new TrilogError("topic_replaced", message));
         return true;
       }
-      // A caller that finds its message gone may look in the dead-letter queue next.
+      // If the poll has given up on a message, it waits while that message is copied to the
+      // dead-letter queue, because the caller may look for the message there next.
       const isSettled = hasSeenAll && !(hasGivenUp && isCopying());
       const waitMs = Math.max(request.maxWaitMs, isSettled ? 0 : CATCH_UP_MS);
       if (nowMs - arrivedMs < waitMs && !request.isCancelled()) return false;

@@ -1,8 +1,8 @@
 /**
- * This module runs the message move tasks of one coordinator partition. A task is a consumer of its
- * dead-letter queue. It receives messages, sends them on, deletes them and records its progress.
- * After a failover the messages become visible again, and their destination detects the repeated
- * send.
+ * This module runs the SQS message move tasks of one coordinator partition. A task moves messages
+ * from a dead-letter queue to other queues. It receives messages, sends them to their destination,
+ * deletes them and records its progress. If a failover interrupts these steps, the messages become
+ * visible and are sent again, and their destination detects the duplicates.
  */
 
 import { sleep } from "../../../base/clock.ts";
@@ -75,7 +75,8 @@ export class MessageMover {
   private async moveBatch(source: SharePartition, task: MoveTask): Promise<MoveTask> {
     const { lending } = this.context.coordinator;
     const { group, topic, raftGroupId: partitionId } = source;
-    // Messages that fail again return to this queue, so the task must not run until it is empty.
+    // The task stops after `toMove` messages. It cannot continue until the queue is empty, because
+    // messages that fail again return to this queue.
     const maxMessages = Math.min(
       BATCH_MESSAGES,
       task.maxPerSecond ?? Infinity,
@@ -111,7 +112,11 @@ export class MessageMover {
     return { ...task, moved, status, failure };
   }
 
-  /** Hidden messages may be those of the previous leader, so a task waits for them once. */
+  /**
+   * Returns whether the queue has no more messages to move. The previous leader may have received
+   * messages for this task and left them hidden, so the task waits one visibility timeout for
+   * hidden messages to reappear.
+   */
   private isDrained({ group, number }: SharePartition): boolean {
     const { clock, coordinator } = this.context;
     const { ready, unscanned, running } = coordinator.countsOf(group).counts;

@@ -1,6 +1,8 @@
 /**
- * This module picks the messages of one queue for the receive requests of one dispatch round. It
- * also discards the messages that it finds to have expired or to have used up their receives.
+ * This module picks the messages of one SQS queue for the receive requests of one dispatch round,
+ * whose changes form one log entry. To lend a message means to deliver it and to hide it until a
+ * deadline. The module also discards the messages that have expired or have reached their maximum
+ * receive count.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -12,7 +14,10 @@ import type { Rotation } from "../work_groups/rotation.ts";
 import { isFull, type Round } from "../work_groups/round.ts";
 import { contentBytes } from "../work_groups/message_cache.ts";
 
-/** A message that a round lends. It may be delivered only if the committed table confirms that. */
+/**
+ * A message that a round lends. It may be delivered only if the partition's table of jobs shows it
+ * as lent after the round has been committed.
+ */
 export interface Loan {
   readonly sharePartition: SharePartition;
   readonly record: BatchRecord;
@@ -34,7 +39,10 @@ export class MessagePicker {
   /** Whether a message has been sent on its way to the dead-letter queue. */
   hasGivenUp = false;
   private hasDiscarded = false;
-  /** The queues that may have messages. Partitions with the same queue number take turns. */
+  /**
+   * The internal job queues that may have messages. Each partition of the SQS queue has several,
+   * which are numbered. Job queues of different partitions with the same number take turns.
+   */
   private queues: JobQueue[];
   private bytes = 0;
 
@@ -56,7 +64,8 @@ export class MessagePicker {
 
   /** Whether no message is left, and no read or later round would reveal one. */
   get isExhausted(): boolean {
-    // A discarded message of a FIFO queue passes its turn on only when the round is committed.
+    // In a FIFO queue, the message after a discarded one becomes available only when the round is
+    // committed.
     if (this.hasDiscarded || this.queues.some(({ due }) => due.peek(this.round) !== null)) {
       return false;
     }
@@ -77,7 +86,8 @@ export class MessagePicker {
       runs.push(run);
       left -= run.length;
     }
-    // Amazon lists the message groups that return after those that are new.
+    // Amazon lists the message groups that are redelivered after those that are delivered for the
+    // first time.
     const rank = ([{ attempt }]: Loan[]) => attempt > 1 ? 1 : 0;
     if (this.settings.ordered) {
       runs.sort((one, other) =>
@@ -113,7 +123,8 @@ export class MessagePicker {
     const { changes, nowMs } = this.round;
     for (const offset of order!.followersOf(run[0].record.offset, max - 1)) {
       const record = owner.cachedMessage(offset);
-      // The table does not cover a message that this round has admitted and blocked.
+      // A message is not in the table yet if this round has only just found it and put it behind an
+      // earlier message of its group. Such a message counts as visible.
       const isVisible = (sharePartition.table.at(offset)?.mark ?? 0) <= nowMs;
       if (record === null || !isVisible || this.bytes >= ENOUGH_BYTES) return;
       if (this.reasonToDiscard(sharePartition, record, options) !== null) return;

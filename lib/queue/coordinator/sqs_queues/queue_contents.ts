@@ -1,4 +1,7 @@
-/** This module counts and purges the messages of a queue whose work group has been prepared. */
+/**
+ * This module counts and purges the messages of an SQS queue. The caller must first have created or
+ * updated the queue's work group with `QueueGroups.prepare`.
+ */
 
 import { TrilogError } from "../../../base/errors.ts";
 import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
@@ -7,7 +10,7 @@ import type { JobChanges } from "../work_groups/changes.ts";
 import { queuePartitions } from "./lending.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
-/** The number of ranges that one round expires, which bounds its entry. */
+/** The maximum number of offset ranges that one log entry marks as expired. */
 const MAX_EXPIRED_RANGES = 2_000;
 
 export async function countMessages(
@@ -26,7 +29,10 @@ export async function countMessages(
   return { visible: ready + blocked + unscanned, inFlight: running, delayed };
 }
 
-/** Deletes the messages before an offset in each partition, whether or not they were scanned. */
+/**
+ * Deletes the messages before an offset in each partition, including those that the coordinator has
+ * not scanned (read into its table of jobs) yet.
+ */
 export async function purgeMessages(
   { coordinator, partition: { machine } }: QueueContext,
   name: string,
@@ -34,7 +40,8 @@ export async function purgeMessages(
   endOffsets: readonly number[],
 ): Promise<void> {
   const group = sqsGroupOf(name);
-  // Only scanned messages count as cancelled.
+  // The scan catches up first, because the group's count of cancelled jobs includes only scanned
+  // messages.
   await coordinator.catchUp(group);
   await coordinator.changeInRound((changes) => {
     for (const [at, end] of endOffsets.entries()) {
@@ -57,7 +64,8 @@ async function expireOldMessages(
   const limitMs = nowMs - retentionMs;
   if (limitMs <= 0 || table.lowestMark() > nowMs) return;
   const end = await queue.offset(topic, partition, "time", limitMs + 1);
-  // The due time of a new message protects it if its producer has sent no timestamp.
+  // A message without a timestamp may seem too old. A message that was never delivered therefore
+  // expires only if its due time (`mark`) is also older than the retention time.
   const expired = (from: number) =>
     table.listIn(["waiting", "blocked", "lent"], from, end, nowMs)
       .filter(({ wasDelivered, mark }) => wasDelivered || mark <= limitMs);

@@ -1,6 +1,7 @@
 /**
- * This module keeps the work group of each queue in line with the queue's topic and attributes. The
- * two are stored in different logs, so any request repairs what a crash between them has left.
+ * This module keeps the work group of each SQS queue consistent with the queue's topic and
+ * attributes. The group is stored in a different log than the topic and the attributes, so a crash
+ * may leave only one side updated. The next request about the queue then repairs the group.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -21,7 +22,10 @@ export interface QueueContext {
   readonly coordinator: WorkGroupCoordinator;
 }
 
-/** The retries of a queue without a redrive policy, which only other protocols count. */
+/**
+ * The retry limit of a queue without a redrive policy. SQS receives ignore it, so it applies only
+ * to workers that consume the group through another protocol.
+ */
 const UNLIMITED_RETRIES = 1_000_000_000;
 /** The interval at which a queue in use is checked, because its dead-letter queue may come or go. */
 const CHECK_INTERVAL_MS = 5_000;

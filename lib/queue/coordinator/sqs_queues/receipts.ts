@@ -1,6 +1,7 @@
 /**
- * PURE. This module decides what a receipt allows. It runs within a dispatch round, so the states
- * that it checks are those to which its changes apply.
+ * PURE. This module decides whether an SQS receipt handle allows its holder to delete a message or
+ * to change its visibility. It runs while the coordinator builds the log entry of a dispatch round,
+ * so a message's state cannot be changed by another entry between the check and the change.
  */
 
 import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
@@ -20,9 +21,10 @@ export function applyReceipt(
   }
   const isLatest = job.attempts === attempt;
   const isLent = isLatest && job.state === "lent";
-  // In a FIFO queue, this round may lend a visible message together with the rest of its group.
+  // A FIFO queue accepts a receipt only while its message is hidden. Once the message is visible,
+  // this round may deliver it again together with the rest of its message group.
   if (group.settings.ordered && !(isLent && job.mark > nowMs)) {
-    // A request to reveal a message may be a retry of one that has succeeded.
+    // A request to make a message visible may be a retry of one that has succeeded.
     return isLatest && visibilityMs === 0 ? "done" : "expired";
   }
   if (visibilityMs === null) {

@@ -9,7 +9,10 @@ import { QueueMessages } from "../service/queue_messages.ts";
 import type { Loan } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
-/** A loan without its message, which would keep a whole page of the partition in memory. */
+/**
+ * A record of one received message. It omits the contents, which would keep all messages that were
+ * read together with it in memory.
+ */
 interface RememberedLoan {
   readonly sharePartition: SharePartition;
   readonly offset: number;

@@ -31,8 +31,8 @@ const joining = t.record({
    */
   returning: t.flag,
   /**
-   * Whether the join is refused if another member has the same instance id and has not been
-   * suspended, which happens when a static member stops.
+   * Whether the join is refused if another member has the same instance id and is not suspended. A
+   * static member is suspended when it stops without leaving the group.
    */
   exclusive: t.since(THIRD_LEVEL, t.flag, false),
 });
