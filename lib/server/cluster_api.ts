@@ -48,7 +48,10 @@ const PROBE = { topics: [], consistency: "linearizable" } as const;
 export class ClusterApi {
   private readonly client: Client;
   private readonly api: HttpApi;
-  /** Connects as a server, because the coordinator's methods for SQS check no permissions. */
+  /**
+   * The client of the SQS API. It authenticates as a server of the cluster, because only servers
+   * may call the coordinator's methods for SQS, which do not check a user's permissions.
+   */
   private readonly sqsClient: Client;
   private readonly sqs: SqsService;
 

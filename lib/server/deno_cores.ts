@@ -231,8 +231,8 @@ export class Cores {
   }
 
   /**
-   * Deletes the directory of a removed broker. If it contains set-aside data, it is renamed instead
-   * and kept for inspection.
+   * Deletes the directory of a removed broker. If it contains data that the broker set aside
+   * instead of deleting it, the directory is renamed and kept for inspection.
    */
   private removeDirectory(number: number): void {
     const { logger, newRequestId } = this.options;

@@ -1,8 +1,8 @@
 /**
  * PURE. This module determines whether the live replicas of a leaderless partition (its survivors)
  * can still elect a leader, based on their responses to `surveyMethod`. The managers' metadata is
- * not sufficient during a move, because a leader then needs a majority of both the old and the new
- * voters, and only the logs contain those sets.
+ * not sufficient while the partition moves to other brokers, because a leader then needs a majority
+ * of both the old and the new voters, and only the logs contain those sets.
  */
 
 import type { ClusterStatus, PartitionStatus, SurveyResponse } from "../protocol/mod.ts";
@@ -20,8 +20,8 @@ export function byCompleteness(left: Survivor, right: Survivor): number {
 
 /**
  * Returns the survivor to recover from, given survivors sorted by {@link byCompleteness}. A replica
- * with partial data is the last choice, because the old messages of a compacted partition hold its
- * table of keys and matter more than its newest messages.
+ * that lacks the oldest messages of a compacted partition (`isPartial`) is the last choice. Those
+ * messages hold the current values of many keys, so they matter more than the newest messages.
  */
 export function bestSurvivor<Candidate extends Survivor>(
   survivors: readonly Candidate[],

@@ -169,7 +169,7 @@ export function existingUser(state: MetadataView, action: string, name: string):
 
 /**
  * Throws `last_admin` unless another user administers the cluster. Without an administrator, only
- * holders of the cluster secret could add one.
+ * holders of the cluster token could add one.
  */
 function requireOtherAdmin(state: MetadataView, action: string, name: string): void {
   const others = [...state.users.values()].filter((user) => user.name !== name);

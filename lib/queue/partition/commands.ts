@@ -179,13 +179,19 @@ const definitions = {
     dueAtMs: t.whole,
     uniqueForMs: t.whole,
   }, THIRD_LEVEL),
-  /** Appends a batch of one message, unless its schedule has sent this tick or a later one. */
+  /**
+   * Appends the message that a schedule sends for one tick, which is a time at which the schedule
+   * is due. It appends nothing if the schedule has already sent this tick or a later one.
+   */
   append_tick: defineCommand(
     121,
     { batch: t.binary, idHash: t.binary, tickMs: t.whole },
     THIRD_LEVEL,
   ),
-  /** Forgets one id, or all ids if `idHash` is null, but none from `beforeOffset` on. */
+  /**
+   * Forgets one job id, or all job ids if `idHash` is null. The ids of messages at or after
+   * `beforeOffset` are kept.
+   */
   forget_ids: defineCommand(
     122,
     { idHash: t.nullable(t.binary), beforeOffset: t.whole },

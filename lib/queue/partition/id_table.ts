@@ -1,9 +1,11 @@
 /**
  * MACHINE. This module holds the job ids that a partition remembers, and the last tick that each
- * schedule has sent to it. Ids and schedules are identified by 128-bit hashes.
+ * schedule has sent to it. A tick is a time at which a schedule is due to send a message. Ids and
+ * schedules are identified by 128-bit hashes.
  *
- * An id counts only until its expiry time, whether or not it has been removed from the table yet.
- * Expiry is therefore exact, even in a partition that receives no other entries.
+ * While an id is remembered, another message with that id is a duplicate. An id is ignored from its
+ * expiry time on, even if it has not been removed from the table yet. Expiry is therefore exact,
+ * even in a partition that receives no other entries.
  */
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
@@ -49,8 +51,9 @@ export class IdTable {
   /** The last tick of each schedule. The schedule that has been idle for longest comes first. */
   private readonly ticks = new Map<string, number>();
   /**
-   * The latest tick of any schedule that was evicted from `ticks`. Earlier ticks of unknown
-   * schedules count as duplicates, so that an eviction never admits one.
+   * The latest tick of any schedule that was evicted from `ticks`. For a schedule that is not in
+   * `ticks`, every tick up to this time counts as a duplicate. An eviction therefore never causes a
+   * tick to be appended twice.
    */
   private evictedTickMs = 0;
   /** The sum of the checksums of all ids and ticks. */
@@ -107,7 +110,10 @@ export class IdTable {
     }
   }
 
-  /** Forgets one id, or all ids if `idHash` is null, but none from `beforeOffset` on. */
+  /**
+   * Forgets one id, or all ids if `idHash` is null. The ids of messages at or after `beforeOffset`
+   * are kept.
+   */
   forget(idHash: Uint8Array | null, beforeOffset: number): void {
     const candidates = idHash === null ? this.ids.values() : [this.ids.get(keyOf(idHash))];
     for (const id of candidates) {

@@ -442,7 +442,10 @@ export class PartitionMachine implements StateMachine {
     return result;
   }
 
-  /** The response to a duplicate has the end offset, because the offsets of ticks are not kept. */
+  /**
+   * Appends the message that a schedule sends at the time `tickMs`. The response to a duplicate has
+   * the end offset, because the offset of the original message is not remembered.
+   */
   private appendTick(command: CommandOf<"append_tick">, context: ApplyContext): ProduceResult {
     const { batch, idHash, tickMs } = command;
     if (this.ids.hasTick(idHash, tickMs)) {

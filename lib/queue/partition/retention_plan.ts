@@ -9,9 +9,9 @@
  * (`isRollEntryDue`), which starts the next segment.
  *
  * A wrong clock could delete all messages at once, so retention by age is suspended for a while
- * after the clock jumps forward. Log append times never decrease, so they stay ahead if the clock
- * of an earlier leader was ahead. Entries that were written before that jump would then expire too
- * early, so their age is measured with the current leader's wall clock.
+ * after the clock jumps forward. Log append times never decrease. If the clock of an earlier leader
+ * jumped forward, they therefore stay ahead of the real time. Entries that were written before that
+ * jump would then expire too early, so their age is measured with the current leader's wall clock.
  */
 
 import type { CompactedBatch } from "./compacted_batches.ts";

@@ -17,7 +17,10 @@ import { savedSharePartition, workSettings } from "./work.ts";
 const BACKUP = { since: THIRD_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: THIRD_LEVEL, act: "run a resumable restore" } as const;
 
-/** The maximum number of job spans in one page of a work group's state. */
+/**
+ * The maximum number of spans in one page of a work group's state. A span is a range of consecutive
+ * jobs that have the same state.
+ */
 export const PAGE_SPANS = 10_000;
 /** The longest time for which one request can delay the commits of transactions. */
 export const MAX_COMMIT_DELAY_MS = 20_000;

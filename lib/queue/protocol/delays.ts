@@ -14,7 +14,8 @@ export const MAX_JOB_TIME_MS = 2 ** 50;
 
 /**
  * Returns the time that the text of a header holds, or 0 if it holds none. Any producer can write
- * such a header, so it cannot be refused. A fraction or a huge number is therefore honoured too.
+ * any text into such a header, so this function never throws. It rounds a fraction up, and limits
+ * the time to {@link MAX_JOB_TIME_MS}.
  */
 export function timeOfHeader(text: string): number {
   const timeMs = Number(text);

@@ -47,8 +47,9 @@ export const appendUniqueMethod = method(
 );
 
 /**
- * Appends one tick of a schedule, unless the partition has already seen that tick or a later one.
- * Only servers may call it.
+ * Appends the message that a schedule sends for one tick, which is a time at which the schedule is
+ * due. It appends nothing if the partition has already seen that tick or a later one. Only servers
+ * may call this method.
  */
 export const appendTickMethod = method(
   "broker.append_tick",

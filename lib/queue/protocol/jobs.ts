@@ -53,7 +53,10 @@ const listedJob = t.record({
 });
 export type ListedJob = t.Decoded<typeof listedJob>;
 
-/** The fields that select jobs. A null field selects all. Jobs are ordered by address. */
+/**
+ * The fields that select jobs. A null field selects all. Jobs are ordered by topic, partition and
+ * offset.
+ */
 const queryFields = {
   state: t.nullable(jobState),
   topic: t.nullable(t.name),
@@ -192,7 +195,10 @@ export const saveFailuresMethod = readMethod(
   MANAGE,
 );
 
-/** Restores the errors of unfinished jobs that have none, so a repeated request changes nothing. */
+/**
+ * Restores the errors of unfinished jobs from a backup. A job that already has errors is skipped,
+ * so a repeated request changes nothing.
+ */
 export const restoreFailuresMethod = method(
   "groups.restore_failures",
   { ...sharePartitionFields, page: failurePage },

@@ -77,7 +77,10 @@ export const setScheduleMethod = method(
     ...topicFields,
     name: t.name,
     definition: scheduleDefinition,
-    /** A restored schedule is accepted even if its last tick has passed since the backup. */
+    /**
+     * Whether the schedule comes from a backup. It is then accepted even if its cron expression
+     * matches no future time.
+     */
     isRestore: t.flag,
   },
   scheduleStatus,

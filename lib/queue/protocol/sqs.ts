@@ -37,7 +37,7 @@ const queueFields = {
   partitionIds: t.list(t.token),
 } as const;
 
-/** A receipt identifies one delivery of one message. */
+/** Identifies one delivery of one message. It is the content of an SQS receipt handle. */
 const receipt = t.record({
   /** The Raft group id of the message's partition, which no later queue of this name reuses. */
   partitionId: t.token,
@@ -59,7 +59,10 @@ export type LentMessage = t.Decoded<typeof lentMessage>;
 
 export const configureQueueMethod = method("groups.configure_queue", queueFields, {}, SQS);
 
-/** Removes what remains of a queue whose topic was deleted. It spares a new queue of that name. */
+/**
+ * Removes what remains of a queue whose topic was deleted. A new queue with the same name is not
+ * affected.
+ */
 export const removeQueueMethod = method(
   "groups.remove_queue",
   { ...partitionFields, name: t.name },
@@ -110,7 +113,10 @@ export const changeMessagesMethod = method(
   SQS,
 );
 
-/** Deletes the messages before an offset in each partition, so a retry spares newer messages. */
+/**
+ * Deletes the messages before the given offset in each partition. A retry has the same offsets, so
+ * it does not delete messages that were sent in the meantime.
+ */
 export const purgeQueueMethod = method(
   "groups.purge_queue",
   { ...queueFields, endOffsets: t.list(t.whole) },
@@ -132,7 +138,10 @@ const moveFields = {
   id: t.token,
   /** The queue that gets all messages, or null if each returns to the queue that it came from. */
   destination: t.nullable(t.name),
-  /** The queues to which messages may return. Any producer can forge the origin of a message. */
+  /**
+   * The queues to which messages may return. This list is needed because a message names its
+   * original queue in a header, which any producer can forge.
+   */
   origins: t.list(t.name),
   maxPerSecond: t.nullable(t.whole),
 } as const;

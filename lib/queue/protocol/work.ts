@@ -53,7 +53,8 @@ export function noSuchWorkGroup(group: string): TrilogError {
 }
 
 /**
- * Creates the coordinator partitions if they do not exist, on behalf of a user of these topics.
+ * Creates the coordinator partitions if they do not exist. The caller needs the permission to
+ * produce to or consume from each of `topics`.
  */
 export const createCoordinatorTopicMethod = method(
   "manager.open_homes",
@@ -93,7 +94,10 @@ export const workSettings = t.record({
   concurrency: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
   /** The `concurrency` that a paused group gets back when it is resumed. */
   concurrencyBeforePause: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
-  /** Whether only `resume` ends the pause. A pause by a limit of 0 also ends with a new limit. */
+  /**
+   * Whether the pause ends only when the group is explicitly resumed. If this is false, the group
+   * was paused by setting `concurrency` to 0, and setting another limit also ends the pause.
+   */
   isPausedUntilResume: t.since(THIRD_LEVEL, t.flag, false),
   /** How long a job stays listed after it died and was copied to the dead-letter topic. */
   keepDeadMs: t.since(THIRD_LEVEL, t.whole, DEFAULT_KEEP_DEAD_MS),
@@ -148,7 +152,7 @@ export interface WorkResult extends Delivery {
   readonly error: JobError | null;
   /**
    * Whether the application gave the job no outcome, because it left its loop, disconnected, or let
-   * a lock expire. The job may have caused that, so it becomes suspect.
+   * a lock expire. The job may have caused that, so its later deliveries have `isSuspect` set.
    */
   readonly isAbandoned?: boolean;
 }
@@ -302,7 +306,10 @@ export type JobTotals = t.Decoded<typeof jobTotals>;
 const savedJobDetails = t.record({
   priority: t.word(...PRIORITIES),
   isSuspect: t.flag,
-  /** Whether the jobs were released or revived. Such a job holds its key without any attempt. */
+  /**
+   * Whether the jobs were delivered and then released or revived, so that they have no counted
+   * attempt. In an ordered group, such a job still blocks the later jobs with the same key.
+   */
   wasDelivered: t.flag,
   /** Whether the jobs stay listed as dead, although they were dead-lettered and count as finished. */
   isCopied: t.flag,

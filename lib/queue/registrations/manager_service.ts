@@ -34,8 +34,8 @@ interface Use {
 }
 
 /**
- * Collects which registrations have been used, and stores that every 30 seconds. Unused
- * registrations may be evicted.
+ * Collects the ids of the registrations that have been used, and writes them to the managers' log
+ * every 30 seconds. This protects them from eviction, which removes only unused registrations.
  */
 export class RegistrationUses {
   private readonly uses = new Map<string, Use>();

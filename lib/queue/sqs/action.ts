@@ -1,4 +1,7 @@
-/** This module defines what an SQS action receives and returns, independently of the dialect. */
+/**
+ * This module defines what an SQS action receives and returns, independently of the dialect. A
+ * dialect is one of the two wire formats of SQS, which are JSON and Query.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Permission, Principal } from "../access/access.ts";
@@ -35,7 +38,10 @@ export interface ActionContext {
   readonly accessKey: string;
   /** The scheme and host under which the caller reached this server, without a trailing slash. */
   readonly baseUrl: string;
-  /** The account in the URLs and ARNs of responses. Those in requests may name any account. */
+  /**
+   * The account id in the URLs and ARNs of responses. The URLs and ARNs in requests may name any
+   * account.
+   */
   readonly account: string;
   /** The region for which the request was signed. All regions have the same queues. */
   readonly region: string;

@@ -7,13 +7,19 @@ import { type ActionName, SHAPES } from "./shapes.ts";
 
 export interface Call {
   readonly action: ActionName;
-  /** Returns the checked input. It is separate so that metrics name the action of a bad input. */
+  /**
+   * Returns the checked input. This is a separate step so that the action is already known, and can
+   * be named in the metrics, when the input turns out to be invalid.
+   */
   input(): unknown;
 }
 
 export interface Dialect {
   readonly name: "json" | "query";
-  /** `baseUrl` and the path of the request together may be the URL of a queue. */
+  /**
+   * Parses a request. A Query request may name its queue by being sent to the queue's URL, which is
+   * `baseUrl` followed by the path of the request.
+   */
   read(request: HttpRequest, baseUrl: string): Call;
   success(action: ActionName, output: unknown, requestId: string): HttpResponse;
   failure(error: SqsError, requestId: string): HttpResponse;

@@ -1,4 +1,7 @@
-/** PURE. This module defines the errors of Amazon SQS, and converts trilog's errors to them. */
+/**
+ * PURE. This module defines the errors of Amazon SQS, and converts trilog's errors to them. SQS has
+ * two wire formats ("dialects"), JSON and Query, which name errors differently.
+ */
 
 import { type ErrorCode, isCausedByClosedClient, toTrilogError } from "../../base/errors.ts";
 

@@ -1,6 +1,7 @@
 /**
- * This module answers SQS requests. It handles everything that actions have in common, which is
- * browsers, authentication, dialects, timeouts, errors and metrics.
+ * This module answers SQS requests. It handles everything that actions have in common, which is the
+ * refusal of browsers, authentication, the two wire formats ("dialects"), timeouts, errors and
+ * metrics.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -154,9 +155,10 @@ function dialectOf({ headers }: RequestHead): Dialect {
 }
 
 /**
- * Refuses requests that a web page may have made. A browser's user agent alone is no reason, because
- * Celery sends one. Browsers send `Origin` with every POST, so only a GET needs further checks, and
- * a page of another site cannot add an `Authorization` header to one.
+ * Refuses requests that a web page may have made. A browser's user agent alone is no reason,
+ * because Celery sends one. Browsers send `Origin` with every POST, so only a GET needs further
+ * checks. A GET with a signature in its `Authorization` header may have a browser's user agent,
+ * because a page of another site cannot add that header.
  */
 function refuseBrowsers({ method, headers }: HttpRequest, hostNames: ReadonlySet<string>): void {
   if (headers.origin !== undefined || headers["sec-fetch-site"] !== undefined) {

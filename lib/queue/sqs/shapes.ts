@@ -1,6 +1,7 @@
 /**
- * PURE. This module declares the input and output of every SQS action. Both dialects are read and
- * written from these declarations, and the types of the actions are derived from them.
+ * PURE. This module declares the input and output of every SQS action. Both wire formats of SQS
+ * (the JSON and Query "dialects") are read and written from these declarations, and the types of
+ * the actions are derived from them.
  */
 
 export type Shape = Scalar | List | Dictionary | Structure;

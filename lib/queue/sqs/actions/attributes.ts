@@ -48,7 +48,10 @@ export const getQueueAttributes: Action<"GetQueueAttributes"> = async (input, co
   return { Attributes: Object.fromEntries(entries.map(([name, value]) => [name, String(value)])) };
 };
 
-/** Counting must not create a work group for an ordinary topic, which would hold its messages. */
+/**
+ * Counts the messages of a queue. Counting must not create a work group for a topic that was not
+ * created as a queue, because that group could prevent the deletion of the topic's messages.
+ */
 async function countsOf(context: ActionContext, queue: Queue): Promise<MessageCounts> {
   const { client } = context;
   if (queue.isDeclared || await settingsOfWork(client, sqsGroupOf(queue.name)) !== null) {
@@ -72,7 +75,10 @@ export const setQueueAttributes: Action<"SetQueueAttributes"> = async (input, co
   if (changed.isDeclared) await messagesOf(context, changed).configure();
 };
 
-/** Checks that the queue of a new redrive policy can take dead letters from the caller. */
+/**
+ * Checks the dead-letter queue that a new redrive policy names. The caller must be allowed to
+ * produce to it, and it must accept dead letters from the queue `source`.
+ */
 export function checkDeadLetterQueue(
   context: ActionContext,
   catalog: Catalog,

@@ -1,4 +1,7 @@
-/** This module derives message ids, sequence numbers and receipt handles from positions. */
+/**
+ * This module derives message ids, sequence numbers and receipt handles from the partition and the
+ * offset of a message.
+ */
 
 import { createHash } from "node:crypto";
 import { charactersOf, utf8 } from "../../../base/bytes.ts";
@@ -25,7 +28,8 @@ export function uuidOf(text: string): string {
 
 /** Returns the id of the message at an offset. No two offsets of a partition have the same id. */
 export function messageIdOf(clusterId: string, partitionId: string, offset: number): string {
-  // Partition ids repeat in other clusters, and programs remember the ids that they have handled.
+  // Applications use message ids to detect duplicates, so the ids must differ between clusters.
+  // Partition ids do not, so the key includes the cluster id.
   const key = `${clusterId} ${partitionId}`;
   let uuid = partitionUuids.get(key);
   if (uuid === undefined) {

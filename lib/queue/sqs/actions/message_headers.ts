@@ -1,6 +1,7 @@
 /**
- * This module maps the attributes of an SQS message to headers and back. An attribute is the header
- * of the same name, so the clients of all protocols see each other's.
+ * This module maps the attributes of an SQS message to headers and back. An attribute is stored as
+ * the header of the same name. SQS clients therefore see the headers of other clients as
+ * attributes, and other clients see attributes as headers.
  */
 
 import { utf8 } from "../../../base/bytes.ts";
@@ -23,7 +24,7 @@ const OWN_PREFIX = "trilog-";
 /** This precedes attribute names that would otherwise be taken for trilog's own headers. */
 const ESCAPE_PREFIX = "trilog-sqs-attribute-";
 
-/** A byte order mark is part of the text, or the digest of a body would not match. */
+/** This decoder keeps a byte order mark. Otherwise a body would not match its MD5 digest. */
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Returns the text of stored bytes, or null if SQS cannot carry them as text. */
@@ -53,8 +54,8 @@ export function headersOf(attributes: readonly Attribute[]): RecordHeader[] {
 }
 
 /**
- * Returns the wanted attributes. A header is left out if SQS does not allow its name or it is empty,
- * and the last of several headers of one name counts.
+ * Returns the wanted attributes. A header is left out if SQS does not allow its name, or if its
+ * value is empty. If several headers have the same name, the last one is used.
  */
 export function attributesOf(
   headers: readonly RecordHeader[],
@@ -76,7 +77,10 @@ export function attributesOf(
   return [...attributes.values()];
 }
 
-/** Returns the job id of a message whose deduplication id counts only within its group. */
+/**
+ * Returns the id by which a partition detects duplicates of a message, if the message's
+ * deduplication id is unique only within its FIFO message group.
+ */
 export function groupScopedId(group: string, deduplicationId: string): string {
   // Neither id can contain a space.
   return `${group} ${deduplicationId}`;

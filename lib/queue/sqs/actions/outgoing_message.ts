@@ -37,7 +37,10 @@ export type Content = ReturnType<typeof checkedContent>;
 
 const WRONG_QUEUE_TYPE = "The request include parameter that is not valid for this queue type";
 
-/** Checks the parameters that depend on the type of the queue. A fault fails a whole batch. */
+/**
+ * Checks the parameters that depend on the type of the queue. If one message of a batch fails this
+ * check, the whole batch is refused.
+ */
 export function checkQueueType({ isFifo, attributes }: Queue, input: MessageInput): void {
   const { MessageGroupId, MessageDeduplicationId, DelaySeconds } = input;
   if (!isFifo) {
@@ -69,7 +72,10 @@ export function checkedContent(input: MessageInput) {
   return { input, body, attributes, systemAttributes, size: body.length + sizeOf(attributes) };
 }
 
-/** `fault` is the wording of the error for a large message, which differs in a batch. */
+/**
+ * Converts a message to a record. `fault` is part of the error text for a message that is too
+ * large. Amazon words that error differently for a single message and for a batch.
+ */
 export function outgoingMessageOf(
   { clock, principal, traceHeader }: ActionContext,
   queue: Queue,

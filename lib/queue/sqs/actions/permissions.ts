@@ -1,6 +1,6 @@
 /**
  * This module implements the actions that edit the `Policy` attribute of a queue. The policy is
- * only stored, because the permissions of trilog's users decide what a caller may do.
+ * stored but never enforced, because the permissions of trilog's users decide what a caller may do.
  */
 
 import type { Action, ActionContext, Input } from "../action.ts";

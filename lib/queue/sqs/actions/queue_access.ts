@@ -11,12 +11,18 @@ import { existingQueue, queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
 import { nameInUrl } from "./queue_names.ts";
 import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
 
-/** Producers and consumers both look up their queue and read its attributes. */
+/**
+ * Returns whether the caller may look up a queue and read its attributes. Both producers and
+ * consumers need to do that, so either permission is sufficient.
+ */
 export function maySee(context: ActionContext, name: string): boolean {
   return context.allows("produce", name) || context.allows("consume", name);
 }
 
-/** Returns the name of a queue if the caller has the permission. `see` stands for any one. */
+/**
+ * Returns the name of a queue if the caller has the permission. `see` means that any permission for
+ * the queue is sufficient.
+ */
 export function authorizedName(
   context: ActionContext,
   permission: Permission | "see",

@@ -1,7 +1,7 @@
 /**
  * This module caches the queues of a cluster in one server. Sending, receiving and deleting use the
- * cache, so they keep working without the managers. While it is in use, it asks them once a second
- * whether the metadata has changed.
+ * cache, so they keep working without the managers. While the cache is in use, it asks the managers
+ * once a second whether the metadata has changed.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -17,11 +17,17 @@ import {
 import { noSuchQueueError } from "../errors.ts";
 import { Catalog, type Queue } from "./catalog.ts";
 
-/** This outlasts a failover, and ends before the timeout of an action. */
+/**
+ * The timeout of a request to the cluster. It is longer than a failover, and shorter than the
+ * timeout of an SQS action.
+ */
 export const REQUEST_MS = 8_000;
 const READ_MS = 4_000;
 const MAX_AGE_MS = 1_000;
-/** After so long without use, the cache may be of any age, so a request waits for its refresh. */
+/**
+ * The cache is not refreshed while it is unused. If it has been unused for this long, the next
+ * request therefore waits for a refresh.
+ */
 const IDLE_MS = 5_000;
 /** The longest wait for the managers by a request that can do without them. */
 const MAX_WAIT_MS = 500;
@@ -49,7 +55,7 @@ export class QueueCache {
   private running: Promise<Catalog> | null = null;
   private next: Promise<Catalog> | null = null;
   private readonly producers = new Map<string, { id: string; producer: Producer }>();
-  /** The end of the last change of each queue that is being changed. */
+  /** For each queue that is being changed, a promise that resolves when its last change ends. */
   private readonly changes = new Map<string, Promise<unknown>>();
 
   constructor(private readonly client: Client) {}

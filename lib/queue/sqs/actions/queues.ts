@@ -71,7 +71,8 @@ async function createTopic(
   name: string,
   { MessageRetentionPeriod: retention, ...values }: StoredChanges,
 ): Promise<void> {
-  // This also fails below the feature level of SQS, before a useless topic is created.
+  // Remove what remains of a deleted queue with this name. This call fails if the cluster's feature
+  // level is too low for SQS, so no unusable topic is created.
   await new SqsQueue(client, { name, isFifo: false, retentionMs: 0, redrive: null }).remove();
   const retentionMs = Number(retention ?? DEFAULT_RETENTION_SECONDS) * 1_000;
   const options = optionChangesOf(values)
@@ -94,7 +95,8 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
     const messages = messagesOf(context, existingQueue(catalog, name));
     const request = { requestId: client.newRequestId(), name };
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
-    // The queue is gone even if these fail, and the next queue of its name removes what remains.
+    // The queue is deleted even if these calls fail. Any state that remains is removed when a queue
+    // with the same name is created.
     await Promise.allSettled([messages.remove(), cache.latest(), client.latestMetadata()]);
   });
 };

@@ -51,8 +51,8 @@ export const sendMessageBatch: Action<"SendMessageBatch"> = async (input, contex
 };
 
 /**
- * Stores messages in their order. If none was acknowledged, it rejects, because SDKs
- * retry a failed request but not a failed entry.
+ * Stores messages in their order. It rejects if all messages failed or, in a FIFO queue, if any
+ * failed. The reason is that SDKs retry a failed request, but not a failed entry of a batch.
  */
 async function send(
   context: ActionContext,
@@ -63,7 +63,8 @@ async function send(
   const errors = positions.filter((position) => position instanceof Error);
   // A retry of a FIFO batch is harmless, and keeps later messages from overtaking the failed ones.
   if (errors.length >= (queue.isFifo ? 1 : positions.length)) throw errors[0];
-  // The client knows which topic took the messages, even if the cached queue has been replaced.
+  // The cached queue may have been deleted and created again. The client's metadata describes the
+  // topic that actually stored the messages.
   const { partitions } = await context.client.topic(queue.name);
   return positions.map((position, index) => {
     if (position instanceof Error) return toSqsError(position);

@@ -32,7 +32,11 @@ export function storedValuesOf(options: readonly TopicOption[]): StoredValues {
   return values;
 }
 
-/** A change removes every part that it does not set, whatever was stored in the meantime. */
+/**
+ * Converts changes of values to changes of options. For a value that may span several options, the
+ * result removes every option that the new value does not need. No part of an older and longer
+ * value can therefore remain, even if that value was stored concurrently.
+ */
 export function optionChangesOf(changes: StoredChanges): { name: string; value: string | null }[] {
   return Object.entries(changes).flatMap(([name, value]) => {
     const parts = value?.match(PART) ?? [];
