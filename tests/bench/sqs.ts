@@ -87,7 +87,7 @@ async function pollRows(trilog: SqsServers): Promise<string[][]> {
   return [
     [`${formatInteger(Number(queues))} idle queues: % of a core, each server`, text(atRest), "-"],
     [`with ${formatInteger(Number(polls))} long polls through the first`, text(percents), "-"],
-["polls that ended with a 503", String(unavailable), "-"],
+    ["polls that ended with a 503", String(unavailable), "-"],
   ];
 }
 

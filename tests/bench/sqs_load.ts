@@ -37,7 +37,10 @@ class Unavailable extends Error {}
 async function call(address: string, action: string, input: object, signal?: AbortSignal) {
   const response = await fetch(`http://${address}/`, {
     method: "POST",
-    headers: { "content-type": "application/x-amz-json-1.0", "x-amz-target": `AmazonSQS.${action}` },
+    headers: {
+      "content-type": "application/x-amz-json-1.0",
+      "x-amz-target": `AmazonSQS.${action}`,
+    },
     body: JSON.stringify(input),
     signal: signal ?? null,
   });
@@ -61,7 +64,10 @@ export async function measureThroughput(
   let [sent, deleted] = [0, 0];
   const loop = async (address: string) => {
     while (nowMs() - startMs < forMs) {
-      const { Successful } = await call(address, "SendMessageBatch", { QueueUrl, Entries: ENTRIES });
+      const { Successful } = await call(address, "SendMessageBatch", {
+        QueueUrl,
+        Entries: ENTRIES,
+      });
       assertEquals(Successful.length, BATCH);
       sent += BATCH;
       // A loop asks only for as many messages as it has sent, so none waits at the end.
@@ -72,7 +78,9 @@ export async function measureThroughput(
       }
     }
   };
-  await Promise.all(Array.from({ length: LOOPS }, (_, at) => loop(addresses[at % addresses.length])));
+  await Promise.all(
+    Array.from({ length: LOOPS }, (_, at) => loop(addresses[at % addresses.length])),
+  );
   assertEquals(deleted, sent);
   return {
     perSecond: 1_000 * deleted / (nowMs() - startMs),

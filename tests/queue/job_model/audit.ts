@@ -2,7 +2,7 @@
 
 import { textOf } from "../../../lib/base/bytes.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
-import { DEAD_LETTERS, type Driver, nameIn, TOPIC } from "./drivers/driver.ts";
+import { type Driver, nameIn } from "./drivers/driver.ts";
 import type { JobCluster } from "./job_cluster.ts";
 import type { Audit, Counts, DeadLetter, ListedJob } from "./model/history.ts";
 
@@ -32,7 +32,7 @@ export async function readAudit(options: AuditOptions): Promise<Audit> {
 
 async function readDeadLetters(cluster: JobCluster): Promise<DeadLetter[]> {
   const letters: DeadLetter[] = [];
-  await readAll(cluster.program, DEAD_LETTERS, 0, ({ value, headers }) => {
+  await readAll(cluster.program, cluster.names.deadLetters, 0, ({ value, headers }) => {
     const header = (name: string) => headers.find(({ key }) => key === `trilog-${name}`)?.value;
     const source = ["topic", "partition", "offset"].map((part) => textOf(header(`dead-${part}`)!));
     const hasExpiry = header("expires") !== undefined;
@@ -50,7 +50,7 @@ async function readDeadLetters(cluster: JobCluster): Promise<DeadLetter[]> {
 async function readRetainedBytes(cluster: JobCluster, partitions: number): Promise<number[]> {
   const sizes = Array.from({ length: partitions }, () => 0);
   for (const partition of sizes.keys()) {
-    await readAll(cluster.program, TOPIC, partition, ({ value }) => {
+    await readAll(cluster.program, cluster.names.topic, partition, ({ value }) => {
       sizes[partition] += value!.length;
       return "";
     });

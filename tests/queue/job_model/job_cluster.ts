@@ -19,7 +19,7 @@ import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
 import { temporaryFile } from "../../surroundings.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
-import { GROUP, TOPIC } from "./drivers/driver.ts";
+import type { Names } from "./drivers/driver.ts";
 
 export const SERVER_FAULTS = [
   "coordinator",
@@ -37,19 +37,20 @@ const RECOVERY_MS = 2_500;
 
 export class JobCluster {
   private programs = 0;
+  private partitionIds: readonly string[] = [];
 
   /** The servers. A restore replaces them with new ones. */
   private deployment: Deployment;
   /** The process of the test's own client. */
   program: ClientProcess;
 
-  private constructor(readonly virtual: VirtualCluster) {
+  private constructor(readonly virtual: VirtualCluster, readonly names: Names) {
     ({ deployment: this.deployment, program: this.program } = virtual);
   }
 
-  static async start(seed: number, level: number): Promise<JobCluster> {
+  static async start(seed: number, level: number, names: Names): Promise<JobCluster> {
     const options = { ...serversOptions(3), retentionEveryMs: 1_000, segmentBytes: 16_384 };
-    return new JobCluster(await VirtualCluster.start(seed, options, level, synchronize));
+    return new JobCluster(await VirtualCluster.start(seed, options, level, synchronize), names);
   }
 
   get nowMs(): number {
@@ -62,6 +63,16 @@ export class JobCluster {
 
   get addresses(): string[] {
     return this.deployment.brokers.map(({ address }) => address);
+  }
+
+  /** Returns the number of the topic's partition that has this Raft group id. */
+  readonly partitionOf = (raftGroupId: string): number => this.partitionIds.indexOf(raftGroupId);
+
+  private async readPartitionIds(): Promise<void> {
+    if (!this.names.isQueue) return;
+    await this.client.latestMetadata();
+    const { partitions } = await this.client.topic(this.names.topic);
+    this.partitionIds = partitions.map(({ raftGroupId }) => raftGroupId);
   }
 
   sleep(forMs: number): Promise<void> {
@@ -90,6 +101,7 @@ export class JobCluster {
       settings,
       options,
     });
+    if (name === this.names.topic) await this.readPartitionIds();
   }
 
   async deleteTopic(name: string): Promise<void> {
@@ -98,7 +110,12 @@ export class JobCluster {
 
   async setPartitions(partitions: number): Promise<void> {
     const unchanged = { retentionBytes: null, retentionMs: null };
-    await this.request(protocol.alterTopicMethod, { name: TOPIC, partitions, ...unchanged });
+    await this.request(protocol.alterTopicMethod, {
+      name: this.names.topic,
+      partitions,
+      ...unchanged,
+    });
+    await this.readPartitionIds();
   }
 
   /** Injects a fault, and resolves when the cluster and its clients have recovered. */
@@ -106,8 +123,8 @@ export class JobCluster {
     const { deployment, virtual: { random } } = this;
     const victims = fault === "all" ? deployment.brokers : [
       fault === "leader"
-        ? this.leaderOf(TOPIC, 0)
-        : this.leaderOf(protocol.COORDINATOR_TOPIC, coordinatorPartitionOf(GROUP)),
+        ? this.leaderOf(this.names.topic, 0)
+        : this.leaderOf(protocol.COORDINATOR_TOPIC, coordinatorPartitionOf(this.names.group)),
     ];
     for (const machine of victims) {
       if (fault === "graceful") await this.stopGracefully(machine);
@@ -158,6 +175,7 @@ export class JobCluster {
     deployment.start();
     await this.sleep(2 * RECOVERY_MS);
     await new ResumableRestore(this.client, checkRestorable(file), progress, RESTORE_LIMITS).run();
+    await this.readPartitionIds();
   }
 
   private async stopGracefully(machine: Machine): Promise<void> {

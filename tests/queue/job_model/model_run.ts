@@ -7,17 +7,16 @@ import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { readAudit } from "./audit.ts";
 import {
-  DEAD_LETTERS,
   type Driver,
-  GROUP,
+  namesOf,
   type Operator,
   type SettingsChange,
-  TOPIC,
   type WorkerOptions,
   type WorkerSettings,
 } from "./drivers/driver.ts";
-import { DRIVER_NAMES, type DriverName, DRIVERS } from "./drivers/drivers.ts";
+import { DRIVER_NAMES, type DriverName, DRIVERS, QUEUE_DRIVER_NAMES } from "./drivers/drivers.ts";
 import { messageOf } from "./drivers/library.ts";
+import { type SqsDriver, VISIBILITY_MS } from "./drivers/sqs.ts";
 import { JobCluster, type ServerFault } from "./job_cluster.ts";
 import {
   type Action,
@@ -37,7 +36,7 @@ export interface RunOptions {
   readonly level?: number;
   readonly partitions?: number;
   readonly isUntilDone?: boolean;
-  readonly settings?: WorkerSettings & Partial<Pick<Settings, "hasDeadLetters">>;
+  readonly settings?: WorkerSettings & Partial<Pick<Settings, "hasDeadLetters" | "isQueue">>;
 }
 
 export interface Verdict {
@@ -49,7 +48,7 @@ export interface Verdict {
 
 const DEFAULT_SETTINGS: Settings = {
   ...{ retries: 3, backoffMs: 200, longestBackoffMs: 1_000, leaseMs: 3_000, ordered: false },
-  ...{ hasDeadLetters: false, timeoutMs: 0, rate: null, concurrency: null },
+  ...{ isQueue: false, hasDeadLetters: false, timeoutMs: 0, rate: null, concurrency: null },
 };
 const DEFAULT_JOB = { bytes: 20, key: null, id: null, priority: "normal", delayMs: 0, ttlMs: null };
 const RECREATED = "the topic is recreated";
@@ -62,8 +61,9 @@ export async function runModel(
   options: RunOptions,
   direct: (run: ModelRun) => Promise<void>,
 ): Promise<Verdict> {
+  const names = namesOf({ ...DEFAULT_SETTINGS, ...options.settings });
   const run = new ModelRun(
-    await JobCluster.start(options.seed, options.level ?? THIRD_LEVEL),
+    await JobCluster.start(options.seed, options.level ?? THIRD_LEVEL, names),
     options,
   );
   const directed = run.setUp().then(() => direct(run)).then(() => run.audit());
@@ -102,10 +102,15 @@ export class ModelRun {
 
   private newDrivers(): Record<DriverName, Driver> {
     const { cluster, hasThirdLevel } = this;
-    return Object.fromEntries(DRIVER_NAMES.map((name) => {
+    const { addresses, names, partitionOf } = cluster;
+    return Object.fromEntries(this.driverNames.map((name) => {
       const program = cluster.newProgram("user");
-      return [name, new DRIVERS[name]({ program, addresses: cluster.addresses, hasThirdLevel })];
+      return [name, new DRIVERS[name]({ program, addresses, names, partitionOf, hasThirdLevel })];
     })) as unknown as Record<DriverName, Driver>;
+  }
+
+  get driverNames(): readonly DriverName[] {
+    return this.cluster.names.isQueue ? QUEUE_DRIVER_NAMES : DRIVER_NAMES;
   }
 
   readonly hasThirdLevel = () => this.history.thirdLevelMs < Infinity;
@@ -119,17 +124,34 @@ export class ModelRun {
     const { cluster, options } = this;
     const settings = { ...DEFAULT_SETTINGS, ...options.settings };
     const { retries, backoffMs, longestBackoffMs, leaseMs, ordered, hasDeadLetters } = settings;
-    await cluster.createTopic(TOPIC, this.partitions, options.isUntilDone);
-    if (hasDeadLetters) await cluster.createTopic(DEAD_LETTERS, 1);
+    await cluster.createTopic(this.cluster.names.topic, this.partitions, options.isUntilDone);
+    if (hasDeadLetters) await cluster.createTopic(this.cluster.names.deadLetters, 1);
+    if (settings.isQueue) return await this.setUpQueue(settings);
     const { client } = cluster.newProgram("setup");
-    const worker = client.work(TOPIC, {
-      ...{ group: GROUP, retries, backoffMs, longestBackoffMs, leaseMs, ordered },
-      ...hasDeadLetters && { deadLetters: DEAD_LETTERS },
+    const worker = client.work(this.cluster.names.topic, {
+      ...{
+        group: this.cluster.names.group,
+        retries,
+        backoffMs,
+        longestBackoffMs,
+        leaseMs,
+        ordered,
+      },
+      ...hasDeadLetters && { deadLetters: this.cluster.names.deadLetters },
     });
     worker.next().catch(this.failure.reject);
     while (!worker.isConnected) await this.sleep(100);
     await worker.stop();
     client.close();
+    await this.sleep(EFFECT_MS);
+    this.history.changes.push({ fromMs: 0, toMs: 0, settings });
+  }
+
+  private async setUpQueue(wanted: Settings): Promise<void> {
+    // Without a redrive policy, a message returns until it is deleted.
+    const retries = wanted.hasDeadLetters ? wanted.retries : Infinity;
+    const settings = { ...wanted, retries, leaseMs: VISIBILITY_MS };
+    await (this.drivers.sqs as SqsDriver).createQueue(settings);
     await this.sleep(EFFECT_MS);
     this.history.changes.push({ fromMs: 0, toMs: 0, settings });
   }
@@ -152,14 +174,19 @@ export class ModelRun {
     if (ending === undefined) {
       const producer = client.producer();
       await Promise.all(jobs.map(async (job) => {
-        const { partition, offset } = await producer.send(TOPIC, messageOf(job, client));
-        this.confirmSent(job, "stored", `${TOPIC}/${partition}/${offset}`);
+        const { partition, offset } = await producer.send(
+          this.cluster.names.topic,
+          messageOf(job, client),
+        );
+        this.confirmSent(job, "stored", `${this.cluster.names.topic}/${partition}/${offset}`);
       }));
       return await producer.stop();
     }
     const abort = new Error("the transaction is aborted");
     const result = await client.transaction(async (transaction) => {
-      for (const job of jobs) await transaction.produce(TOPIC, messageOf(job, client));
+      for (const job of jobs) {
+        await transaction.produce(this.cluster.names.topic, messageOf(job, client));
+      }
       await this.sleep(200);
       if (ending === "abort") throw abort;
     }).then(() => "stored" as const, (thrown) => {
@@ -305,8 +332,8 @@ export class ModelRun {
   async recreateTopic(): Promise<void> {
     const { cluster, history } = this;
     const fromMs = cluster.nowMs;
-    await cluster.deleteTopic(TOPIC);
-    await cluster.createTopic(TOPIC, this.partitions, this.options.isUntilDone);
+    await cluster.deleteTopic(this.cluster.names.topic);
+    await cluster.createTopic(this.cluster.names.topic, this.partitions, this.options.isUntilDone);
     await this.sleep(1_000);
     const action = { kind: "purge", driver: "library", result: "applied" } as const;
     for (const job of history.jobs.values()) {

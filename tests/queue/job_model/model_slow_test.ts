@@ -1,7 +1,7 @@
 /** These tests run the scenarios and drivers that the fast sample omits, and more seeds. */
 
 import { assertEquals } from "@std/assert";
-import { runSeed } from "./random_run.ts";
+import { runQueueSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
 
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
@@ -15,5 +15,11 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
 for (let seed = 2; seed <= 9; seed += 1) {
   Deno.test(`the model of jobs: seed ${seed}`, async () => {
     assertEquals((await runSeed(seed)).report, "");
+  });
+}
+
+for (let seed = 1; seed <= 5; seed += 1) {
+  Deno.test(`the model of jobs: seed ${seed} of an SQS queue`, async () => {
+    assertEquals((await runQueueSeed(seed)).report, "");
   });
 }

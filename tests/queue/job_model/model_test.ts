@@ -1,10 +1,10 @@
 /**
- * These tests run the fast sample of the model test: short scenarios with one driver, and a seed.
+ * These tests run the fast sample of the model test: short scenarios with one driver, and seeds.
  * `README.md` describes the model.
  */
 
 import { assertEquals } from "@std/assert";
-import { runSeed } from "./random_run.ts";
+import { runQueueSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
 
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
@@ -17,4 +17,8 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
 
 Deno.test("the model of jobs: seed 1", async () => {
   assertEquals((await runSeed(1)).report, "");
+});
+
+Deno.test("the model of jobs: seed 6 of an SQS queue", async () => {
+  assertEquals((await runQueueSeed(6)).report, "");
 });

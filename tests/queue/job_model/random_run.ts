@@ -55,6 +55,34 @@ export function runSeed(seed: number): Promise<Verdict> {
   return runModel(options, (run) => new RandomDirector(run, random, features).direct());
 }
 
+/** The features that are left out for a queue, whose attributes are its only settings. */
+const NOT_FOR_QUEUES: readonly Feature[] = [
+  "settings",
+  "limits",
+  "extremes",
+  "new topic",
+  "schedule",
+];
+
+/** Runs an SQS queue, to which all drivers send. Odd seeds use a FIFO queue. */
+export function runQueueSeed(seed: number): Promise<Verdict> {
+  const random = new Prng(seed);
+  const chosen = FEATURES.filter((one) => !NOT_FOR_QUEUES.includes(one) && random.chance(0.5));
+  const features = new Set<Feature>([...chosen, "server faults"]);
+  const options = {
+    seed,
+    partitions: random.pick([1, 1, 3]),
+    isUntilDone: true,
+    settings: {
+      isQueue: true,
+      retries: random.pick([0, 1, 3]),
+      ordered: seed % 2 === 1,
+      hasDeadLetters: random.chance(0.6),
+    },
+  };
+  return runModel(options, (run) => new RandomDirector(run, random, features).direct());
+}
+
 class RandomDirector {
   /** The operations that run in the background. */
   private readonly pending: Promise<unknown>[] = [];
@@ -138,7 +166,8 @@ class RandomDirector {
 
   private startWorker(): void {
     const { random } = this;
-    this.run.startWorker(random.pick(DRIVER_NAMES), { concurrency: random.between(1, 4) });
+    const driver = this.run.history.settings.isQueue ? "sqs" : random.pick(DRIVER_NAMES);
+    this.run.startWorker(driver, { concurrency: random.between(1, 4) });
   }
 
   private get operatorName(): DriverName {
@@ -150,6 +179,8 @@ class RandomDirector {
   private send(): Promise<Job> {
     const { run, random, features } = this;
     const request = this.request();
+    const isSqs = run.history.settings.isQueue && random.chance(0.5);
+    if (isSqs) return run.send("sqs", request, this.script());
     const driver = random.pick(DRIVER_NAMES);
     if (features.has("extremes") && random.chance(0.15)) {
       const extreme = random.chance(0.2)
@@ -161,7 +192,8 @@ class RandomDirector {
       return run.send(driver, request, this.script());
     }
     const earlier = [...run.history.jobs.values()]
-      .filter(({ id, result }) => id !== null && result === "stored");
+      .filter(({ id, result }) => id !== null && result === "stored")
+      .filter(({ driver }) => driver !== "sqs");
     const { id, key } = earlier.length > 0 && random.chance(0.4)
       ? random.pick(earlier)
       : { id: `id-${run.history.jobs.size}`, key: request.key ?? null };

@@ -1,13 +1,13 @@
 /**
  * This script runs the model test for more seeds than the test suite does, or for one scenario:
  *
- *     deno run -A tests/queue/job_model/sweep.ts FIRST_SEED [COUNT] [--jobs]
+ *     deno run -A tests/queue/job_model/sweep.ts FIRST_SEED [COUNT] [--jobs] [--sqs]
  *     deno run -A tests/queue/job_model/sweep.ts "part of a scenario's name"
  */
 
 import { intervalText, jobText } from "./model/history.ts";
 import type { Verdict } from "./model_run.ts";
-import { runSeed } from "./random_run.ts";
+import { runQueueSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
 
 async function print(name: string, run: () => Promise<Verdict>): Promise<void> {
@@ -24,10 +24,10 @@ async function print(name: string, run: () => Promise<Verdict>): Promise<void> {
   for (const job of jobs.values()) console.log(jobText(job));
 }
 
-const [first = "1", count = "1"] = Deno.args.filter((word) => word !== "--jobs");
+const [first = "1", count = "1"] = Deno.args.filter((word) => !word.startsWith("--"));
 const isSeed = /^\d+$/.test(first);
 for (let seed = Number(first); isSeed && seed < Number(first) + Number(count); seed += 1) {
-  await print(`seed ${seed}`, () => runSeed(seed));
+  await print(`seed ${seed}`, () => (Deno.args.includes("--sqs") ? runQueueSeed : runSeed)(seed));
 }
 for (const [name, scenario] of isSeed ? [] : Object.entries(SCENARIOS)) {
   for (const driver of name.includes(first) ? scenario.drivers : []) {

@@ -49,7 +49,8 @@ export class SimulatedWorker {
   ) {
     const { cluster, history, hasThirdLevel } = context;
     const program = this.program = cluster.newProgram(driver);
-    this.driver = new DRIVERS[driver]({ program, addresses: cluster.addresses, hasThirdLevel });
+    const { addresses, names, partitionOf } = cluster;
+    this.driver = new DRIVERS[driver]({ program, addresses, names, partitionOf, hasThirdLevel });
     const { concurrency, idleMs = null } = options;
     this.record = {
       ...{ name: program.name, driver, concurrency, idleMs, mayPrefetch: this.driver.mayPrefetch },

@@ -57,10 +57,11 @@ export async function request(
   address: string,
   route: string,
   json: string,
+  moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<{ readonly status: number; readonly text: string }> {
   const socket = await sockets.connect(address);
   try {
-    const headers = { host: address, "content-type": "application/json" };
+    const headers = { host: address, "content-type": "application/json", ...moreHeaders };
     await send(socket, `${route} HTTP/1.1`, headers, json);
     const { first: startLine, body } = await receive(socket, new Uint8Array());
     return { status: Number(startLine.split(" ")[1]), text: textOf(body) };

@@ -3,6 +3,7 @@
  * arguments, and run on the simulated clock and network with a simulated child process.
  */
 
+import { command as consume } from "../../../../cmd/consume.ts";
 import { command as group } from "../../../../cmd/group.ts";
 import { command as job } from "../../../../cmd/job.ts";
 import { command as produce } from "../../../../cmd/produce.ts";
@@ -23,7 +24,6 @@ import {
   countsIn,
   type Driver,
   type DriverContext,
-  GROUP,
   type Handler,
   nameIn,
   type Operator,
@@ -32,7 +32,6 @@ import {
   type SettingsChange,
   stored,
   TICKS,
-  TOPIC,
   WALL_START_MS,
   type WorkerOptions,
 } from "./driver.ts";
@@ -40,7 +39,7 @@ import {
 // deno-lint-ignore no-explicit-any
 type Fields = Record<string, any>;
 
-const COMMANDS: readonly Command[] = [group, job, produce, schedule, work];
+const COMMANDS: readonly Command[] = [consume, group, job, produce, schedule, work];
 const STATUSES = { done: 0, retry: 1, reject: 9, release: 75 } as const;
 const REFUSALS: readonly string[] = ["usage", "invalid_argument", "message_too_large"];
 
@@ -96,9 +95,12 @@ export class CliDriver implements Driver {
     });
     const input = `${JSON.stringify({ key, value: bodyOf(job) })}\n`;
     try {
-      const line = `produce ${TOPIC} --input json --timeout 10s ${flags}`;
+      const line = `produce ${this.context.names.topic} --input json --timeout 10s ${flags}`;
       const [{ partition, offset, duplicate }] = await this.run(line, { input });
-      return { ...stored(partition, offset), ...duplicate && { result: "duplicate" } };
+      return {
+        ...stored(this.context.names, partition, offset),
+        ...duplicate && { result: "duplicate" },
+      };
     } catch (thrown) {
       if (REFUSALS.includes(toTrilogError(thrown).code)) return REFUSED;
       throw thrown;
@@ -107,12 +109,14 @@ export class CliDriver implements Driver {
 
   async work({ concurrency, settings, idleMs, stop }: WorkerOptions, handle: Handler) {
     const flags = flagsOf({
-      group: GROUP,
+      group: this.context.names.group,
       parallel: concurrency,
       "reject-status": STATUSES.reject,
       idle: duration(idleMs),
     });
-    const line = `work ${TOPIC} ${flags} ${settingFlags(settings ?? {})} -- handler`;
+    const line = `work ${this.context.names.topic} ${flags} ${
+      settingFlags(settings ?? {})
+    } -- handler`;
     while (!stop.aborted) {
       try {
         return void await this.run(line, { signal: stop, handle });
@@ -124,11 +128,11 @@ export class CliDriver implements Driver {
   }
 
   async counts(): Promise<Record<string, Counts>> {
-    const [{ lanes, counts }] = await this.run(`group describe ${GROUP}`);
+    const [{ lanes, counts }] = await this.run(`group describe ${this.context.names.group}`);
     const sum = (name: string) =>
       lanes.reduce((total: number, lane: Fields) => total + lane[name], 0);
     const released = { open: sum("open"), running: sum("taken"), uncopied: sum("dead") };
-    const dead = await this.run(`group dead ${GROUP}`);
+    const dead = await this.run(`group dead ${this.context.names.group}`);
     return {
       "the partitions of group describe": { ...released, lost: sum("lost") },
       "group dead": { uncopied: dead.reduce((total, { from, to }) => total + to - from, 0) },
@@ -144,15 +148,22 @@ export class CliDriver implements Driver {
         throw thrown;
       });
     return {
-      configure: (settings) => this.run(`group set ${GROUP} ${settingFlags(settings)}`),
-      setPaused: (isPaused) => this.run(`group ${isPaused ? "pause" : "resume"} ${GROUP}`),
+      configure: (settings) =>
+        this.run(`group set ${this.context.names.group} ${settingFlags(settings)}`),
+      setPaused: (isPaused) =>
+        this.run(`group ${isPaused ? "pause" : "resume"} ${this.context.names.group}`),
       act: (kind, target) =>
-        change(`${kind} ${GROUP} ${"id" in target ? `--id ${target.id}` : target.address}`),
-      revive: () => change(`retry ${GROUP} --state dead`),
+        change(
+          `${kind} ${this.context.names.group} ${
+            "id" in target ? `--id ${target.id}` : target.address
+          }`,
+        ),
+      revive: () => change(`retry ${this.context.names.group} --state dead`),
       setSchedule: (name, cron, missed) =>
         this.run(`schedule set ${TICKS} ${name} --cron '${cron}' --missed ${missed}`),
       deleteSchedule: (name) => this.run(`schedule delete ${TICKS} ${name}`),
-      list: async () => (await this.run(`job list ${GROUP} --limit 100000`)).map(listedJobOf),
+      list: async () =>
+        (await this.run(`job list ${this.context.names.group} --limit 100000`)).map(listedJobOf),
     };
   }
 }

@@ -15,9 +15,22 @@ import type {
   Settings,
 } from "../model/history.ts";
 
-export const TOPIC = "jobs";
-export const GROUP = "workers";
-export const DEAD_LETTERS = "dead";
+/** The names of a run's topics and group. */
+export interface Names {
+  readonly topic: string;
+  readonly group: string;
+  readonly deadLetters: string;
+  /** Whether the group is that of an SQS queue. */
+  readonly isQueue: boolean;
+}
+
+export function namesOf({ isQueue, ordered }: Pick<Settings, "isQueue" | "ordered">): Names {
+  const suffix = isQueue && ordered ? ".fifo" : "";
+  const topic = `jobs${suffix}`;
+  const group = isQueue ? `sqs.${topic}` : "workers";
+  return { topic, group, deadLetters: `dead${suffix}`, isQueue };
+}
+
 export const TICKS = "ticks";
 /** The wall clock's time when a simulation begins. */
 export const WALL_START_MS = Date.UTC(2024, 0, 1);
@@ -25,6 +38,9 @@ export const WALL_START_MS = Date.UTC(2024, 0, 1);
 export interface DriverContext {
   readonly program: ClientProcess;
   readonly addresses: readonly string[];
+  readonly names: Names;
+  /** Returns the number of the topic's partition that has this Raft group id. */
+  readonly partitionOf: (raftGroupId: string) => number;
   /** Whether the cluster is at feature level 3. Otherwise drivers use only the released calls. */
   readonly hasThirdLevel: () => boolean;
 }
@@ -55,7 +71,7 @@ export interface WorkerOptions {
   readonly stop: AbortSignal;
 }
 
-export type SettingsChange = Partial<Omit<Settings, "hasDeadLetters" | "ordered">>;
+export type SettingsChange = Partial<Omit<Settings, "hasDeadLetters" | "isQueue" | "ordered">>;
 
 /** The commands of feature level 3. Those that change jobs resolve with the number of jobs. */
 export interface Operator {
@@ -87,12 +103,12 @@ export interface Driver {
 
 export const REFUSED: Sent = { result: "refused", address: null };
 
-export function stored(partition: unknown, offset: unknown): Sent {
-  return { result: "stored", address: addressOf(partition, offset) };
+export function stored(names: Names, partition: unknown, offset: unknown): Sent {
+  return { result: "stored", address: addressOf(names, partition, offset) };
 }
 
-export function addressOf(partition: unknown, offset: unknown): string {
-  return `${TOPIC}/${partition}/${offset}`;
+export function addressOf({ topic }: Names, partition: unknown, offset: unknown): string {
+  return `${topic}/${partition}/${offset}`;
 }
 
 export function bodyOf({ name, bytes }: JobRequest): string {

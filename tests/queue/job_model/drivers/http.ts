@@ -9,7 +9,6 @@ import {
   countsIn,
   type Driver,
   type DriverContext,
-  GROUP,
   type Handler,
   nameIn,
   type Operator,
@@ -17,7 +16,6 @@ import {
   type Sent,
   stored,
   TICKS,
-  TOPIC,
   WALL_START_MS,
   type WorkerOptions,
 } from "./driver.ts";
@@ -26,16 +24,19 @@ import { inTime, type LeasedJob, poll, POLL_MS, RETRY_MS } from "./polling.ts";
 // deno-lint-ignore no-explicit-any
 type Fields = Record<string, any>;
 
-const WORK = `/topics/${TOPIC}/groups/${GROUP}`;
-const GROUP_PATH = `/groups/${GROUP}`;
 const MAX_TRIES = 40;
 
 class Refusal extends Error {}
 
 export class HttpDriver implements Driver {
   readonly mayPrefetch = false;
+  private readonly groupPath: string;
+  private readonly workPath: string;
 
-  constructor(private readonly context: DriverContext) {}
+  constructor(private readonly context: DriverContext) {
+    this.groupPath = `/groups/${context.names.group}`;
+    this.workPath = `/topics/${context.names.topic}${this.groupPath}`;
+  }
 
   adaptJob(job: JobRequest): JobRequest {
     if (!this.context.hasThirdLevel()) {
@@ -85,29 +86,42 @@ export class HttpDriver implements Driver {
 
   private async enqueue(job: JobRequest): Promise<Sent> {
     const { id, key, delayMs, ttlMs, priority } = job;
-    const { address, duplicate } = await this.repeat(`POST /topics/${TOPIC}/messages`, {
-      text: bodyOf(job),
-      ...id === null ? { request_id: job.name } : { id },
-      ...key !== null && { key },
-      ...delayMs > 0 && { delay_seconds: delayMs / 1_000 },
-      ...ttlMs !== null && { expires_in_seconds: ttlMs / 1_000 },
-      priority,
-    });
+    const { address, duplicate } = await this.repeat(
+      `POST /topics/${this.context.names.topic}/messages`,
+      {
+        text: bodyOf(job),
+        ...id === null ? { request_id: job.name } : { id },
+        ...key !== null && { key },
+        ...delayMs > 0 && { delay_seconds: delayMs / 1_000 },
+        ...ttlMs !== null && { expires_in_seconds: ttlMs / 1_000 },
+        priority,
+      },
+    );
     return { result: duplicate && id !== null ? "duplicate" : "stored", address };
   }
 
   private async produce(job: JobRequest): Promise<Sent> {
-    const { producer_id } = await this.repeat("POST /producer/register", { topic: TOPIC });
-    const fields = { topic: TOPIC, producer_id, message: bodyOf(job), request_id: job.name };
+    const { producer_id } = await this.repeat("POST /producer/register", {
+      topic: this.context.names.topic,
+    });
+    const fields = {
+      topic: this.context.names.topic,
+      producer_id,
+      message: bodyOf(job),
+      request_id: job.name,
+    };
     const { partition, offset } = await this.repeat("POST /producer/produce", fields);
-    return stored(partition, offset);
+    return stored(this.context.names, partition, offset);
   }
 
   work(options: WorkerOptions, handle: Handler): Promise<void> {
     const { clock } = this.context.program;
     return poll(clock, options, handle, async (max) => {
       try {
-        const taken = await this.call(`POST ${WORK}/take`, { max, wait_seconds: POLL_MS / 1_000 });
+        const taken = await this.call(`POST ${this.workPath}/take`, {
+          max,
+          wait_seconds: POLL_MS / 1_000,
+        });
         return taken.jobs.map((job: Fields) => this.leasedJobOf(job, taken.lease_seconds * 1_000));
       } catch (thrown) {
         if (thrown instanceof Refusal) throw thrown;
@@ -123,12 +137,17 @@ export class HttpDriver implements Driver {
       throw thrown;
     };
     return {
-      ...{ body: message, address: addressOf(partition, offset), attempt, leaseMs },
+      ...{
+        body: message,
+        address: addressOf(this.context.names, partition, offset),
+        attempt,
+        leaseMs,
+      },
       renew: () =>
-        this.repeat(`POST ${WORK}/renew`, { job })
+        this.repeat(`POST ${this.workPath}/renew`, { job })
           .then(({ lease_seconds }) => lease_seconds * 1_000, unlessRefused(null)),
       report: ({ kind, delayMs, error }) =>
-        this.repeat(`POST ${WORK}/${kind}`, {
+        this.repeat(`POST ${this.workPath}/${kind}`, {
           job,
           ...delayMs !== undefined && { pause_seconds: delayMs / 1_000 },
           ...error !== undefined && this.context.hasThirdLevel() && { error: { message: error } },
@@ -142,9 +161,9 @@ export class HttpDriver implements Driver {
       countsIn({ ...counts, failedAttempts: counts.failed_attempts });
     const { groups } = await this.call("GET /groups");
     return {
-      "GET /groups": of(groups.find(({ group }: Fields) => group === GROUP)),
-      "GET /groups/{group}": of(await this.call(`GET ${GROUP_PATH}`)),
-      "GET /metrics": countsInMetrics(await this.metrics()),
+      "GET /groups": of(groups.find(({ group }: Fields) => group === this.context.names.group)),
+      "GET /groups/{group}": of(await this.call(`GET ${this.groupPath}`)),
+      "GET /metrics": countsInMetrics(this.context.names.group, await this.metrics()),
     };
   }
 
@@ -161,10 +180,10 @@ export class HttpDriver implements Driver {
   get operator(): Operator {
     const seconds = (timeMs?: number) => timeMs === undefined ? undefined : timeMs / 1_000;
     const change = async (kind: string, target: Fields) =>
-      (await this.call(`POST ${GROUP_PATH}/jobs/${kind}`, target)).count;
+      (await this.call(`POST ${this.groupPath}/jobs/${kind}`, target)).count;
     return {
       configure: ({ retries, concurrency, rate, ...times }) =>
-        this.call(`PUT ${GROUP_PATH}`, {
+        this.call(`PUT ${this.groupPath}`, {
           retries,
           concurrency,
           rate: rate && { limit: rate.limit, period_seconds: seconds(rate.periodMs) },
@@ -173,7 +192,8 @@ export class HttpDriver implements Driver {
           lease_seconds: seconds(times.leaseMs),
           timeout_seconds: seconds(times.timeoutMs),
         }),
-      setPaused: (isPaused) => this.call(`POST ${GROUP_PATH}/${isPaused ? "pause" : "resume"}`, {}),
+      setPaused: (isPaused) =>
+        this.call(`POST ${this.groupPath}/${isPaused ? "pause" : "resume"}`, {}),
       act: change,
       revive: () => change("retry", { state: "dead" }),
       setSchedule: (name, cron, missed) =>
@@ -183,7 +203,7 @@ export class HttpDriver implements Driver {
         const listed: ListedJob[] = [];
         for (let after: string | null = ""; after !== null;) {
           const query = after && `?after=${encodeURIComponent(after)}`;
-          const page: Fields = await this.call(`GET ${GROUP_PATH}/jobs${query}`);
+          const page: Fields = await this.call(`GET ${this.groupPath}/jobs${query}`);
           listed.push(...page.jobs.map(listedJobOf));
           after = page.next;
         }
@@ -202,8 +222,8 @@ function listedJobOf(job: Fields): ListedJob {
   };
 }
 
-function countsInMetrics(text: string): Counts {
-  const samples = text.split("\n").filter((line) => line.includes(`group="${GROUP}"`));
+function countsInMetrics(group: string, text: string): Counts {
+  const samples = text.split("\n").filter((line) => line.includes(`group="${group}"`));
   const sum = (pattern: string) =>
     samples.filter((line) => new RegExp(`^trilog_jobs${pattern}`).test(line))
       .reduce((total, line) => total + Number(line.split(" ").at(-1)), 0);

@@ -6,7 +6,6 @@ import { KeyedMutex } from "../../../../lib/base/keyed_mutex.ts";
 import { batchesIn, recordsOf } from "../../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
-import type { ClientProcess } from "../../../../lib/verify/sim/deployment/clients.ts";
 import { RawKafkaClient } from "../../kafka/client.ts";
 import type { Counts, JobRequest, Outcome } from "../model/history.ts";
 import { MAX_JOB_BYTES } from "../model/safety.ts";
@@ -15,12 +14,10 @@ import {
   bodyOf,
   type Driver,
   type DriverContext,
-  GROUP,
   type Handler,
   headersOf,
   type Sent,
   stored,
-  TOPIC,
   type WorkerOptions,
 } from "./driver.ts";
 import { inTime, type LeasedJob, poll, POLL_MS, RETRY_MS } from "./polling.ts";
@@ -57,7 +54,7 @@ export class KafkaDriver implements Driver {
   private async produce(job: JobRequest): Promise<Sent> {
     const { clock, random, sockets } = this.context.program;
     using first = await this.connect();
-    const { brokers, topics: [{ partitions }] } = await metadataOf(first);
+    const { brokers, topics: [{ partitions }] } = await metadataOf(first, this.context.names.topic);
     const { partitionIndex: index, leaderId } = random.pick(partitions);
     const { host, port } = brokers.find(({ nodeId }) => nodeId === leaderId)!;
     using leader = await RawKafkaClient.connect(`${host}:${port}`, sockets);
@@ -66,11 +63,14 @@ export class KafkaDriver implements Driver {
       { key, value: utf8(value) }
     ));
     batch.add(job.key === null ? null : utf8(job.key), utf8(bodyOf(job)), clock.wallMs(), headers);
-    const topicData = [{ name: TOPIC, partitionData: [{ index, records: [batch.finish()] }] }];
+    const topicData = [{
+      name: this.context.names.topic,
+      partitionData: [{ index, records: [batch.finish()] }],
+    }];
     const { responses } = await leader.ask("Produce", 7, { acks: -1, timeoutMs: 1_000, topicData });
     const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
     if (errorCode !== kafkaError.none) throw new Error(`Produce failed with code ${errorCode}`);
-    return stored(index, baseOffset);
+    return stored(this.context.names, index, baseOffset);
   }
 
   async work(options: WorkerOptions, handle: Handler): Promise<void> {
@@ -78,7 +78,7 @@ export class KafkaDriver implements Driver {
     let session = null as ShareSession | null;
     await poll(program.clock, options, handle, async (max) => {
       try {
-        session ??= new ShareSession(program, await inTime(program.clock, this.connect()));
+        session ??= new ShareSession(this.context, await inTime(program.clock, this.connect()));
         return await inTime(program.clock, session.fetch(max), POLL_MS);
       } catch {
         session?.client[Symbol.dispose]();
@@ -92,15 +92,15 @@ export class KafkaDriver implements Driver {
 
   async counts(): Promise<Record<string, Counts>> {
     using client = await this.connect();
-    const request = { groups: [{ groupId: GROUP, topics: null }] };
+    const request = { groups: [{ groupId: this.context.names.group, topics: null }] };
     const { groups: [{ topics }] } = await client.ask("DescribeShareGroupOffsets", 1, request);
     const lags = topics.flatMap(({ partitions }) => partitions.map(({ lag }) => lag));
     return { "the share group's lag": { open: lags.reduce((sum, lag) => sum + lag, 0) } };
   }
 }
 
-function metadataOf(client: RawKafkaClient) {
-  return client.ask("Metadata", 12, { topics: [{ name: TOPIC }], allowAutoTopicCreation: false });
+function metadataOf(client: RawKafkaClient, name: string) {
+  return client.ask("Metadata", 12, { topics: [{ name }], allowAutoTopicCreation: false });
 }
 
 class ShareSession {
@@ -109,14 +109,21 @@ class ShareSession {
   /** A session numbers its requests, so they are sent one at a time. */
   private readonly lock = new KeyedMutex<string>(Infinity);
 
-  constructor(private readonly program: ClientProcess, readonly client: RawKafkaClient) {}
+  constructor(private readonly context: DriverContext, readonly client: RawKafkaClient) {}
 
   private identity(shareSessionEpoch = this.epoch++) {
-    return { groupId: GROUP, memberId: this.program.name, shareSessionEpoch };
+    return {
+      groupId: this.context.names.group,
+      memberId: this.context.program.name,
+      shareSessionEpoch,
+    };
   }
 
   async fetch(maxRecords: number): Promise<LeasedJob[]> {
-    const { topics: [{ topicId, partitions }] } = await metadataOf(this.client);
+    const { topics: [{ topicId, partitions }] } = await metadataOf(
+      this.client,
+      this.context.names.topic,
+    );
     this.topicId = topicId;
     const wanted = partitions.map(({ partitionIndex }) => (
       { partitionIndex, acknowledgementBatches: [] }
@@ -129,13 +136,13 @@ class ShareSession {
     });
     if (response.errorCode !== kafkaError.none) throw new Error(`code ${response.errorCode}`);
     const fetched = response.responses.flatMap(({ partitions }) => partitions);
-    if (fetched.length === 0) await sleep(this.program.clock, RETRY_MS);
+    if (fetched.length === 0) await sleep(this.context.program.clock, RETRY_MS);
     return fetched.flatMap(({ partitionIndex: partition, records, acquiredRecords }) =>
       [...batchesIn(records)].flatMap((batch) => [...recordsOf(batch)]).map((
         { offset, value },
       ) => ({
         body: textOf(value!),
-        address: addressOf(partition, offset),
+        address: addressOf(this.context.names, partition, offset),
         attempt: acquiredRecords.find(({ lastOffset }) => offset <= lastOffset)!.deliveryCount,
         leaseMs: response.acquisitionLockTimeoutMs,
         renew: () => this.acknowledge(partition, offset, TYPES.renew),
@@ -172,7 +179,7 @@ class ShareSession {
 
   /** Closes the connection after a timeout, because the late response would confuse the next. */
   private inTime<T>(response: Promise<T>): Promise<T> {
-    return inTime(this.program.clock, response).catch((thrown) => {
+    return inTime(this.context.program.clock, response).catch((thrown) => {
       this.client[Symbol.dispose]();
       throw thrown;
     });

@@ -4,13 +4,11 @@ import { toTrilogError } from "../../../../lib/base/errors.ts";
 import * as library from "../../../../lib/queue/client/mod.ts";
 import type { Counts, JobRequest, ListedJob, Outcome } from "../model/history.ts";
 import {
-  addressOf,
   bodyOf,
   countsIn,
   type Delivery,
   type Driver,
   type DriverContext,
-  GROUP,
   type Handler,
   headersOf,
   nameIn,
@@ -19,7 +17,6 @@ import {
   type Sent,
   stored,
   TICKS,
-  TOPIC,
   WALL_START_MS,
   type WorkerOptions,
 } from "./driver.ts";
@@ -55,21 +52,28 @@ export class LibraryDriver implements Driver {
 
   private async enqueue(job: JobRequest): Promise<Sent> {
     const { id, key, delayMs, ttlMs, priority } = job;
-    const { address, duplicate } = await this.client.enqueue(TOPIC, bodyOf(job), {
-      ...id !== null && { id },
-      ...key !== null && { key },
-      ...delayMs > 0 && { delayMs },
-      ...ttlMs !== null && { expiresInMs: ttlMs },
-      priority,
-    });
+    const { address, duplicate } = await this.client.enqueue(
+      this.context.names.topic,
+      bodyOf(job),
+      {
+        ...id !== null && { id },
+        ...key !== null && { key },
+        ...delayMs > 0 && { delayMs },
+        ...ttlMs !== null && { expiresInMs: ttlMs },
+        priority,
+      },
+    );
     return { result: duplicate ? "duplicate" : "stored", address };
   }
 
   private async produce(job: JobRequest): Promise<Sent> {
     const producer = this.client.producer({ deliveryMs: 10_000 });
     try {
-      const { partition, offset } = await producer.send(TOPIC, messageOf(job, this.client));
-      return stored(partition, offset);
+      const { partition, offset } = await producer.send(
+        this.context.names.topic,
+        messageOf(job, this.client),
+      );
+      return stored(this.context.names, partition, offset);
     } finally {
       await producer.stop();
     }
@@ -77,13 +81,17 @@ export class LibraryDriver implements Driver {
 
   /** Uses `process` if the worker runs one job at a time or three, and `work` otherwise. */
   async work({ concurrency, settings, stop }: WorkerOptions, handle: Handler): Promise<void> {
-    const options = { group: GROUP, ...settings };
+    const options = { group: this.context.names.group, ...settings };
     if (concurrency % 2 === 1) {
-      const worker = this.client.process(TOPIC, { ...options, concurrency }, processWith(handle));
+      const worker = this.client.process(
+        this.context.names.topic,
+        { ...options, concurrency },
+        processWith(handle),
+      );
       stop.addEventListener("abort", () => void worker.stop({ graceMs: 60_000 }).catch(() => {}));
       return await worker.finished;
     }
-    const worker = this.client.work(TOPIC, options);
+    const worker = this.client.work(this.context.names.topic, options);
     stop.addEventListener("abort", () => void worker.stop());
     await Promise.all(Array.from({ length: concurrency }, async () => {
       for (let job = await worker.next(); job !== null; job = await worker.next()) {
@@ -95,17 +103,19 @@ export class LibraryDriver implements Driver {
 
   async counts(): Promise<Record<string, Counts>> {
     if (!this.context.hasThirdLevel()) return {};
-    const jobs = this.client.jobs(GROUP);
+    const jobs = this.client.jobs(this.context.names.group);
     const groups = await this.client.jobGroups();
     return {
       "counts()": countsIn(await jobs.counts()),
       "describe()": countsIn((await jobs.describe()).counts),
-      "jobGroups()": countsIn(groups.find(({ group }) => group === GROUP)!.counts),
+      "jobGroups()": countsIn(
+        groups.find(({ group }) => group === this.context.names.group)!.counts,
+      ),
     };
   }
 
   get operator(): Operator {
-    const jobs = this.client.jobs(GROUP);
+    const jobs = this.client.jobs(this.context.names.group);
     return {
       configure: (change) => jobs.configure(change),
       setPaused: (isPaused) => isPaused ? jobs.pause() : jobs.resume(),
@@ -144,7 +154,7 @@ function deliveryOf(job: library.Job, report: Delivery["report"]): Delivery {
   const { attempt, signal } = job;
   return {
     body: job.text(),
-    address: addressOf(job.partition, job.offset),
+    address: `${job.topic}/${job.partition}/${job.offset}`,
     attempt,
     signal,
     report,

@@ -100,6 +100,8 @@ export interface Settings {
   readonly leaseMs: number;
   readonly ordered: boolean;
   readonly hasDeadLetters: boolean;
+  /** Whether the group is that of an SQS queue, all of whose workers use SQS. */
+  readonly isQueue: boolean;
   /** The value 0 means no timeout. */
   readonly timeoutMs: number;
   readonly rate: { readonly limit: number; readonly periodMs: number } | null;

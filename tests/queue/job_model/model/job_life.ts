@@ -55,12 +55,17 @@ export class JobLife {
   }
 
   /** Returns the states in which a job may be displayed during an audit. Null means unlisted. */
-  displayed({ phase, since }: State, audit: Interval): (DisplayedState | null)[] {
+  displayed(state: State, audit: Interval): (DisplayedState | null)[] {
+    const { phase, since } = state;
+    // A queue keeps a dead message only until it is copied, and no worker receives during an audit.
+    if (phase === "dead" && this.history.settings.isQueue) return [];
     if (phase === "running" || phase === "dead") return [phase];
     if (phase !== "waiting") return [null];
     const mayBeBlocked = this.history.settings.ordered && this.job.key !== null;
+    const hidden = this.transitions.isHiddenByReceive(state) ? "running" : "delayed";
+    const mayBeHidden = hidden === "running" || this.mayBeDelayed();
     return [
-      ...since.toMs > audit.fromMs && this.mayBeDelayed() ? ["delayed" as const] : [],
+      ...since.toMs > audit.fromMs && mayBeHidden ? [hidden] as const : [],
       ...since.fromMs <= audit.toMs ? ["ready" as const] : [],
       ...since.fromMs <= audit.toMs && mayBeBlocked ? ["blocked" as const] : [],
     ];
@@ -98,6 +103,7 @@ export class JobLife {
     }
     addActions();
     add((state) => transitions.afterWaiting(state, nowMs));
+    if (history.settings.isQueue) addActions();
     // Any worker may finish a job, even after its lease has expired.
     for (const run of job.runs) {
       if (run.outcome?.kind !== "done" || run.toMs > nowMs) continue;
@@ -118,7 +124,7 @@ export class JobLife {
     }
     const due = this.states.filter(({ phase, attempts, since }) =>
       phase === "waiting" && attempts === run.attempt - 1 && since.fromMs <= run.fromMs
-    );
+    ).filter((state) => !this.transitions.isUsedUp(state));
     // A job that is cancelled after its delivery still starts.
     const cancelled = this.states.filter(({ phase, since }) =>
       phase === "cancelled" && since.toMs >= deliveredMs

@@ -6,7 +6,7 @@
 
 import type { Action, History, Interval, Job, Outcome, Run } from "./history.ts";
 
-/** `forgotten` is a dead job that was copied at feature level 2, which does not keep it listed. */
+/** `forgotten` is a dead job that was copied, which neither level 2 nor a queue keeps listed. */
 type Phase =
   | "absent"
   | "waiting"
@@ -95,6 +95,12 @@ export class Transitions {
       ...hazards.map(({ recoveredMs }) => recoveredMs),
     );
     const since = { fromMs, toMs };
+    if (history.settings.isQueue) {
+      // No fault shortens a visibility timeout.
+      const { leaseMs } = history.settings;
+      const visible = { fromMs: history.deliveredMs(run) + leaseMs, toMs: toMs + leaseMs };
+      return this.afterOutcome(state, { kind: "retry", delayMs: 0 }, visible);
+    }
     const states = [undefined, 0].flatMap((delayMs) =>
       this.afterOutcome(state, { kind: "retry", ...delayMs === 0 && { delayMs } }, since)
     );
@@ -128,7 +134,8 @@ export class Transitions {
     if (isDead) {
       return [{ ...state, ...letters, phase: "waiting", attempts: 0, since, error: null }];
     }
-    const isDelayed = phase === "waiting" && state.since.toMs > action.fromMs;
+    const isDelayed = phase === "waiting" && state.since.toMs > action.fromMs &&
+      !this.isHiddenByReceive(state);
     return isDelayed && action.kind === "retry" ? [{ ...state, since }] : [];
   }
 
@@ -141,9 +148,14 @@ export class Transitions {
   afterWaiting(state: State, nowMs: number): State[] {
     const { history, job: { sent, delayMs, ttlMs } } = this;
     const expiresMs = sent.fromMs + delayMs + (ttlMs ?? Infinity) - 1;
+    const moved: State[] = !this.isUsedUp(state) || state.since.fromMs > nowMs ? [] : [
+      { ...state, phase: "dead", since: { fromMs: state.since.fromMs, toMs: nowMs } },
+      { ...state, phase: "forgotten" },
+    ];
     if (state.phase === "waiting" && expiresMs <= nowMs) {
-      return [{ ...state, phase: "expired", since: { fromMs: expiresMs, toMs: nowMs } }];
+      return [...moved, { ...state, phase: "expired", since: { fromMs: expiresMs, toMs: nowMs } }];
     }
+    if (moved.length > 0) return moved;
     const isOldDeath = state.phase === "dead" && history.settings.hasDeadLetters &&
       state.since.fromMs < history.thirdLevelMs;
     if (!isOldDeath) return [];
@@ -151,6 +163,17 @@ export class Transitions {
     const isRising = history.thirdLevelMs <= this.copiedMs(state);
     const maxLetters = state.minLetters + 1;
     return [{ ...state, phase: "forgotten" }, ...isRising ? [{ ...state, maxLetters }] : []];
+  }
+
+  /** A queue cannot tell a message that was put off from one that is being worked on. */
+  isHiddenByReceive({ attempts }: State): boolean {
+    return this.history.settings.isQueue && attempts > 0;
+  }
+
+  /** Returns whether the next receive moves a job to the dead-letter queue instead of running it. */
+  isUsedUp({ phase, attempts }: State): boolean {
+    const { isQueue, retries } = this.history.settings;
+    return isQueue && phase === "waiting" && attempts > retries;
   }
 
   /** Returns the time by which a dead job has its dead letter. */
@@ -169,6 +192,7 @@ export class Transitions {
       phase: "waiting",
       since: { fromMs: since.fromMs + waitMs - 1, toMs: since.toMs + roundedUp(waitMs) },
     });
+    if (history.settings.isQueue) return [waiting(state, delayMs!)];
     if (kind === "release") {
       return [waiting({ ...state, attempts: state.attempts - 1 }, delayMs ?? 0)];
     }

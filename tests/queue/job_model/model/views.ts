@@ -69,6 +69,8 @@ function* counts(history: History, lives: Lives): Generator<Violation> {
     for (const [view, displayed] of audit.counts) {
       for (const [name, value] of Object.entries(displayed) as [CountName, number][]) {
         if (COUNTERS.includes(name) && !hasCounters) continue;
+        // SQS has no action that reports a failure.
+        if (name === "failedAttempts" && history.settings.isQueue) continue;
         const [min, max] = expected.get(name) ?? expectedCount(history, lives, audit, name);
         expected.set(name, [min, max]);
         if (value >= min && value <= max) continue;
