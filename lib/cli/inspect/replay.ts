@@ -78,7 +78,7 @@ export function replay(
     )
     .sort((left, right) => right.last.index - left.last.index)[0];
   if (startSnapshot === undefined && log.firstIndex > 1) {
-    const state = `its log begins at entry ${log.firstIndex}, and no snapshot before that is kept`;
+    const state = `its log begins at entry ${log.firstIndex}, and no earlier snapshot remains`;
     throw new TrilogError("invalid_argument", `Cannot replay ${identity.group}: ${state}`);
   }
   const isCoordinatorPartition = readReplicaManifest(disk, directory)?.topic === COORDINATOR_TOPIC;

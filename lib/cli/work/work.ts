@@ -86,7 +86,7 @@ export interface WorkEnvironment {
 export function workOnTopic(invocation: WorkInvocation): Promise<number> {
   const { flags, words, terminal, signal } = invocation;
   if (words.length === 0) {
-    throw new TrilogError("usage", "Cannot work: the command is missing; put it after --");
+    throw new TrilogError("usage", "Cannot run jobs: the command is missing; put it after --");
   }
   // Invalid flags are reported without a connection.
   workOptions(flags);

@@ -147,8 +147,8 @@ export function checkPeerRecord(
     return new TrilogError("superseded", `Cannot admit ${peerLabel}: ${supersededReason}`);
   }
   if (peer.startCounter >= record.highestStartCounter) return null;
-  const reason = `its data directory was rolled back to start ${peer.startCounter}, but start ` +
-    `${record.highestStartCounter} was seen earlier`;
+  const reason = "its data directory was rolled back to an older copy: its count of starts is " +
+    `${peer.startCounter}, but had already reached ${record.highestStartCounter}`;
   return new TrilogError("rolled_back", `Cannot admit ${peerLabel}: ${reason}`);
 }
 

@@ -78,7 +78,8 @@ export class JobProcessor {
       throw new TrilogError("invalid_argument", `Cannot use option concurrency: ${reason}`);
     }
     if (typeof handler !== "function") {
-      throw new TrilogError("invalid_argument", "Cannot process jobs: the handler is no function");
+      const message = "Cannot process jobs: the handler is not a function";
+      throw new TrilogError("invalid_argument", message);
     }
     this.clock = access.clock;
     this.worker = new Worker(access, topics, options);

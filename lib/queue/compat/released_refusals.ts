@@ -58,7 +58,20 @@ const REWORDINGS: readonly (readonly [released: RegExp, replacement: string])[] 
     /register producer: it names a partition$/,
     "register producer: a producer cannot be bound to one partition",
   ],
+  [
+    /there are (\d+) partitions and no partition (\d+)$/,
+    "partition $2 does not exist; the topic's partition count is $1",
+  ],
+  [
+    /: (\d+) different brokers are needed$/,
+    ": give one broker for each replica ($1 in all), and name no broker twice",
+  ],
+  [/: request (\S+) was used for (\S+)$/, ": request id $1 was already used for the command $2"],
   // Coordinators.
+  [
+    /^Cannot go on as (.+) of group (.+): (.+) has the partition in generation (\d+)$/,
+    "Cannot continue as member $1 of group $2: member $3 has the partition in generation $4",
+  ],
   [/its home coordinates it from now on$/, "the group has moved to a coordinator partition"],
   [/^Cannot go on as /, "Cannot continue as "],
   [
@@ -84,6 +97,7 @@ const REWORDINGS: readonly (readonly [released: RegExp, replacement: string])[] 
   [/epoch (\d+) is over: /, "epoch $1 was fenced: "],
   [/is not closed everywhere yet$/, "has not been completed in all its partitions yet"],
   [/^Cannot keep offsets of a producer: /, "Cannot commit offsets for a producer: "],
+  [/its transaction has ended meanwhile$/, "its transaction has already ended"],
   // Partitions.
   [/epoch (\d+) was followed by epoch (\d+)$/, "its epoch $1 was fenced by epoch $2"],
   [/epoch (\d+) has ended, epoch (\d+) goes on$/, "its epoch $1 was fenced by epoch $2"],

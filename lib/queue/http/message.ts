@@ -116,7 +116,9 @@ export function failure(error: TrilogError, fields: JsonFields = {}): HttpRespon
 
 /** Returns the response for a path that exists but does not support the method. */
 export function wrongMethod(allowed: readonly string[]): HttpResponse {
-  const message = `Cannot serve request: this path takes ${allowed.join(", ")}`;
+  const message = `Cannot serve request: the HTTP method for this path must be ${
+    allowed.join(" or ")
+  }`;
   const fields = { status: "failure", message, code: "no_such_route" };
   return json(405, fields, { allow: allowed.join(", ") });
 }

@@ -152,7 +152,9 @@ export class HttpRouter {
     admission.check(principal, route.method, route.path, parameters);
     const login = new AuthenticatedLogin(admission.access, principal);
     const reauthorize = () => {
-      if (!login.isValid) throw requestError("unauthorized", "the user has changed; log in again");
+      if (!login.isValid) {
+        throw requestError("unauthorized", "the user's account has changed; log in again");
+      }
       admission.check(principal, route.method, route.path, parameters);
     };
     const responseMs = limits.responseMs + (route.extraMs?.(parameters) ?? 0);

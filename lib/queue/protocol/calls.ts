@@ -117,7 +117,7 @@ export function hasLoginEnded(call: unknown): boolean {
  */
 export function requireLogin(call: unknown): void {
   if (!hasLoginEnded(call)) return;
-  const message = "Cannot answer request: the user has changed, so the client has to log in again";
+  const message = "Cannot answer request: the user's account has changed; log in again";
   throw new TrilogError("unavailable", message);
 }
 

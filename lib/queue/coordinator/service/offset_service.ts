@@ -78,7 +78,7 @@ export const claim: OffsetHandler<typeof claimMethod> = async (
  */
 function requireValidGeneration({ label }: GroupOffsets, generation: number): void {
   if (generation <= MAX_GENERATION) return;
-  const message = `Cannot claim ${label}: no group has generation ${generation}`;
+  const message = `Cannot claim ${label}: generation ${generation} is above the highest allowed`;
   throw new TrilogError("invalid_argument", message);
 }
 

@@ -217,6 +217,6 @@ async function requireRaisedLevel(
 
 function requireMessageCount(count: number): void {
   if (count >= 1 && count <= MAX_MESSAGES) return;
-  const reason = `a request has 1 to ${MAX_MESSAGES} messages, not ${count}`;
+  const reason = `a request must have 1 to ${MAX_MESSAGES} messages, not ${count}`;
   throw new TrilogError("invalid_argument", `Cannot use queue: ${reason}`);
 }

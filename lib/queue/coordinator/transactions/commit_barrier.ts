@@ -48,7 +48,7 @@ export class CommitBarrier {
   async runCommit<T>(commit: () => Promise<T>): Promise<T> {
     if (this.hasLease()) await this.releases.wait(() => !this.hasLease(), WAIT_MS);
     if (this.hasLease()) {
-      const reason = "a backup delays commits for a few seconds";
+      const reason = "a running backup has paused commits for a few seconds";
       throw new TrilogError("unavailable", `Cannot commit transaction: ${reason}`);
     }
     this.commitsInFlight += 1;

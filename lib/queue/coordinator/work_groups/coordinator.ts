@@ -271,7 +271,8 @@ export class WorkGroupCoordinator {
     const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
     const isPolled = this.lending.isAwaited(group);
     if (!hasJobs && !isPolled && !this.waitingRequests.some(isWaitingForJobs)) return;
-    const reason = "stop its workers first. A dead worker counts until its lease expires";
+    const reason =
+      "stop its workers first. A dead worker counts as running until its lease expires";
     throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
   }
 
