@@ -29,9 +29,9 @@ export const command = defineCommand({
     "  pause:      a server is paused with SIGSTOP and resumed\n" +
     "  partition:  network links are cut in both directions\n" +
     "  one-way:    network links are cut in one direction\n" +
-    "  power:      all servers lose power and their unsynced data\n" +
-    "  slow-disk:  every sync of a server is delayed\n" +
-    "  io-error:   a read, a write or a sync fails\n" +
+    "  power:      all servers lose power, and their unsynced data is lost\n" +
+    "  slow-disk:  every disk sync of a server is delayed\n" +
+    "  io-error:   a disk read, write or sync fails\n" +
     "  clock:      the clocks of a server jump\n" +
     "  disk-full:  the disk of a server runs out of space\n" + "\n" +
     "The faults `kill`, `pause`, `partition` and `one-way` are always available. The faults\n" +
@@ -47,8 +47,8 @@ export const command = defineCommand({
     "$KAFKA_BOOTSTRAP_SERVERS.",
     "For each message, such as `order 17`, it must print what it did, such as `charged " +
     "order 17`.",
-    "After some of these lines it is killed before it can acknowledge the message, and " +
-    "restarted.",
+    "Sometimes trilog kills the program after it has printed such a line and before it can",
+    "acknowledge the message, and then restarts it.",
     "The kills stop after --duration, and the program must then process the remaining " +
     "messages.",
   ].join("\n"),

@@ -145,10 +145,10 @@ const replaceManager = managersCommand({
   name: "replace-manager",
   summary: "replace a running or failed manager with a new one",
   details: "Before or after this command, start the new manager with an empty data directory\n" +
-    "and with --peers listing the other managers and itself. It must not be a manager\n" +
-    "already. Once it has caught up and become a voter, the old manager is removed,\n" +
-    "and the old manager's process exits. Ctrl-C stops the replacement at its current\n" +
-    "step. Run the same command again to continue.",
+    "and with --peers listing the other managers and itself. The new manager must not\n" +
+    "already be one of the managers. Once it has caught up and become a voter, the\n" +
+    "old manager is removed, and the old manager's process exits. Ctrl-C stops the\n" +
+    "replacement at its current step. Run the same command again to continue.",
   examples: [
     "trilog cluster replace-manager m1 m4=127.0.0.1:9004",
     "trilog cluster replace-manager m1 m4=127.0.0.1:9004 --json",
@@ -177,9 +177,9 @@ const recover = defineCommand({
   summary: "recover partitions that have permanently lost a majority of their replicas",
   details: "Use this only if the lost brokers will never return. It can lose data: any\n" +
     "message that was acknowledged after the highest offset shown by --dry-run is\n" +
-    "lost. The partition continues in a new epoch from the surviving replica with the\n" +
-    "most complete log. If an old replica returns later, it is refused and its files\n" +
-    "are set aside.",
+    "lost. The partition continues from the surviving replica with the most complete\n" +
+    "log, and its offsets have a gap at that point. If a lost replica returns later,\n" +
+    "it is refused and its files are set aside.",
   examples: [
     "trilog cluster recover --dry-run",
     "trilog cluster recover logs/0 logs/1 --accept-loss",

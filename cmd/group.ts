@@ -30,8 +30,8 @@ const describe = defineCommand({
   name: "describe",
   summary: "show a group's members, and its committed offset and lag in each partition",
   details: "The lag is the number of messages in a partition after the group's committed\n" +
-    "offset. For a work group, it shows the settings, the workers, and the number of\n" +
-    "jobs in each state.",
+    "offset. For a work group, the command shows the settings, the workers, and the\n" +
+    "number of jobs in each state.",
   examples: ["trilog group describe billing", "trilog group describe billing --json"],
   positionals: groupName,
   flags: queueFlags,
@@ -94,7 +94,7 @@ const remove = defineCommand({
   name: "delete",
   summary: "delete a group and its progress in all partitions",
   details: "The group must have no active members or workers. If a group with the same name\n" +
-    "is created later, it starts like any new group.",
+    "is created later, it inherits nothing from the deleted group.",
   examples: ["trilog group delete billing", "trilog group delete billing --json"],
   positionals: groupName,
   flags: queueFlags,
@@ -106,7 +106,8 @@ const dead = defineCommand({
   summary: "list, retry or discard the dead jobs of a work group",
   details: "A job is dead when its last retry has failed or a worker has rejected it. If the\n" +
     "group has a dead-letter topic, dead jobs are copied to that topic, and this\n" +
-    "command then leaves them out. trilog job also shows those, and their errors.",
+    "command then ignores them. `trilog job list` shows the copied jobs too, and\n" +
+    "`trilog job show` shows their errors.",
   examples: [
     "trilog group dead mail",
     "trilog group dead mail --revive",

@@ -31,9 +31,9 @@ export const command = defineCommand({
     "This command changes nothing and takes no lock, so it is safe on a directory that is " +
     "in use.",
     "It verifies the checksum of every record. `trilog verify` also checks the snapshots.",
-    "--at replays the stored log and shows the accounts, keys or offsets at that point. " +
-    "--diff",
-    "compares the log entries and resulting state of two replicas, and exits with 1 if " +
+    "--at replays the stored log and shows the state at that point: the accounts of a",
+    "bank, the keys of a key-value store, or the offsets of a partition.",
+    "--diff compares the log entries and resulting state of two replicas, and exits with 1 if " +
     "they differ.",
   ].join("\n"),
   examples: [

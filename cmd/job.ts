@@ -17,8 +17,9 @@ const address = { help: "address of one job, as TOPIC/PARTITION/OFFSET", optiona
 const list = defineCommand({
   name: "list",
   summary: "list the unfinished jobs of a work group, ordered by address",
-  details: "A job is ready, delayed (scheduled for later or waiting for a retry), blocked\n" +
-    "(waiting for its key), running, or dead (it will not be retried).",
+  details: "A job's address is TOPIC/PARTITION/OFFSET. A job is ready, delayed (scheduled\n" +
+    "for later or waiting for a retry), blocked (waiting for an earlier job with the\n" +
+    "same key), running, or dead (it will not be retried automatically).",
   examples: [
     "trilog job list senders",
     "trilog job list senders --state dead --error timeout --after mail/0/900",
@@ -41,8 +42,9 @@ const retry = defineCommand({
   name: "retry",
   summary: "make dead or delayed jobs ready now",
   details: "A dead job gets all its retries again, even if it was copied to the dead-letter\n" +
-    "topic. Other groups do not run it again. A filter without --state selects only\n" +
-    "dead jobs. If the command is interrupted, run it again.",
+    "topic. Only this group runs the job again, even if other groups read its topic.\n" +
+    "If you select jobs with --topic or --error and omit --state, only dead jobs are\n" +
+    "retried. If the command is interrupted, run it again.",
   examples: [
     "trilog job retry senders mail/0/1234",
     "trilog job retry senders --state dead --error timeout",
@@ -54,9 +56,10 @@ const retry = defineCommand({
 
 const cancel = defineCommand({
   name: "cancel",
-  summary: "finish jobs without running them",
-  details: "A running job is aborted when its worker next renews the lease. An ordered group\n" +
-    "does not cancel running jobs. With --id, the id can be enqueued again afterwards.\n" +
+  summary: "cancel jobs, so that they count as finished and do not run",
+  details: "A running job is aborted when its worker next renews the job's lease. Running\n" +
+    "jobs cannot be cancelled in a group that has the setting --ordered. After you\n" +
+    "cancel a job with --id, a new job can be enqueued with the same id.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

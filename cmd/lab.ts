@@ -9,8 +9,8 @@ export const command = defineCommand({
   details: [
     "The page runs trilog's real Raft, storage and replication code in the browser, with a",
     "simulated clock, network and disk. You can crash nodes, cut links, send commands, step",
-    "through messages, and click anything for an explanation. A link reproduces the whole " +
-    "run.",
+    "through messages, and click anything for an explanation. The button Copy link",
+    "creates a URL that reproduces the whole run.",
     "",
     "--export writes the page as a single HTML file that works offline, for a web site or a",
     "course.",

@@ -20,9 +20,10 @@ const set = defineCommand({
   name: "set",
   summary: "create or change a schedule",
   details: "The cluster adds one job to the topic at every time that matches the cron\n" +
-    "expression, even while servers fail. The fields are minute, hour, day, month and\n" +
-    "weekday, and may be preceded by the second. The flags replace the whole\n" +
-    "definition. Setting the same definition again has no effect.",
+    "expression, even if some servers fail. The fields of the expression are minute,\n" +
+    "hour, day, month and weekday. An optional field for seconds may come first.\n" +
+    "If the schedule exists, its whole definition is replaced, so omitted flags return\n" +
+    "to their defaults. Setting the same definition again has no effect.",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *' --zone Europe/Berlin --value '{}'",
     "trilog schedule set billing hourly --cron @hourly --missed all",
@@ -34,7 +35,7 @@ const set = defineCommand({
 
 const list = defineCommand({
   name: "list",
-  summary: "list the schedules of a topic, with their last and next ticks",
+  summary: "list the schedules of a topic, with the last and next time that each is due",
   examples: ["trilog schedule list reports", "trilog schedule list reports --json"],
   positionals: { topic },
   flags: queueFlags,
@@ -65,7 +66,7 @@ const remove = defineCommand({
 
 export const command = defineCommand({
   name: "schedule",
-  summary: "add jobs to a topic at the times of cron expressions",
+  summary: "add jobs to a topic at times given by cron expressions",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *'",
     "trilog schedule list reports",

@@ -14,8 +14,8 @@ export const command = defineCommand({
     "joins it stores a second replica. With three servers, the cluster survives the\n" +
     "failure of any one of them.\n" +
     "\n" +
-    'With --json, the server prints {"address":"HOST:PORT"} on standard output. With\n' +
-    "port 0, that line tells a test which port the system has chosen.",
+    'With --json, the server prints {"address":"HOST:PORT"} on standard output. If the\n' +
+    "port in --listen is 0, that line shows which free port was chosen.",
   examples: [
     "trilog server",
     "trilog server --json --listen 127.0.0.1:0 --data /tmp/test-queue",

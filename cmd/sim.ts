@@ -9,10 +9,10 @@ import { TRANSACTION_FAULT_KINDS } from "../lib/verify/sim/transactions/options.
 
 const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   crash: "a process is killed and restarted",
-  power: "a machine loses power and some of its unsynced data",
+  power: "a machine loses power, and some of its unsynced data is lost",
   pause: "a process is paused and resumed",
   partition: "network links are cut",
-  clog: "network links deliver with a delay",
+  clog: "network links deliver messages late",
   clock: "a wall clock jumps",
   slow_disk: "every sync of a disk is delayed",
   disk_full: "a disk runs out of space",
@@ -24,16 +24,16 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   membership: "the voters of a Raft group change",
   transfer: "leadership is transferred",
   starve: "processes get very little CPU time",
-  delete_group: "the directory of a Raft group is deleted",
+  delete_group: "one node's files of a Raft group are deleted",
   put_back: "a disk is restored from an old copy",
-  reads: "servers restart with lease-based reads toggled",
-  diverge: "the state of a follower loses a command",
+  reads: "servers restart with lease-based reads switched on or off",
+  diverge: "a follower's state machine skips one command",
   reset: "the connections of a running node are reset",
-  quarantine: "a node finds a replica corrupt and closes it",
+  quarantine: "a node detects that one of its replicas is corrupt, and closes it",
   unadopted: "a process is killed while it installs a snapshot",
   restart: "a server is shut down cleanly and restarted",
   crash_point: "a process dies right after a disk operation",
-  lost_group: "the directory of a Raft group is lost",
+  lost_group: "a server restarts without its files of one Raft group",
   consumer: "a consumer dies or stops, and is replaced",
   move: "a partition is moved to other brokers",
   drain: "a broker is drained for a while",
@@ -53,7 +53,7 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   hold_forwarded: "a request forwarded to a coordinator is delayed",
   hold_decision: "a coordinator's commit or abort is delayed",
   hold_answer: "the response to a client is delayed",
-  successor: "a client is paused, and a second instance starts",
+  successor: "a client is paused, and a second instance of that client starts",
 };
 
 const flags = {
@@ -78,8 +78,9 @@ export const command = defineCommand({
   name: "sim",
   summary: "simulate a cluster under faults, with a virtual clock, network and disk",
   details: [
-    "The same seed always produces the same run and the same trace hash. A failing run is",
-    "minimised, and its faults are printed. The exit status is 10 if an invariant was " +
+    "The same seed always produces the same run and the same hash of its events.",
+    "A failing run is reduced to the faults that are needed for the failure, and these",
+    "are printed. The exit status is 10 if an invariant was " +
     "violated,",
     "11 if there was no progress after the faults ended, and 12 if a node's code threw an " +
     "error.",

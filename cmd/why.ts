@@ -11,8 +11,9 @@ export const command = defineCommand({
   summary: "trace a message: who sent it, when each replica stored it, and who read it",
   details: [
     "Brokers keep this information in memory, so it is lost when they restart. They keep the\n" +
-    "last 64 producers and readers of each partition, and the last 10,000 jobs of each coordinator",
-    "partition. The times shown for an old message are less precise than those for a recent one.",
+    "last 64 producers and readers of each partition, and the last 10,000 jobs of each of",
+    "the 16 internal partitions that store the state of groups.",
+    "The times shown for an old message are less precise than those for a recent one.",
     "A reader may have fetched a message that it never processed.",
   ].join("\n"),
   examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],

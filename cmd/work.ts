@@ -19,13 +19,15 @@ export const command = defineCommand({
     "  75     the job is retried, and this attempt does not count towards --retries\n" +
     "  other  the job is retried after a delay, and becomes a dead job after the last retry\n" +
     "\n" +
-    "The end of standard error is stored with a failed attempt (trilog job show). A\n" +
-    "command is killed when its job times out, is cancelled or loses its lease.\n" +
+    "If an attempt fails, the last part of the command's standard error is stored,\n" +
+    "and `trilog job show` prints it. A running command is killed when its job times\n" +
+    "out, is cancelled or loses its lease.\n" +
     "\n" +
     "If a worker is killed, its jobs go to other workers when their leases expire.\n" +
     "--retries, --backoff, --dead-letters, --ordered and --lease are settings of the\n" +
     "group, so they apply to all of its workers. On Ctrl-C, running commands finish\n" +
-    "and all other jobs are released. A second Ctrl-C kills the commands.",
+    "and the jobs that this worker has not started return to the group. A second\n" +
+    "Ctrl-C kills the commands.",
   examples: [
     "trilog work jobs --group mail --parallel 4 -- ./send.sh",
     "trilog work jobs --group mail --retries 5 --backoff 1s..10m --dead-letters dead -- ./send.sh",

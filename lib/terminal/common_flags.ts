@@ -53,8 +53,8 @@ export const memberFlags = {
   takeoverAfter: {
     type: "duration",
     default: "60s",
-    help: "how long a member must be unreachable before an empty server at another address may " +
-      "replace it under the same name",
+    help: "how long a member must be unreachable before a server with the same name, an " +
+      "empty data directory and another address may replace it",
   },
 } as const;
 
@@ -79,8 +79,8 @@ export const nodeFlags = {
     type: "integer",
     min: FIRST_LEVEL,
     max: HIGHEST_LEVEL,
-    help: "highest feature level to support; a lower value keeps a downgrade to an older trilog " +
-      "possible",
+    help: "highest feature level (version of the features and data formats) to support; " +
+      "a lower value keeps a downgrade to an older trilog possible",
   },
   logLevel: {
     type: "choice",
@@ -98,7 +98,7 @@ export const nodeFlags = {
   tlsCert: { type: "path", help: "accept TLS connections, using the certificate in this file" },
   tlsKey: {
     type: "path",
-    help: "file with the certificate's private key; SIGHUP reloads both files",
+    help: "file with the certificate's private key; SIGHUP reloads the certificate and the key",
   },
   insecure: {
     type: "boolean",
