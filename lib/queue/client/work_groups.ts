@@ -1,6 +1,8 @@
 /**
  * This module administers work groups. It lists, describes, resets, deletes, backs up and restores
  * them. It also handles their dead jobs, which are the jobs that have failed permanently.
+ *
+ * In a group's progress, `taken` counts the jobs that have been delivered and are still running.
  */
 
 import { toTrilogError } from "../../base/errors.ts";

@@ -3,8 +3,9 @@
  * A tick is a time at which a schedule sends a message. If the clock jumps forward, ticks wait for
  * a while. Log retention detects such jumps with the same check.
  *
- * A partition drops any tick that is not later than the last one of the same schedule. A tick that
- * was sent far too early would therefore block its schedule until the real time reached that tick.
+ * The partition that receives a schedule's messages drops any tick that is not later than the last
+ * one of the same schedule. A tick that was sent far too early would therefore block its schedule
+ * until the real time reached that tick.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -18,7 +19,7 @@ import type { ClockRecord } from "./schedule_table.ts";
  */
 const RECORD_INTERVAL_MS = 10 * 60_000;
 
-/** The clock of one leadership. */
+/** The clock that a coordinator uses for schedules during one term as leader. */
 export class ScheduleClock {
   private lastCheck: ClockCheck | null = null;
   /** The time to which the clock jumped, or 0 while it is trusted. */
@@ -27,8 +28,9 @@ export class ScheduleClock {
   constructor(private readonly clock: Clock, private readonly logTimeMs: () => number) {}
 
   /**
-   * Returns the earlier of the wall clock and the log append time. The wall clock is ahead right
-   * after a jump, and the log append time is ahead if an earlier leader's clock was.
+   * Returns the earlier of the wall clock and the log time, which is the timestamp that a new entry
+   * of the coordinator partition would get. The wall clock is ahead right after a jump. The log
+   * time is ahead if an earlier leader's clock was ahead.
    */
   nowMs(): number {
     return Math.min(this.clock.wallMs(), this.logTimeMs());

@@ -157,7 +157,9 @@ function find({ table, topic }: TopicContext, name: string): StoredSchedule | nu
   return schedule !== undefined && belongsTo(topic, schedule) ? schedule : null;
 }
 
-/** The schedules of a deleted topic stay in the table for a few seconds, but do not count. */
+/**
+ * The schedules of a deleted topic stay in the table for a few seconds, but requests ignore them.
+ */
 function belongsTo({ partitions }: TopicMetadata, { target }: StoredSchedule): boolean {
   return partitions[target.partition]?.raftGroupId === target.raftGroupId;
 }

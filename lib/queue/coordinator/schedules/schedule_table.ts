@@ -88,7 +88,10 @@ export class ScheduleTable {
     return [...this.schedules.keys()].sort().map((key) => this.schedules.get(key)!);
   }
 
-  /** Applies the command at a log index. Returns whether it had an effect. Throws a refusal. */
+  /**
+   * Applies the command at a log index. Returns whether it had an effect. Throws `storage_full` if
+   * a new schedule would exceed the limit.
+   */
   apply(command: ScheduleCommand, index: number): boolean {
     switch (command.kind) {
       case "set_schedule":

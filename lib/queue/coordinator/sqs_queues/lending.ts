@@ -6,6 +6,10 @@
  * a poll and to hide it until a deadline. The receiver gets a receipt (Amazon's receipt handle),
  * with which it can delete the message or change the deadline. The deadline is replicated, so this
  * module needs to track only the requests in progress.
+ *
+ * Each message is a job in the coordinator's table. A delivered message is in the state `lent`, and
+ * its `mark` is the deadline. To give up on a message means to move it to the state `dead`, because
+ * it was received too often. It is then copied to the dead-letter queue.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -91,7 +95,10 @@ export class Lending {
     return this.waiting.has(group);
   }
 
-  /** Resolves when the loans are committed, or with none when the poll has ended. */
+  /**
+   * Resolves with the loans (the lent messages) once they are committed, or with an empty list if
+   * the poll ends without a message.
+   */
   receive(request: PollRequest): Promise<Loan[]> {
     if (this.stopReason !== null) return Promise.reject(this.stopReason);
     return new Promise((resolve, reject) => {

@@ -3,6 +3,8 @@
  * from a dead-letter queue to other queues. It receives messages, sends them to their destination,
  * deletes them and records its progress. If a failover interrupts these steps, the messages become
  * visible and are sent again, and their destination detects the duplicates.
+ *
+ * A loan is a received message, which stays hidden from other receivers until a deadline.
  */
 
 import { sleep } from "../../../base/clock.ts";
@@ -22,7 +24,10 @@ import type { QueueContext } from "./queue_groups.ts";
 const BATCH_MESSAGES = 10;
 /** The rate of a task that has no limit of its own, which is Amazon's highest. */
 const DEFAULT_PER_SECOND = 500;
-/** This is well below the time for which a partition recognises a repeated send. */
+/**
+ * How long a received message stays hidden. This is well below the time for which a partition
+ * recognises a repeated send.
+ */
 const VISIBILITY_MS = 20_000;
 const REQUEST_MS = 5_000;
 const RETRY_DELAY_MS = 1_000;

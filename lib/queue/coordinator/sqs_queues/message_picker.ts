@@ -16,7 +16,7 @@ import { contentBytes } from "../work_groups/message_cache.ts";
 
 /**
  * A message that a round lends. It may be delivered only if the partition's table of jobs shows it
- * as lent after the round has been committed.
+ * in the state `lent` (delivered and hidden) after the round has been committed.
  */
 export interface Loan {
   readonly sharePartition: SharePartition;

@@ -1,6 +1,10 @@
 /**
  * This module counts and purges the messages of an SQS queue. The caller must first have created or
  * updated the queue's work group with `QueueGroups.prepare`.
+ *
+ * Each message is a job of that group. A `waiting` job may be delivered once its due time has come.
+ * A `blocked` job waits for an earlier job with the same key. A `lent` job has been delivered to an
+ * SQS client, and is hidden until a deadline.
  */
 
 import { TrilogError } from "../../../base/errors.ts";

@@ -2,6 +2,10 @@
  * PURE. This module decides whether an SQS receipt handle allows its holder to delete a message or
  * to change its visibility. It runs while the coordinator builds the log entry of a dispatch round,
  * so a message's state cannot be changed by another entry between the check and the change.
+ *
+ * Each message is a job of a work group. A `lent` job has been delivered to an SQS client, and is
+ * hidden until a deadline. Its `mark` is that deadline. A `finished` job has been deleted from the
+ * queue, and a `copied` job has been moved to the dead-letter queue.
  */
 
 import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";

@@ -1,6 +1,9 @@
 /**
  * This module repeats the response of a receive request that names the same attempt id again, as
  * Amazon's `ReceiveRequestAttemptId` does. The ids are in memory, so a failover forgets them.
+ *
+ * A loan is a received message. Its job is in the state `lent`, which means that the message is
+ * hidden until a deadline. The job's `mark` is that deadline.
  */
 
 import type { LentMessage } from "../../protocol/sqs.ts";

@@ -1,8 +1,11 @@
 /**
- * PURE. This module handles abandoned jobs, to which the application gave no outcome. A Kafka
- * member abandons its batch when it crashes, and a `for await` loop abandons its job when the loop
- * exits early. The job may have caused the crash or exit, so it becomes a suspect, as it does when
- * its lease expires. A suspect is delivered without other jobs (see `job_picker.ts`).
+ * PURE. This module handles abandoned jobs, to which the application gave no outcome. A member of a
+ * Kafka share group abandons its batch when it crashes, and a `for await` loop abandons its job
+ * when the loop exits early. The job may have caused the crash or exit, so it becomes a suspect, as
+ * it does when its lease expires. A suspect is delivered without other jobs (see `job_picker.ts`).
+ *
+ * A `taken` job has been delivered to a worker, which runs it or is about to. Its `mark` is the id
+ * of that delivery.
  */
 
 import type { WorkResult, WorkSettings } from "../../protocol/work.ts";

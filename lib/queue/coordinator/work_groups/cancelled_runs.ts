@@ -1,7 +1,7 @@
 /**
- * PURE. This module tracks the running jobs that were cancelled while their workers do not know it
- * yet. The replicated tables of job states show such jobs as finished, but they still count towards
- * the concurrency limit.
+ * PURE. This module tracks the running jobs that have been cancelled, until their workers learn of
+ * the cancellation. The replicated tables of job states show such jobs as finished, but they still
+ * count towards the concurrency limit.
  */
 
 import type { Delivery } from "../../protocol/work.ts";

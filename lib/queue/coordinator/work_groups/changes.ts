@@ -1,7 +1,16 @@
 /**
- * PURE. This module encodes state changes of jobs for the log. A change consists of its kind, its
- * distance from the previous change, the number of jobs, and any further fields that its kind
- * needs. Most changes take four bytes.
+ * PURE. This module encodes state changes of jobs for the log. A change consists of its kind, the
+ * number of offsets between the previous change and this one, the number of jobs, and any further
+ * fields that its kind needs. Most changes take four bytes.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ *   abandoned it.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -40,7 +49,10 @@ const codes = {
   admit: 10,
   /** Like `take`, for jobs that their worker does not start at once. */
   prefetch: 11,
-  /** The lease of running jobs has expired, so they may have crashed their worker. */
+  /**
+   * The lease of running jobs has expired, or their worker has abandoned them. They are flagged as
+   * suspects.
+   */
   suspect: 12,
   /** Waiting jobs of an ordered group wait for an earlier job with the same key. */
   block: 13,
@@ -78,8 +90,9 @@ export interface Change {
    */
   readonly delivery: number;
   /**
-   * For `retry`, `release`, `defer`, `admit`, `lend` and `extend`, the log append time from which
-   * the jobs may be delivered. It is 0 for other kinds.
+   * For `retry`, `release`, `defer`, `admit`, `lend` and `extend`, the time from which the jobs may
+   * be delivered, on the clock that timestamps the entries of the coordinator partition's log. It
+   * is 0 for other kinds.
    */
   readonly untilMs: number;
   /** The priority of the jobs. Only `admit` has one. */

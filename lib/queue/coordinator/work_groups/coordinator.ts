@@ -11,6 +11,10 @@
  * A job in the state `taken` is running, and its `mark` is the id of its delivery. The request
  * field `held` lists the jobs that the worker is running. `changes.ts` describes the kinds of
  * changes.
+ *
+ * A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ * abandoned it. The supply is the component that reads messages and finds the jobs that can be
+ * delivered.
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";

@@ -1,6 +1,7 @@
 /**
  * PURE. This module limits how many dead-lettered jobs users can still list, and for how long. Such
- * jobs are in the state `copied`, and their `mark` is the time at which they died.
+ * a job has failed permanently and has been copied to the dead-letter topic. Its state is `copied`,
+ * and its `mark` is the time at which it failed. To drop the job means to remove it from the list.
  */
 
 import type { WorkSettings } from "../../protocol/work.ts";

@@ -1,9 +1,10 @@
 /**
  * This module copies dead jobs to their group's dead-letter topic. A dead job is a job that was
- * rejected or has used up its retries. From feature level 3 on it then stays listed for a while, so
- * that it can be retried, and below that level it is finished. After a crash, the copy is sent
- * again to the same partition under the same producer identity, and that partition detects the
- * duplicate. A job that cannot be copied stays dead and does not block other jobs.
+ * rejected or has used up its retries. From feature level 3 on, the job then enters the state
+ * `copied`, in which users can still list and retry it for a while. Below that level, the job is
+ * finished once it has been copied. After a crash, the copy is sent again to the same partition
+ * under the same producer identity, and that partition detects the duplicate. A job that cannot be
+ * copied stays dead and does not block other jobs.
  */
 
 import { toTrilogError } from "../../../base/errors.ts";

@@ -1,7 +1,10 @@
 /**
- * PURE. This module lists the next due jobs of one queue of a share partition, in the order of their
- * delivery. The list is a cache of a search in the table. It may outlast a dispatch round, so each
- * range is checked against the table again before its jobs are delivered.
+ * PURE. This module lists the next due jobs of one queue of a share partition, in the order of
+ * their delivery. The list is a cache of a search in the table. It may outlast a dispatch round, so
+ * each range is checked against the table again before its jobs are delivered.
+ *
+ * A job is due once the time from which it may be delivered has come. The table stores the state of
+ * each job. A dispatch round collects the changes for one log entry.
  */
 
 import type { Round } from "./round.ts";
@@ -51,7 +54,10 @@ export class DueJobs {
     return size;
   }
 
-  /** Searches the table if few jobs are left. It must precede the round's changes of these jobs. */
+  /**
+   * Searches the table if few jobs are left. It must be called before the round records any change
+   * of this queue's jobs.
+   */
   refill(round: Round): void {
     this.isComplete = false;
     if (this.ranges.length - this.at >= MAX_RANGES / 2) return;

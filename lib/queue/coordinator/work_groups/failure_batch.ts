@@ -32,7 +32,10 @@ export const LEASE_EXPIRED: JobError = {
   stack: null,
 };
 
-/** The errors of one entry. Each applies to the jobs in [from, to) that run as `delivery`. */
+/**
+ * The errors of one entry. Each applies to the jobs in [from, to) whose current delivery has the id
+ * `delivery`.
+ */
 export const entryFailures = t.record({
   texts: t.list(t.text),
   attempts: t.list(t.record({

@@ -14,7 +14,10 @@ import { textAt, TextTable } from "./text_table.ts";
 /** The size of all records and texts of one coordinator partition. */
 export const MAX_FAILURE_BYTES = 16 * 1024 * 1024;
 export const MAX_ATTEMPTS_PER_JOB = 10;
-/** The size that a record, or a text in addition to its own bytes, counts towards the limit. */
+/**
+ * Each record counts as this many bytes towards the limit. Each text counts as this many bytes plus
+ * its own size.
+ */
 export const RECORD_BYTES = 100;
 
 /** The fields that identify a share partition. */

@@ -11,7 +11,10 @@ import { TextTable } from "./text_table.ts";
 const PAGE_RECORDS = 4_000;
 const PAGE_TEXT_BYTES = 256 * 1024;
 
-/** Returns the errors of whole jobs from an offset on, and the offset of the next page if any. */
+/**
+ * Returns a page with the errors of the jobs from an offset on, and the offset of the next page if
+ * there is one. The errors of one job are never split between pages.
+ */
 export function failurePage(
   log: FailureLog,
   sharePartition: SharePartition,

@@ -1,4 +1,9 @@
-/** MACHINE. This module applies the commands that add failed attempts to the failure log. */
+/**
+ * MACHINE. This module applies the commands that add failed attempts to the failure log.
+ *
+ * A `taken` job has been delivered to a worker, which runs it or is about to. Its `mark` is the id
+ * of that delivery.
+ */
 
 import type { FailurePage } from "../../protocol/jobs.ts";
 import type { EntryFailures } from "./failure_batch.ts";

@@ -1,7 +1,11 @@
 /**
  * This module enforces the concurrency limit, the rate limit and the pause of work groups. Running
- * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Rate
- * limits are kept in memory, and start without tokens under a new coordinator.
+ * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Each
+ * rate limit is a token bucket in memory, which a new coordinator starts empty.
+ *
+ * Two job states count as running. A `taken` job has been delivered to a worker, which runs it or
+ * is about to. A `lent` job has been delivered to an SQS client, and is hidden until a deadline. A
+ * lent job stops counting when its deadline passes.
  */
 
 import type { Timer } from "../../../base/clock.ts";
@@ -22,7 +26,10 @@ export interface GroupLimitsOptions
 /** A longer wait for the rate limit is split, because system timers cannot be arbitrarily long. */
 const MAX_WAIT_MS = 3_600_000;
 
-/** Returns whether workers may hold jobs that they have not started. Limits count started jobs. */
+/**
+ * Returns whether workers may hold jobs that they have not started. They may not if the group has a
+ * concurrency or rate limit, because the coordinator counts each delivery as a start.
+ */
 export function mayPrefetch({ concurrency, rateLimit }: WorkSettings): boolean {
   return concurrency === null && rateLimit === 0;
 }

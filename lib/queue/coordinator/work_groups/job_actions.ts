@@ -11,7 +11,10 @@ import { visibleStateOf } from "./job_search.ts";
 
 const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = { dead: "revive", delayed: "defer" };
 
-/** Adds the changes for the jobs that are still as the caller has seen them, and counts them. */
+/**
+ * Adds the changes for the jobs whose state has not changed since the caller listed them, and
+ * counts them.
+ */
 export function applyAction(
   { settings, sharePartitions }: WorkGroup,
   { action, jobs: expectedJobs }: Pick<RequestOf<typeof changeJobsMethod>, "action" | "jobs">,

@@ -1,4 +1,17 @@
-/** PURE. This module computes the counts of jobs that every view of a work group shows. */
+/**
+ * PURE. This module computes the counts of jobs that every view of a work group shows.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ *
+ * A lent job counts as running until its deadline, and as ready after it.
+ */
 
 import type { JobCounts } from "../../protocol/work.ts";
 import { classesOf, DELIVERABLE } from "./job_states.ts";
@@ -13,8 +26,9 @@ export interface CountedPartition {
 const LENT = classesOf("lent");
 
 /**
- * Returns the counts of some share partitions of one group at a log append time. A job whose due
- * time is unknown, for example after a restore, counts as ready since the group was created.
+ * Returns the counts of some share partitions of one group at the time `nowMs`, which is read from
+ * the clock that timestamps the entries of the coordinator partition's log. A job whose due time is
+ * unknown, for example after a restore, counts as ready since the group was created.
  */
 export function jobCounts(
   partitions: readonly CountedPartition[],

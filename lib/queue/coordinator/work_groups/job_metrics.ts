@@ -2,6 +2,10 @@
  * This module builds the `trilog_jobs*` metrics of the queues that a broker coordinates. A queue is
  * the jobs of one work group in one topic. `trilog explain` bases its findings about jobs on these
  * metrics, so that it agrees with the alert rules.
+ *
+ * A `blocked` job waits for an earlier job with the same key. A `dead` job has failed and is not
+ * retried automatically. A `copied` job is dead, has been copied to the dead-letter topic, and is
+ * still listed.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -26,7 +30,7 @@ const DEAD = classesOf("dead", "copied");
 export interface CoordinatedGroup {
   readonly group: WorkGroup;
   readonly workers: number;
-  /** The current log append time of the group's coordinator partition. */
+  /** The timestamp that a new log entry of the group's coordinator partition would get now. */
   readonly logTimeMs: number;
   readonly counts: GroupJobCounts;
 }
@@ -74,8 +78,9 @@ const FAMILIES: readonly (readonly [string, string, (queue: Queue) => number | n
 
 export class JobMetrics {
   /**
-   * The first blocked job of each table, and the time since which it has been the first. The age of
-   * that job would not do, because a key with a long backlog has old jobs although it is not stuck.
+   * The blocked job with the lowest offset in each table, and the time since which no blocked job
+   * has had a lower offset. The age of that job would be misleading, because a key with a long
+   * backlog has old jobs although it is not stuck.
    */
   private readonly firstBlocked = new WeakMap<WorkTable, { offset: number; sinceMs: number }>();
   private observedMs = -Infinity;

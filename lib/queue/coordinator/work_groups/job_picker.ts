@@ -1,11 +1,12 @@
 /**
  * This module fills one request with jobs from the queues of its share partitions. `rotation.ts`
- * decides the kind and priority of each job. Among the partitions that have such jobs, the one that
- * was served longest ago comes first.
+ * decides which priority and which kind of job (new, retried or suspect) is delivered next. Among
+ * the partitions that have such jobs, the one that was served longest ago comes first.
  *
- * A suspect is a job whose lease expired during an earlier delivery. It is the only job in its
- * response, is never prefetched, and does not go to a worker that holds another suspect. A job that
- * crashes its worker therefore cannot use up the attempts of the jobs around it.
+ * A suspect is a job that may have crashed a worker, because an earlier delivery was abandoned or
+ * its lease expired. It is the only job in its response, is never prefetched, and does not go to a
+ * worker that holds another suspect. A job that crashes its worker therefore cannot use up the
+ * attempts of the jobs around it.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";

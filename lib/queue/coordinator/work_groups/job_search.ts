@@ -1,6 +1,15 @@
 /**
  * PURE. This module finds the jobs of a group that match a query, ordered by topic, partition and
  * offset.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
  */
 
 import {
@@ -21,11 +30,13 @@ export type VisibleState = typeof JOB_STATES[number];
 export interface SearchContext {
   readonly group: WorkGroup;
   readonly failures: FailureLog;
-  /** The log append time. */
+  /**
+   * The current time on the clock that timestamps the entries of the coordinator partition's log.
+   */
   readonly nowMs: number;
 }
 
-/** The stored states of the jobs that users may see in each state. */
+/** For each state that users see, the stored states that such a job can have. */
 const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>> = {
   ready: ["waiting", "lent"],
   delayed: ["waiting"],

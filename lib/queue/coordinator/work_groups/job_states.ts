@@ -11,11 +11,14 @@ import type { Span } from "./span_map.ts";
  * The job states. Stored tables refer to them by index, so the order must never change. The last
  * three require feature level 3.
  *
- * - `taken` means running or prefetched.
+ * - `finished` means that the job needs no further delivery.
+ * - `waiting` means that the job may be delivered once its due time has come.
+ * - `taken` means that the job was delivered to a worker, which runs it or has prefetched it.
  * - `dead` means that the job has failed and will not be retried.
  * - `blocked` means that the job waits for an earlier job with the same key.
  * - `copied` means that the job is dead and has been copied to the dead-letter topic.
- * - `lent` means that the job is hidden until a stored deadline, and is due again after it.
+ * - `lent` means that the job was delivered to an SQS client. It is hidden until a stored deadline,
+ *   and is due again after it.
  */
 export const STATES = [
   "finished",
@@ -39,13 +42,17 @@ export interface JobRange {
   readonly attempts: number;
   /**
    * A value whose meaning depends on the state. For running jobs, it is the id of the delivery. For
-   * waiting, blocked and lent jobs, it is the log append time at which they become or became due,
-   * or 0 if that is unknown. For dead and copied jobs, it is the time at which they became dead. It
-   * is 0 for finished jobs.
+   * waiting, blocked and lent jobs, it is the time at which they become or became due, or 0 if that
+   * is unknown. For dead and copied jobs, it is the time at which they became dead. It is 0 for
+   * finished jobs. Times are read from the clock that timestamps the entries of the coordinator
+   * partition's log.
    */
   readonly mark: number;
   readonly priority: JobPriority;
-  /** Whether a lease of the jobs has expired. */
+  /**
+   * Whether the jobs are suspects, which may have crashed a worker. A job becomes a suspect when
+   * its lease expires or its worker abandons it.
+   */
   readonly isSuspect: boolean;
   /** Whether the jobs were delivered to a worker that buffers them and starts them later. */
   readonly isPrefetched: boolean;
@@ -113,8 +120,9 @@ export function tagFromStored(stored: number): number {
 }
 
 /**
- * The kinds of waiting jobs. Each kind has one queue for each priority, and the number of a queue is
- * also the class of its jobs.
+ * The kinds of waiting jobs. A `fresh` job has never been delivered, a `suspect` may have crashed a
+ * worker, and a `retry` is any other job that was delivered before. Each kind has one queue for
+ * each priority, and the number of a queue is also the class of its jobs.
  */
 export const QUEUE_KINDS = ["fresh", "retry", "suspect"] as const;
 export type QueueKind = typeof QUEUE_KINDS[number];
@@ -156,7 +164,10 @@ export function classesOf(...states: readonly JobState[]): number {
   return classes;
 }
 
-/** Returns the set of classes that feed some queues. Lent jobs return as retries. */
+/**
+ * Returns the set of classes whose jobs belong in the queues of a kind and some priorities. A lent
+ * job whose deadline has passed belongs in a `retry` queue.
+ */
 export function classesOfQueues(
   kind: QueueKind,
   priorities: readonly JobPriority[] = PRIORITIES,

@@ -2,6 +2,9 @@
  * This module supplies the dispatch rounds of a coordinator with jobs, from feature level 3 on. It
  * scans every share partition of the coordinator partition, which means that it reads new messages
  * and records them as jobs. It also assigns due jobs to requests.
+ *
+ * A dispatch round collects the changes for one log entry. A `suspect` is a job that may have
+ * crashed a worker, because its lease expired or its worker abandoned it.
  */
 
 import { ChangeNotifier } from "../../../base/change_notifier.ts";
@@ -39,7 +42,7 @@ export interface JobSource {
   onCommitted(changes: JobChanges): void;
   /** Requests a round if the passing of time has made one necessary. */
   check(): void;
-  /** Discards all that may be wrong if the last entry was not committed. */
+  /** Discards the in-memory state that may be wrong if the last entry was not committed. */
   clear(): void;
 }
 

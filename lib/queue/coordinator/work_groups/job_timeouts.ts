@@ -1,7 +1,7 @@
 /**
- * This module fails the attempts that exceed their group's timeout. Workers of the library report
- * a timeout themselves, so this is for other clients and for workers that hang. The time counts
- * from the delivery, and starts again under a new coordinator.
+ * This module fails the attempts that exceed their group's timeout. Workers that use trilog's
+ * client library report a timeout themselves, so this is for other clients and for workers that
+ * hang. The time counts from the delivery, and starts again under a new coordinator.
  */
 
 import { formatDuration } from "../../../base/units.ts";

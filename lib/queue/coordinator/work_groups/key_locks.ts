@@ -1,7 +1,8 @@
 /**
  * PURE. This module holds the key locks of an ordered group in one partition. A job holds the lock
  * of its key until it is finished or dead. The other jobs with that key are blocked, and get the
- * lock in the order in which they asked for it. A blocked job costs only its offset.
+ * lock in the order in which they asked for it. For a blocked job, this module keeps only the
+ * offset in memory, and not the message.
  */
 
 import { hexOf } from "../../../base/bytes.ts";

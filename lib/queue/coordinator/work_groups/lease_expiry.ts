@@ -4,9 +4,10 @@
  * this leader knows. Leases are kept only in memory, so every running job gets a new lease when the
  * leader changes.
  *
- * From feature level 3 on, an expiry makes a job a suspect (see `job_picker.ts`). A job that was only
- * prefetched loses no attempt, because it may never have started. A job that was already a suspect
- * waits for the group's backoff, and all others are ready at once.
+ * From feature level 3 on, an expiry makes a job a suspect, which is a job that may have crashed
+ * its worker and is therefore delivered alone (see `job_picker.ts`). A job that was only prefetched
+ * loses no attempt, because it may never have started. A job that was already a suspect waits for
+ * the group's backoff, and all others are ready at once.
  *
  * A group's former lease length is the length that it had before the setting was shortened. Running
  * jobs may still have that length.

@@ -7,7 +7,10 @@ import { binarySearch } from "../../../base/binary_search.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import { endOf, type FetchedRecords } from "./ready_jobs.ts";
 
-/** The change for an offset without a message. Retention causes `lose`, and all else `pass`. */
+/**
+ * The kind of job change to record for an offset without a message. It is `lose` if retention has
+ * deleted the message, and `pass` in every other case.
+ */
 export type MissingMessage = "lose" | "pass";
 
 interface Page {
@@ -26,7 +29,10 @@ const RECORD_OVERHEAD_BYTES = 200;
 /** The pages that no queue needs are evicted while the cache is larger than this. */
 const MAX_BYTES = 2 * 1024 * 1024;
 const MAX_PAGES = 64;
-/** A page that is smaller than this grows by the page that follows it. */
+/**
+ * A page that is smaller than this is extended with the next read, if that read starts where the
+ * page ends.
+ */
 const SMALL_PAGE_BYTES = 256 * 1024;
 
 /** Returns the size of the keys, values and headers of some records. */

@@ -8,8 +8,18 @@
  * blocked. A job that its producer has delayed takes no lock until it is due.
  *
  * Feature level 2 does not record that a released job was delivered, and stores a blocked job as
- * waiting without a due time. While such jobs remain, the recovery also reads the delayed jobs before
- * them, and their headers show which ones the producer has delayed.
+ * waiting without a due time. While such jobs remain, the recovery also reads the delayed jobs
+ * before them, and their headers show which ones the producer has delayed.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ *   abandoned it.
  */
 
 import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
@@ -24,7 +34,7 @@ import { isFull, type Round } from "./round.ts";
 
 /** No further keys are checked while this many jobs of a partition are blocked. */
 export const MAX_BLOCKED_JOBS = 1_000_000;
-/** The number of due jobs in each queue that hold their locks ahead of their delivery. */
+/** The maximum number of due jobs in each queue that get their locks before they are delivered. */
 const LOOKAHEAD_JOBS = 1_024;
 
 const RUNNING = classesOf("taken");

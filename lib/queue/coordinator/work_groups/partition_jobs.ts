@@ -3,6 +3,10 @@
  * partition, a queue of due jobs for each kind and priority, the cache of their messages, and the
  * key locks of an ordered group. None of this is replicated, and all of it can be rebuilt from the
  * replicated table of job states.
+ *
+ * There are three kinds of jobs. A `fresh` job has never been delivered, a `suspect` may have
+ * crashed a worker, and a `retry` is any other job that was delivered before. A `blocked` job waits
+ * for an earlier job with the same key.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -46,7 +50,10 @@ const MAX_TURN_WAIT_MS = 100;
 /** The messages of each queue are read until this many bytes of pages cover its next jobs. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 const READ_AHEAD_PAGES = 4;
-/** The order in which queues are read and checked. Revived jobs precede fresh jobs of their key. */
+/**
+ * The order in which queues are read and checked. Fresh jobs come last, so that a failed job that a
+ * user has requeued precedes the fresh jobs with its key.
+ */
 const KINDS_BY_URGENCY = [...QUEUE_KINDS].reverse();
 
 export class PartitionJobs {

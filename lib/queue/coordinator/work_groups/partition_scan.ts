@@ -3,6 +3,13 @@
  * workers. It admits each message, which means that it adds a job with a priority and a due time to
  * the table of job states, and records the messages that retention has deleted. It reads one page
  * at a time, and always continues at the end of the table.
+ *
+ * A `waiting` job may be delivered once its due time has come. A `blocked` job waits for an earlier
+ * job with the same key. A `lent` job has been delivered to an SQS client, and is hidden until a
+ * deadline.
+ *
+ * Due times and `logTimeMs` use the log time, which is the clock that timestamps the entries of the
+ * coordinator partition's log.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -35,14 +42,14 @@ interface ScannedPage {
   readonly fetched: FetchedRecords;
   /** The index of the first record that has not been admitted. */
   at: number;
-  /** A log append time at which the messages of the page were not yet visible, or 0. */
+  /** A log time at which the messages of the page were not yet visible, or 0. */
   readonly invisibleAtMs: number;
 }
 
 /** The pause after a read that has found nothing or failed, in a partition without workers. */
 const IDLE_PAUSE_MS = 2_000;
 export const READ_RETRY_DELAY_MS = 200;
-/** The bytes that a record is charged in addition to its content. */
+/** The bytes that each record uses of the scan's read budget, in addition to its content. */
 const RECORD_COST_BYTES = 16;
 const SECOND_MS = 1_000;
 const UNDELIVERED = { classes: classesOf("waiting", "blocked", "lent"), maxMark: Infinity };
@@ -59,7 +66,7 @@ export class PartitionScan {
   private isReading = false;
   private pausedUntilMs = -Infinity;
   private failedAtMs = -Infinity;
-  /** The log append time at the start of the last read that reached the end of the partition. */
+  /** The log time at the start of the last read that reached the end of the partition. */
   private reachedEndAtMs = 0;
   /** The due time of the last job that was admitted without a delay. */
   private lastReadyMs: number;

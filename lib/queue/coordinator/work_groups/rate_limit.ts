@@ -5,7 +5,7 @@
  * starts of the last period.
  */
 
-/** The starts of one period are counted in at most this many slots. */
+/** Job starts are counted in time slots. One period has at most this many slots. */
 const SLOTS = 100;
 
 export interface Rate {

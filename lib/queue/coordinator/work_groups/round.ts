@@ -10,7 +10,10 @@ import type { Worker } from "./workers.ts";
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */
   readonly changes: JobChanges;
-  /** The log append time at the start of the round. */
+  /**
+   * The time at the start of the round, on the clock that timestamps the entries of the coordinator
+   * partition's log.
+   */
   readonly nowMs: number;
 }
 

@@ -1,6 +1,19 @@
 /**
  * MACHINE. This module converts jobs to and from their form in a backup. That form has only the
- * states `finished`, `waiting` and `dead`, because deliveries and key locks do not outlast a restore.
+ * states `finished`, `waiting` and `dead`, because deliveries and key locks do not outlast a
+ * restore.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ *   abandoned it.
+ *
+ * A backup stores taken, lent and blocked jobs as `waiting`, and copied jobs as `finished` with the
+ * flag `isCopied`.
  */
 
 import type { SavedJobs } from "../../protocol/work.ts";

@@ -6,11 +6,11 @@
 import type { Clock } from "../../../base/clock.ts";
 
 const BYTES_PER_MS = 20_000;
-/** The budget that may accumulate while nothing is scanned. */
+/** While nothing is scanned, unused budget accumulates for at most this long. */
 const BURST_MS = 100;
 
 export class ScanBudget {
-  /** The time at which the bytes that were read so far are paid for. */
+  /** The time at which a scan at the permitted rate would have read all bytes charged so far. */
   private paidAtMs = -Infinity;
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}

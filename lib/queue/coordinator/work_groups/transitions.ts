@@ -1,13 +1,28 @@
 /**
  * MACHINE. This module defines how each kind of change affects a job. `changes.ts` describes the
  * kinds, and `job_states.ts` describes the states.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * - A `finished` job needs no further delivery.
+ * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ *   abandoned it.
+ *
+ * A job's `mark` is the id of its delivery if it is taken, the time of its failure if it is dead or
+ * copied, 0 if it is finished, and otherwise its due time.
  */
 
 import { type HasFeatureLevel, levelOf, THIRD_LEVEL } from "../../../base/levels.ts";
 import type { Change } from "./changes.ts";
 import { type JobProperties, type JobRange, type JobState, NEW_JOB } from "./job_states.ts";
 
-/** The log index, append time and feature level of a change. */
+/** The index, timestamp and feature level of the log entry that contains a change. */
 export interface ChangeContext extends HasFeatureLevel {
   readonly index: number;
   readonly timeMs: number;

@@ -13,7 +13,7 @@ const MAX_GROUPS = 250;
 interface ReportedGroup {
   readonly group: WorkGroup;
   readonly workers: number;
-  /** The current log append time of the group's coordinator partition. */
+  /** The timestamp that a new log entry of the group's coordinator partition would get now. */
   readonly logTimeMs: number;
 }
 

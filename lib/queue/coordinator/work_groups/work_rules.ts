@@ -2,6 +2,8 @@
  * PURE. This module holds the rules for the settings of a work group, for retry delays, and for the
  * effect of each job outcome. A job in the state `taken` is running, and its `mark` is the id of
  * its delivery.
+ *
+ * All times are read from the clock that timestamps the entries of the coordinator partition's log.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -64,7 +66,7 @@ export function areSame(left: WorkSettings, right: WorkSettings): boolean {
   return (Object.keys(left) as (keyof WorkSettings)[]).every((name) => left[name] === right[name]);
 }
 
-/** Returns the log append time at which a job is retried after the given number of attempts. */
+/** Returns the time at which a job is retried after the given number of attempts. */
 export function nextAttemptMs(settings: WorkSettings, attempts: number, nowMs: number): number {
   return roundedDueTime(nowMs, backoffAfter(settings, attempts));
 }

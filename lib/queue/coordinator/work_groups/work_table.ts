@@ -6,6 +6,19 @@
  *
  * At feature level 2 the coordinator does not scan, so the table ends after the last job that was
  * delivered or delayed.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ *
+ * A job's `mark` is the id of its delivery if it is taken, and otherwise a time, such as its due
+ * time. All times are read from the clock that timestamps the entries of the coordinator
+ * partition's log.
  */
 
 import * as t from "../../../base/codec.ts";
@@ -177,7 +190,7 @@ export class WorkTable {
     return this.find({ classes: OPEN, maxMark: Infinity })?.from ?? this.next;
   }
 
-  /** Returns the number of waiting jobs that are not yet due at a given log append time. */
+  /** Returns the number of waiting jobs that are not yet due at the time `nowMs`. */
   delayedAt(nowMs: number): number {
     return this.count("waiting") - this.dueAt(classesOf("waiting"), nowMs).count;
   }
@@ -194,9 +207,9 @@ export class WorkTable {
   }
 
   /**
-   * Returns the progress in the terms of feature level 2, which released commands and metrics
-   * report. In those terms the table ends at {@link touchedTo}, blocked jobs are waiting, and
-   * copied jobs are finished.
+   * Returns the progress in the terms of feature level 2, which the CLI commands and metrics of
+   * earlier releases report. In those terms the table ends at {@link touchedTo}, blocked jobs are
+   * waiting, and copied jobs are finished.
    */
   progressAt(nowMs: number): Omit<SharePartitionStatus, "topic" | "partition"> {
     const { touchedTo: next, oldestOpen, isFull, lost } = this;
