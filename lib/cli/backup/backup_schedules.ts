@@ -17,9 +17,9 @@ const REQUEST_MS = 30_000;
 type SavedSchedule = ResponseOf<typeof saveSchedulesMethod>["schedules"][number];
 
 /**
- * Writes a `schedule` part for each schedule of `topics`. The cluster must be at feature level 3.
- * The file may use only the formats of feature level `formatLevel` and lower ones. A *part* is one
- * record of the backup file.
+ * Writes a `schedule` part for each schedule of `topics`. The cluster must be at feature level 3. A
+ * *part* is one record of the backup file. `formatLevel` is the feature level for which the file is
+ * written. If it is below 3, the file cannot hold schedules, so they are omitted with a warning.
  */
 export async function writeSchedules(
   context: BackupContext,

@@ -13,8 +13,9 @@ const MAX_ASKED_PARTITIONS = 32;
 const REQUEST_MS = 1_000;
 
 /**
- * Returns the warning if the topic remembers job ids and has fewer than `count` partitions, and null
- * otherwise. It never rejects, because the warning must not prevent the change.
+ * Returns the warning if the topic remembers job ids and `count`, the requested number of
+ * partitions, is more than it has now. Otherwise it returns null. It never rejects, because a
+ * failed check must not prevent the partitions from being added.
  */
 export function jobIdWarning(
   flags: QueueFlags,

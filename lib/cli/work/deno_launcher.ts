@@ -18,8 +18,8 @@ const MIN_SIGNAL_STATUS = 128;
 /** How much of the end of a command's standard error is kept. */
 const ERROR_OUTPUT_BYTES = 4_096;
 /**
- * How long a failed command's last output may take to arrive. The pipe does not close if the command
- * has left a process in the background.
+ * How long to wait for the rest of a failed command's standard error. The wait needs a limit,
+ * because the pipe does not close if the command has left a process in the background.
  */
 const DRAIN_MS = 200;
 const FULL_PIPE_RETRY_MS = 5;

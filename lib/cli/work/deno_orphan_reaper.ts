@@ -1,8 +1,8 @@
 /**
  * This module reaps orphans when `trilog work` is process 1 of a Linux container. That process
  * inherits whatever the commands leave in the background, and each such process would stay in the
- * process table as a zombie. The runtime waits only for its own children, so this module calls the C
- * library.
+ * process table as a zombie. Deno collects the exit status only of the processes that it has
+ * started, so this module calls the C library.
  */
 
 const SYMBOLS = {

@@ -30,7 +30,7 @@ export class Watchdog {
     const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
     const args = ["-c", SCRIPT, "trilog-work-watchdog"];
     try {
-      // It has its own process group, so that it survives a signal to the worker's whole group.
+      // The watchdog has its own process group, so it survives a signal to the worker's group.
       return new Watchdog(
         new Deno.Command("/bin/sh", { args, ...streams, detached: true }).spawn(),
       );

@@ -20,8 +20,9 @@ export interface JobTotals {
 const MAX_CHARACTERS = 400;
 
 /**
- * The number of complete measurements from which a group may be absent before it counts as deleted.
- * A coordinator that has just been elected reports nothing until it has loaded its groups.
+ * A group counts as deleted once it is missing from more than this many measurements to which all
+ * coordinators responded. One absence is not enough, because a coordinator that has just been
+ * elected reports nothing until it has loaded its groups.
  */
 const MAX_ABSENCES = 3;
 

@@ -58,8 +58,8 @@ export function addRetentionGauges(
 
 /**
  * Returns the age of a message as retention measures it, which is the age of the newest message in
- * its segment or compacted batch. Unlike a producer's timestamp, it needs no read and cannot be
- * wrong.
+ * its segment or compacted batch. The producer's timestamp is not used, because it would have to be
+ * read from the log and the producer's clock may be wrong.
  */
 function retainedMs(partition: ServedPartition, offset: number): number {
   const { machine, replica } = partition;

@@ -1,9 +1,10 @@
 /**
- * This module compacts the partitions of `--until-done` topics down to their open jobs. A job is
- * open if some group has not finished it. Only the start of a log can be deleted, so a job that is
- * dead or delayed would keep all later segments on the disk. In a "round", the leader therefore
- * appends the open jobs of the oldest segments to the log again, with their original offsets, and
- * the log then starts after those segments.
+ * This module compacts the partitions of `--until-done` topics down to their open jobs. Such a
+ * topic keeps each message until all groups have finished it. A job is open if some group has not
+ * finished it. Only the start of a log can be deleted, so a job that is dead or delayed would keep
+ * all later segments on the disk. In a "round", the leader therefore appends the open jobs of the
+ * oldest segments to the log again, with their original offsets, and the log then starts after
+ * those segments.
  *
  * A round uses the commands of compaction by key, and is safe against the same failures (see
  * `compaction.ts`). A finished job normally stays finished, so a round may act on an old response
@@ -11,8 +12,9 @@
  * round therefore asks the coordinators again every second, and stops if a group needs such a job.
  * A coordinator that does not respond postpones the round.
  *
- * A round is not recorded as a completed round of compaction by key. That record states that each
- * key occurs only once, on which the topic would rely if it were later compacted by key.
+ * Compaction by key records in the partition how far it has removed duplicate keys. A round of this
+ * module does not update that record, because it leaves duplicate keys in the log. A later
+ * compaction by key would otherwise assume that they had been removed.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -33,9 +35,10 @@ import { segmentsOf } from "./retention.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 
 /**
- * A check that starts no round is followed by a pause in proportion to its cost. These constants
- * are the pause for each page of finished offsets, the average rate at which such checks read the
- * log, and the longest pause.
+ * The leader regularly checks whether a round is worthwhile. If it is not, the next check waits in
+ * proportion to the cost of this one. The wait grows by `PAUSE_PER_PAGE_MS` for each additional
+ * page of finished offsets that the coordinators returned, and by one millisecond for every
+ * `CHECKED_BYTES_PER_MS` bytes that were read from the log. It is at most `MAX_PAUSE_MS`.
  */
 const PAUSE_PER_PAGE_MS = 1_000;
 const CHECKED_BYTES_PER_MS = 4 * 1024;
@@ -94,7 +97,8 @@ export class OpenJobCompaction {
     const { finished, pages } = response;
     const last = this.lastChecks.get(partition) ?? NO_CHECK;
     // Workers are usually still running the jobs around the last finished one. A segment is
-    // therefore considered only if they had already passed it at the previous check.
+    // therefore considered only if it ends before the last job that was finished at the previous
+    // check.
     const boundaries = boundariesOf(partition, Math.min(last.finishedTo, finished.end));
     const remember = (rejected: string, readBytes: number) => {
       const pauseMs = (pages - 1) * PAUSE_PER_PAGE_MS + readBytes / CHECKED_BYTES_PER_MS;
@@ -124,7 +128,9 @@ export class OpenJobCompaction {
     { offset }: Boundary,
   ): Promise<void> {
     await requireLevel(partition, COMPACTION_LEVEL, this.source, "compact");
-    // A backup that pins the partition after this point sees the removed jobs as finished.
+    // A backup "pins" a partition to keep its messages, and `mayCompact` sees every pin that
+    // precedes this barrier. A later backup does not need the removed jobs, because it sees them as
+    // finished.
     await partition.replica.readBarrier();
     if (!mayCompact(partition)) return;
     this.current = partition;

@@ -83,7 +83,7 @@ function appendsByPartition(
   return [...plan.values()];
 }
 
-/** Returns the position of the first job. */
+/** Sends one `Append`, and returns the partition and the offset of its first job. */
 async function send(
   access: EnqueueAccess,
   topic: string,

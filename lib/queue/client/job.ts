@@ -70,7 +70,10 @@ export class Job {
    */
   onTimeout: (() => void) | null = null;
   private reported: Promise<void> | null = null;
-  /** It is created on first use, because it costs more than the rest of a short job. */
+  /**
+   * The controller of `signal`. It is created on first use, because creating it takes longer than
+   * all other handling of a short job.
+   */
   private controller: AbortController | null = null;
   private abortReason: Error | null = null;
 
@@ -119,7 +122,7 @@ export class Job {
    */
   json<T = unknown>(): T {
     try {
-      // The first line of a file may begin with a byte order mark, which `produce` keeps.
+      // The value may be the first line of a file, whose byte order mark `trilog produce` keeps.
       return JSON.parse(this.text().replace(/^\uFEFF/, ""));
     } catch (cause) {
       throw new PermanentError("Cannot read the job: its value is not JSON", { cause });
@@ -158,9 +161,9 @@ export class Job {
   }
 
   /**
-   * Reports an outcome for a job that the application has left without reporting one. Normally the
-   * job counts as done. If the application has read `signal` and that signal was aborted, the work
-   * may be incomplete, so the job is released instead.
+   * Reports an outcome when the application has finished handling this job without reporting one.
+   * Normally the job counts as done. If the application has read `signal` and that signal was
+   * aborted, the work may be incomplete, so the job is released instead.
    *
    * @internal
    */
@@ -169,7 +172,8 @@ export class Job {
   }
 
   /**
-   * Reports that the application has left its loop during this job.
+   * Releases the job because the application left its `for await` loop over the worker, by `break`,
+   * `return` or an exception, while it was handling this job.
    *
    * @internal
    */
@@ -190,8 +194,8 @@ export class Job {
   }
 
   /**
-   * Aborts the job and fails its attempt. A listener of the signal may report a more detailed error
-   * first.
+   * Aborts the job and fails its attempt. The signal is aborted first, so that its listeners can
+   * fail the attempt with a more detailed error than `reason`.
    *
    * @internal
    */

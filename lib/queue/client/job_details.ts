@@ -17,7 +17,10 @@ type PartitionClient = Pick<PartitionRequests, "partitionRequest">;
 
 const REQUEST_TIMEOUT_MS = 5_000;
 const CONCURRENT_READS = 8;
-/** A read continues beyond its first batch if the next job is at most this many offsets away. */
+/**
+ * If the next job in the list is at most this many offsets after the current one, a read fetches
+ * `READ_BYTES` instead of a single record batch.
+ */
 const NEARBY_OFFSETS = 64;
 const MIN_RUN_JOBS = 8;
 const READ_BYTES = 256 * 1024;
@@ -55,8 +58,9 @@ export async function readDetails(
 }
 
 /**
- * Divides jobs into runs that are read concurrently. A run is read in order, so that jobs in the
- * same batch share one read.
+ * Divides the list into runs, each of which holds consecutive jobs of one partition. Different runs
+ * are read concurrently. The jobs of one run are read in order, so that jobs in the same record
+ * batch share one read.
  */
 function runsOf(jobs: readonly ListedJob[]): ListedJob[][] {
   const length = Math.max(MIN_RUN_JOBS, Math.ceil(jobs.length / CONCURRENT_READS));
@@ -68,7 +72,10 @@ function runsOf(jobs: readonly ListedJob[]): ListedJob[][] {
   return [...runs.values()];
 }
 
-/** Returns the messages of the first jobs that one read covers, with null for deleted messages. */
+/**
+ * Reads once, starting at the first of `jobs`. Returns the message of each job that the read has
+ * reached, or null for a job whose message was deleted.
+ */
 async function readMessages(
   client: PartitionClient,
   jobs: readonly ListedJob[],

@@ -16,9 +16,9 @@ export interface ReportedError {
 
 /** A coordinator stores this much of an error's message and stack together. */
 const MAX_ERROR_BYTES = 2_048;
-/** A long message must leave room for the stack. */
+/** The message is truncated to this size, so that it leaves room for the stack. */
 const MAX_MESSAGE_BYTES = 1_024;
-/** The limit also ends a chain of causes that contains a cycle. */
+/** The maximum number of an error's causes to report. It also ends a cyclic chain of causes. */
 const MAX_CAUSES = 4;
 
 /** Describes any thrown value within the size that a coordinator stores. It never throws. */

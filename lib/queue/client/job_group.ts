@@ -119,7 +119,7 @@ export class JobGroup {
   /**
    * Finishes jobs without running them, and returns their number. The signal of a running job is
    * aborted when its worker next renews the lease. An ordered group does not cancel running jobs.
-   * Cancelling by id also frees the id, so that it can be enqueued again.
+   * Cancelling by id also frees the id, so that a new job can use it.
    */
   cancel(jobs: JobReference | JobFilter): Promise<number> {
     return isReference(jobs) ? this.changeOne("cancel", jobs) : this.changeAll("cancel", jobs);
@@ -169,14 +169,16 @@ export class JobGroup {
       const job = await this.find(position);
       if (job !== null) {
         const { sharePartition, offset, stamp } = job;
-        // A job that starts or fails in the meantime must still be cancelled.
+        // A null state matches any state, so a job is cancelled even if it has just started or
+        // failed.
         const state = action === "cancel" ? null : job.state;
         const jobs = [{ sharePartition, from: offset, to: offset + 1, state, stamp }];
         const { changed, refused } = await this.call(changeJobsMethod, { action, jobs });
         if (refused > 0) throw runningInOrder(`cancel job ${formatJobAddress(position)}`);
         count += changed;
       }
-      // The id is freed even if the job is finished, so that an interrupted call can be repeated.
+      // The id is freed even if the job is already finished, because an earlier call may have
+      // cancelled the job and then failed before it freed the id.
       if (action === "cancel" && typeof reference !== "string") {
         await forgetJobId(this.client, position.topic, reference.id, formatJobAddress(position));
       }

@@ -22,7 +22,7 @@ export interface JobProperties {
 
 /**
  * Adds the headers for a job's properties. They replace existing headers of the same names, because
- * work groups would read only the first of two.
+ * a work group reads only the first header with a given name.
  */
 export function withJobHeaders(
   headers: readonly OutgoingHeader[],
@@ -54,7 +54,7 @@ export function jobValue(value: unknown): BytesOrText {
   if (typeof value === "string" || value instanceof Uint8Array) return value;
   const refusal = (reason: string, cause?: unknown) =>
     new TrilogError("invalid_argument", `Cannot encode the value of the job: ${reason}`, { cause });
-  // JSON would turn these into an empty or numbered object, and so lose the bytes.
+  // JSON would turn binary data into `{}` or into an object with one key per index.
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
     throw refusal("binary data must be a Uint8Array");
   }

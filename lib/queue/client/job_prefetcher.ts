@@ -43,14 +43,15 @@ const NO_JOBS = { sequence: 0, maxJobs: 0, maxWaitMs: 0, immediate: null };
 /** The long-poll time of a request for jobs. */
 const LONG_WAIT_MS = 10_000;
 /**
- * The long-poll time of the first request. It is shorter because the response confirms that the
- * group exists.
+ * The long-poll time of the first request. It is shorter than `LONG_WAIT_MS`, because the worker
+ * does not know that its group exists until the first response arrives.
  */
 const FIRST_WAIT_MS = 3_000;
 /**
- * The long-poll time of a request that only prefetches. Some jobs are delivered only to a worker
- * that can start them at once, so such a request never receives them. The wait is short because the
- * worker may become free for those jobs a moment later.
+ * The long-poll time of a request that only prefetches, which is sent while the application is not
+ * waiting for a job. Such a request cannot receive the jobs that the coordinator delivers only for
+ * an immediate start. The wait is short so that the worker can soon send a request for those jobs
+ * if the application becomes idle.
  */
 const PREFETCH_WAIT_MS = 50;
 /** The timeout of a request in addition to its long-poll time. It allows for a leader change. */
@@ -69,7 +70,7 @@ const RELEASE: JobReport = { outcome: "release", delayMs: 0, error: null, isAban
 const SHRINK_WINDOW_AFTER_MS = 200;
 /**
  * Prefetched jobs are released after this time, because other workers may be idle. No lease is
- * shorter than this.
+ * shorter than this time, so the worker does not start a job whose lease has expired.
  */
 const RELEASE_UNSTARTED_AFTER_MS = 1_000;
 
@@ -161,7 +162,7 @@ export class JobPrefetcher {
     for (const { job } of this.fetched.splice(0)) this.release(job);
     await this.flushOutcomes();
     await this.leave();
-    // A request that was waiting may have received jobs just before the worker left.
+    // A long poll may have received jobs just before the worker left. Report their release too.
     await this.flushOutcomes();
   }
 
@@ -173,8 +174,9 @@ export class JobPrefetcher {
     if (this.leasedJobs.size > 0) return;
     this.checkTimer?.cancel();
     if (!this.isConnected && !this.isFetching) return;
-    // Without this request, the group would list the worker until its lease expires. With a sequence
-    // number, it also releases the jobs of a response that is still on its way.
+    // Without this request, the group would list the worker until its lease expires. If a fetch is
+    // in flight, the request carries the next sequence number, which makes the coordinator release
+    // any jobs that it has sent in response to that fetch.
     const request = { ...NO_JOBS, sequence: this.isFetching ? this.sequence + 1 : 0 };
     await (this.leaving ??= this.sendRequest(request, [], [], LEAVE_TIMEOUT_MS));
   }
@@ -259,8 +261,8 @@ export class JobPrefetcher {
     if (response === null) return;
     const sinceMs = this.fetchedMs = this.clock.monotonicMs();
     this.wasLastFetchFull = response.jobs.length >= capacity;
-    // A job is a suspect if its lease has expired before, so it may crash this worker. Any jobs
-    // prefetched with it would then be stuck until their leases expired.
+    // A job is a suspect if an earlier delivery of it ended without an outcome. Such a job may
+    // crash this worker, and any prefetched jobs would then be stuck until their leases expired.
     if (response.jobs.some(({ isSuspect }) => isSuspect)) {
       this.window = 1;
       this.wasLastFetchFull = false;
@@ -382,7 +384,8 @@ export class JobPrefetcher {
         this.runningJobs.abortLost(key);
       }
     }
-    // A group that has been paused or limited must not start the jobs that were fetched earlier.
+    // If the group now forbids prefetching, for example because it was paused, the worker must not
+    // start the jobs that it prefetched earlier.
     if (!mayPrefetch) { for (const { job } of this.fetched.splice(0)) this.release(job); }
   }
 

@@ -47,8 +47,9 @@ const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
 const MAX_CONCURRENCY = 10_000;
 const DEFAULT_GRACE_MS = 30_000;
 /**
- * After a timeout, a handler has this long to react to its signal. It then no longer counts towards
- * `concurrency`, because handlers that hang would otherwise stop the worker for good.
+ * After a timeout, a handler has this long to react to its signal. After this time the worker
+ * starts another job in the handler's place, because handlers that hang would otherwise block the
+ * worker permanently.
  */
 const TIMEOUT_GRACE_MS = 1_000;
 
@@ -132,8 +133,8 @@ export class JobProcessor {
   }
 
   /**
-   * Runs the handler and reports the outcome. The next job does not wait for the confirmation. If
-   * an outcome cannot be reported, the job is delivered again when its lease expires.
+   * Runs the handler and reports the outcome. It does not wait for the coordinator to confirm the
+   * outcome. If an outcome cannot be reported, the job is delivered again when its lease expires.
    */
   private async handle(job: Job): Promise<void> {
     let reported: Promise<void>;
@@ -147,7 +148,7 @@ export class JobProcessor {
     reported.catch(() => {});
   }
 
-  /** Gives up the handlers that have outlasted the grace period. */
+  /** Releases and aborts the jobs whose handlers still run when the `graceMs` of `stop` is over. */
   private releaseRunning(): void {
     const reason = new TrilogError("cancelled", "Cannot finish the job: its worker was stopped");
     for (const [job, endWait] of [...this.running]) {

@@ -31,7 +31,10 @@ export class RunningJobs {
     this.jobs.delete(key);
   }
 
-  /** Aborts a job whose delivery the coordinator has ended. Its timeout keeps running. */
+  /**
+   * Aborts the signal of a job that was cancelled or has lost its lease. The timer for the job's
+   * timeout is not cancelled.
+   */
   abortLost(key: string): void {
     const reason = "it was cancelled, or its lease has ended and another worker may run it";
     this.jobs.get(key)?.job.abort(new TrilogError("fenced", `Cannot finish the job: ${reason}`));

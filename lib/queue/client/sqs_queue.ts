@@ -41,7 +41,10 @@ export interface ReceiveOptions {
   readonly waitMs: number;
   /** Amazon's `ReceiveRequestAttemptId`. */
   readonly attemptId?: string | undefined;
-  /** Ends the wait. The call then returns no messages, and leaves none hidden. */
+  /**
+   * Ends the wait. The call then returns no messages, and makes any messages that it has already
+   * received visible again.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -164,7 +167,7 @@ export class SqsQueue {
       const request = {
         ...fields,
         ...{ requestId, maxMessages, visibilityMs, attemptId },
-        // Each attempt reads this field again, so a failover does not prolong the poll.
+        // This getter runs again for each retry, so a failover does not prolong the poll.
         get maxWaitMs() {
           return leftMs();
         },

@@ -162,7 +162,7 @@ export class TopicAdmin {
   /** Makes a change and refreshes the client's metadata, so that its next call sees the change. */
   private async change<Request>(method: Method<Request, unknown>, request: Request): Promise<void> {
     await this.access.managers.request(method, request, ADMIN_TIMEOUT_MS);
-    // The change is made even if this fails, and the client then refreshes by itself.
+    // The change has already succeeded. If this refresh fails, the client refreshes again later.
     await this.access.latestMetadata().catch(() => {});
   }
 }

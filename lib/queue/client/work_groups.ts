@@ -104,8 +104,8 @@ export async function describeWork(
 }
 
 /**
- * Returns the counts of a work group, or null if it does not exist or the cluster is below feature
- * level 3.
+ * Returns the job counts of a work group, or null if the group does not exist or the cluster is
+ * below feature level 3.
  */
 export async function jobCountsOf(
   client: PartitionClient,
@@ -208,8 +208,8 @@ export async function resetWork(
 }
 
 /**
- * Resets a work group like `resetGroup`. All jobs before the new offset count as finished, and all
- * later ones as new.
+ * Moves a work group to new offsets in a topic, as `resetGroup` does for a consumer group. All jobs
+ * before the new offset count as finished, and all later ones as new.
  */
 export async function resetWorkTo(
   client: Client,

@@ -47,10 +47,12 @@ export class Worker implements AsyncIterable<Job> {
   }
 
   /**
-   * Iterates over jobs. Each job is marked as done when you request the next one. Leaving the loop
-   * stops the worker, and returns the current job to its group without counting the attempt. If a
-   * loop is left during the same job again, the job is redelivered only after the group's backoff.
-   * Use `client.process` instead to store a handler's error and to limit the attempts.
+   * Iterates over jobs. Each job is marked as done when you request the next one. If you leave your
+   * `for await` loop early, by `break`, `return` or an exception, the worker stops. It returns the
+   * current job to its group without counting the attempt. The job is normally available again at
+   * once. However, if any worker has already left its loop during that job or let the job's lease
+   * expire, the group redelivers the job only after its retry delay. Use `client.process` instead
+   * if an exception should be stored with the job and count as a failed attempt.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     let last: Job | null = null;
@@ -70,7 +72,8 @@ export class Worker implements AsyncIterable<Job> {
 
   /**
    * Stops delivering jobs, reports pending outcomes, and releases the jobs that were not started.
-   * The worker keeps started jobs until you report their outcomes.
+   * The worker keeps the leases of the jobs that you have already received until you report their
+   * outcomes.
    */
   stop(): Promise<void> {
     return this.prefetcher.stop();

@@ -14,7 +14,8 @@ export function singleResponse(result: ItemResult, common: JsonFields = {}): Htt
 
 /**
  * Returns a response with one result for each item. It is a failure if any item has failed, so that
- * a client that checks only the status loses nothing. `labels` identify the items.
+ * a client that checks only the status does not overlook a failed item. `labels` identify the
+ * items.
  */
 export function batchResponse(
   items: readonly ItemResult[],

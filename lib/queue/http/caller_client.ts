@@ -1,7 +1,7 @@
 /**
  * This module lets routes use the client library on behalf of their caller. The API's own client
- * has all permissions, so every request is delegated, and the server that owns the state checks the
- * caller's permission.
+ * has all permissions, so every request that it sends for a route names the HTTP caller. The server
+ * that receives the request checks that caller's permission.
  */
 
 import { delegatedPartitions } from "../access/delegation.ts";
@@ -9,8 +9,9 @@ import type { Exchange, Queue } from "./exchange.ts";
 import { requestError } from "./message.ts";
 
 /**
- * Returns a queue that acts as the caller and within the time of the request. Once the caller has
- * disconnected or lost its login, it sends no more requests, which ends a long bulk action.
+ * Returns a cluster client (a `Queue`) that has the caller's permissions and observes the deadline
+ * of the HTTP request. Once the caller has disconnected or lost its login, it sends no more
+ * requests, which ends a long bulk action.
  */
 export function callerClient(queue: Queue, exchange: Exchange): Queue {
   const { signal } = exchange;

@@ -19,8 +19,9 @@ export interface Declaration {
   readonly failure?: Fields;
   /**
    * Marks a route whose existing clients rely on lenient parsing. It accepts numbers and flags as
-   * strings, treats null as omitted, and ignores the parameters of other lenient routes. If it
-   * takes no parameters it ignores all, because probes and scrapers add some to the URL.
+   * strings, treats null as omitted, and ignores an unknown parameter if another lenient route
+   * declares it. A lenient route that declares no parameters ignores every parameter, because
+   * health probes and metrics scrapers add their own to the URL.
    */
   readonly isLenient?: true;
 }

@@ -12,8 +12,9 @@ import { requestError } from "./message.ts";
 import { sendWorkRequest } from "./work_requests.ts";
 
 /**
- * The longest wait of one request to the coordinator. A request that is retried after a failover
- * starts its wait again, and a stopping server waits only two seconds for its responses.
+ * The longest wait of one request to the coordinator. A longer poll consists of several such
+ * requests. They are short for two reasons. A request that is retried after a failover starts its
+ * wait again. Also, a server that is stopping gives its HTTP requests only two seconds to finish.
  */
 const ROUND_MS = 1_500;
 /** The minimum wait, which lets the coordinator read jobs that already exist. */
@@ -32,7 +33,8 @@ export class LongPoll {
     const { signal } = this.exchange;
     const endMs = this.queue.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
     this.requireReceiver();
-    // The call is not cancelled, because that would discard a response that is already on its way.
+    // If the client disconnects, the worker leaves its group. The request to the coordinator is not
+    // cancelled, because its response may hold jobs that must be released.
     const leave = () => void this.leave([]);
     signal.addEventListener("abort", leave);
     let jobs: readonly WorkJob[] = [];
@@ -44,7 +46,8 @@ export class LongPoll {
         if (jobs.length > 0) return response;
         const isOver = this.queue.clock.monotonicMs() >= endMs || this.exchange.isServerStopping();
         if (!isOver && maxJobs > 0) continue;
-        // Otherwise the group would list one worker for every empty poll until its lease expires.
+        // Leave the group, which would otherwise list this poll as a worker until its lease
+        // expires.
         await this.leave([], this.exchange.remainingMs());
         return response;
       }
@@ -76,8 +79,9 @@ export class LongPoll {
   }
 
   /**
-   * Releases jobs and leaves the group. The new sequence number also releases the jobs of a
-   * response that was lost. If this fails, the jobs return when their lease expires.
+   * Releases jobs and leaves the group. The request has a new sequence number, which makes the
+   * coordinator also release any jobs that it sent in a lost response. If the request fails, the
+   * jobs return when their lease expires.
    */
   private async leave(
     jobs: readonly WorkJob[],

@@ -1,4 +1,7 @@
-/** This module implements the HTTP route that sends messages and jobs without a registration. */
+/**
+ * This module implements the HTTP route that sends messages and jobs. The caller does not have to
+ * register as a producer first.
+ */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { principalName } from "../access/access.ts";

@@ -70,9 +70,9 @@ export function isRequired({ isOptional, fallback }: Field): boolean {
 export interface Rules {
   /** At least one of these fields must be given. */
   readonly needsOneOf?: readonly string[];
-  /** The fields that must not be given together with the field of each key. */
+  /** Maps the name of a field to the fields that must be absent if that field is given. */
   readonly excludes?: Readonly<Record<string, readonly string[]>>;
-  /** The field that must be given together with the field of each key. */
+  /** Maps the name of a field to another field that is required if the first one is given. */
   readonly needs?: Readonly<Record<string, string>>;
 }
 

@@ -91,7 +91,7 @@ export const name: Schema<string> = simple(
   isValidName,
 );
 
-/** A name for which an invalid value gets the same error code as from the managers. */
+/** A topic name. An invalid one fails with `invalid_topic`, which the managers also return. */
 export const topicName: Schema<string> = {
   ...name,
   read(value, path) {

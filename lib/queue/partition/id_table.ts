@@ -74,7 +74,10 @@ export class IdTable {
     return this.ids.size === 0 && this.ticks.size === 0;
   }
 
-  /** Returns the message that has an id at the log append time `timeMs`, or null. */
+  /**
+   * Returns the entry of an id, or null if the id is unknown or has expired by the log append time
+   * `timeMs`.
+   */
   find(idHash: Uint8Array, timeMs: number): RememberedId | null {
     const id = this.ids.get(keyOf(idHash));
     return id !== undefined && timeMs < id.expiresAtMs ? id : null;

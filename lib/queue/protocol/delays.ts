@@ -6,7 +6,10 @@
 import { TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/units.ts";
 
-/** The longest delay, pause, time to live or lifetime of an id, which is 100 years. */
+/**
+ * The limit of 100 years. It applies to a job's initial delay, to the delay before a redelivery, to
+ * a job's time to live, and to the time for which a job id is remembered.
+ */
 export const MAX_DELAY_MS = 36_525 * 86_400_000;
 
 /** The latest time that a job can have. Later ones would not be safe integers after encoding. */

@@ -23,9 +23,9 @@ const appended = t.record({
 });
 
 /**
- * Appends one message unless the partition remembers its id. If the batch has the producer id of a
- * single-batch request, a retry gets the original response instead of being reported as a
- * duplicate.
+ * Appends one message unless the partition remembers its id. A client can give the batch a producer
+ * id that it uses only for this request (see `FIRST_SINGLE_BATCH_PRODUCER_ID`). A retry of the
+ * request then gets the original response instead of being reported as a duplicate.
  */
 export const appendUniqueMethod = method(
   "broker.append_unique",

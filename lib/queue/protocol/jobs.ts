@@ -42,7 +42,10 @@ const listedJob = t.record({
   raftGroupId: t.token,
   sharePartition: t.whole,
   state: jobState,
-  /** A number that differs each time that the job enters this state. */
+  /**
+   * A number that differs each time that the job enters this state. A request to retry or cancel
+   * the job passes it back, so that the coordinator can tell whether the job has changed since.
+   */
   stamp: t.whole,
   priority: t.word(...PRIORITIES),
   attempts: t.whole,
@@ -164,7 +167,10 @@ export const pauseWorkMethod = method(
   MANAGE,
 );
 
-/** The texts of a failed attempt, as indexes into a list of texts. */
+/**
+ * The worker name, error message and stack of a failed attempt. Each is an index into a separate
+ * list of strings, such as the `texts` of a `failurePage`.
+ */
 export const textIndexFields = {
   worker: t.whole,
   message: t.whole,

@@ -80,7 +80,10 @@ export const receiveMessagesMethod = method(
     maxMessages: t.whole,
     visibilityMs: t.whole,
     maxWaitMs: t.whole,
-    /** A request that repeats a recent id gets the same messages, if they are unchanged. */
+    /**
+     * Amazon's `ReceiveRequestAttemptId`. A request with the same value as a recent request gets
+     * the same messages, unless they have been deleted or their visibility has changed.
+     */
     attemptId: t.nullable(t.token),
   },
   { messages: t.list(lentMessage) },

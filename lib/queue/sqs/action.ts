@@ -18,7 +18,10 @@ export type { ActionName, AttributeValue, FailedEntry, SqsMessage } from "./shap
  */
 export type Input<Name extends ActionName> = ValueOf<(typeof SHAPES)[Name]["input"]>;
 
-/** The output of an action. Undefined members are omitted, but JSON keeps empty lists and maps. */
+/**
+ * The output of an action. Both dialects omit undefined members from the response. Only the JSON
+ * dialect sends empty lists and maps.
+ */
 export type Output<Name extends ActionName> = (typeof SHAPES)[Name]["output"] extends null ? void
   : ValueOf<(typeof SHAPES)[Name]["output"]>;
 

@@ -36,7 +36,10 @@ export class Authentication {
 
   constructor(private readonly options: AuthenticationOptions) {}
 
-  /** Returns the sender of a request. A cluster without a token and users accepts any request. */
+  /**
+   * Returns the sender of a request. A cluster that has neither a client token nor users accepts
+   * any request.
+   */
   principalOf(request: HttpRequest, signature: Signature | null): Principal {
     const { access, clock, clientToken } = this.options;
     if (clientToken === "" && !access.required) return { kind: "anonymous" };

@@ -155,10 +155,10 @@ function dialectOf({ headers }: RequestHead): Dialect {
 }
 
 /**
- * Refuses requests that a web page may have made. A browser's user agent alone is no reason,
- * because Celery sends one. Browsers send `Origin` with every POST, so only a GET needs further
- * checks. A GET with a signature in its `Authorization` header may have a browser's user agent,
- * because a page of another site cannot add that header.
+ * Refuses requests that a web page may have made. A browser's `User-Agent` header is not enough to
+ * refuse a request, because Celery sends such a header too. Browsers send `Origin` with every POST,
+ * so only a GET needs further checks. A GET with a signature in its `Authorization` header may have
+ * a browser's user agent, because a page of another site cannot add an `Authorization` header.
  */
 function refuseBrowsers({ method, headers }: HttpRequest, hostNames: ReadonlySet<string>): void {
   if (headers.origin !== undefined || headers["sec-fetch-site"] !== undefined) {

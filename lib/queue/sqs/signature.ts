@@ -63,7 +63,10 @@ function signature(
   return { credential, accessKey, date, region, service, signedHeaders, digest, time, lifetimeMs };
 }
 
-/** Throws unless a signature is complete, recent, meant for SQS, and covers the action. */
+/**
+ * Throws unless a signature is complete, recent and meant for SQS. If the request names its action
+ * in the `x-amz-target` header, that header must be signed too.
+ */
 export function checkScope(request: HttpRequest, signature: Signature, nowMs: number): void {
   const { date, time, service, digest, lifetimeMs } = signature;
   if (date === "") throw incomplete("a Credential of the form KEY/DATE/REGION/sqs/aws4_request");

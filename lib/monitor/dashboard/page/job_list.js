@@ -52,7 +52,7 @@ function usePage(group, { job, ...filter }, after, revision) {
 
 export function JobList({ queue, state, actions }) {
   const [search, setSearch] = useState({});
-  /** The address after which each visited page starts. The last page is the one that is shown. */
+  /** The address after which each visited page starts. The last entry belongs to the shown page. */
   const [starts, setStarts] = useState([""]);
   /** The job that is expanded, and its page, which must not change while the user reads it. */
   const [opened, setOpened] = useState(null);

@@ -17,8 +17,8 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 
 /**
  * Returns indented JSON as pairs of a kind (`key`, `string`, `literal` or `plain`) and a text, or
- * null if the text is not JSON. The tokens are copied, because parsing and printing the value would
- * round large numbers and drop repeated keys.
+ * null if the text is not JSON. The tokens are taken unchanged from the text, because parsing and
+ * printing the value would round large numbers and drop repeated keys.
  */
 export function jsonTokens(text) {
   if (text.length > MAX_JSON_CHARACTERS || jsonError(text) !== null) return null;

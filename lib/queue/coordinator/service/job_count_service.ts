@@ -27,7 +27,7 @@ export async function countJobs(context: JobCountContext, group: string): Promis
   return coordinator.countsOf(group);
 }
 
-/** Returns the counts of the groups whose topics are all visible. */
+/** Returns the job counts of each group for which the caller may see all of the group's topics. */
 export async function listJobCounts(
   context: JobCountContext,
   isVisible: (topic: string) => boolean,

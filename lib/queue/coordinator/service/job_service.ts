@@ -188,7 +188,7 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   if (count > MAX_CHANGED_JOBS) {
     throw refusal("invalid_argument", `one request changes at most ${MAX_CHANGED_JOBS} jobs`);
   }
-  // The coordinator raises the level of its partition within moments of the cluster's.
+  // The coordinator partition reaches a new feature level shortly after the cluster does.
   if (replica.level < THIRD_LEVEL) throw refusal("unavailable", "the group is being upgraded");
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {

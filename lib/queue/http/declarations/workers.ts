@@ -50,7 +50,8 @@ const leasedJob = record("LeasedJob", {
 const pause = {
   pause_seconds: optional(delay, "The time before the next delivery, instead of the default."),
 };
-// Invalid Unicode is accepted here, because refusing an error would also refuse the outcome.
+// Invalid Unicode is accepted here, because a request that is refused for its error text would also
+// fail to report the job's outcome.
 const jobError = object("JobError", {
   message: required(rawText, "The reason for the failure."),
   stack: optional(nullable(rawText), "The stack trace."),

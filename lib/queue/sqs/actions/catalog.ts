@@ -63,7 +63,7 @@ export class Catalog {
     const stored = storedValuesOf(this.options.get(name) ?? []);
     const isFifo = isFifoName(name);
     const redrive = redriveOf(stored.RedrivePolicy);
-    // Messages stay in their queue while there is no other queue to move them to.
+    // The redrive policy is ignored if its dead-letter queue is missing or is this queue itself.
     const canRedrive = redrive !== null && redrive.queue !== name && this.topics.has(redrive.queue);
     const MessageRetentionPeriod = String(Math.ceil(retentionMs / 1_000));
     return {

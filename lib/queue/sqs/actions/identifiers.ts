@@ -28,8 +28,8 @@ export function uuidOf(text: string): string {
 
 /** Returns the id of the message at an offset. No two offsets of a partition have the same id. */
 export function messageIdOf(clusterId: string, partitionId: string, offset: number): string {
-  // Applications use message ids to detect duplicates, so the ids must differ between clusters.
-  // Partition ids do not, so the key includes the cluster id.
+  // Applications use message ids to detect duplicates, so the ids must differ between clusters. Two
+  // clusters may have the same partition ids, so the key includes the cluster id.
   const key = `${clusterId} ${partitionId}`;
   let uuid = partitionUuids.get(key);
   if (uuid === undefined) {
@@ -41,7 +41,10 @@ export function messageIdOf(clusterId: string, partitionId: string, offset: numb
   return hexWord(first) + uuid.slice(8, 28) + hexWord(last);
 }
 
-/** A bijection of 32-bit words, so that ids differ in the first digits, which logs often show. */
+/**
+ * Mixes the bits of a 32-bit word without mapping two words to the same result. The ids of adjacent
+ * messages then differ in their first digits, which are often all that a log shows.
+ */
 function scrambled(word: number): number {
   const product = Math.imul(word ^ word >>> 16, 0x9e3779b1);
   return product ^ product >>> 15;

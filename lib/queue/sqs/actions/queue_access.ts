@@ -43,7 +43,10 @@ export function recentQueue(
   return queueCacheOf(context).recent(authorizedName(context, permission, nameInUrl(url)));
 }
 
-/** Returns the queue of a URL with the changes that were made through other servers. */
+/**
+ * Returns the queue of a URL after refreshing the cache, so that the result includes the changes
+ * that were made through other servers.
+ */
 export function currentQueue(
   context: ActionContext,
   permission: Permission | "see",

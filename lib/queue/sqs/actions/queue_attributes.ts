@@ -114,7 +114,10 @@ function fifoOnlyError(name: string): SqsError {
   return new SqsError("InvalidAttributeName", message);
 }
 
-/** Checks the attributes that depend on each other, and adds the changes that others imply. */
+/**
+ * Checks the attributes that depend on each other, and returns `changes` with any changes that they
+ * imply. Enabling one kind of encryption disables the other kind.
+ */
 export function consistentChanges(changes: StoredChanges, current: StoredValues): StoredChanges {
   const { FifoThroughputLimit, DeduplicationScope } = { ...current, ...changes };
   if (FifoThroughputLimit === "perMessageGroupId" && DeduplicationScope !== "messageGroup") {

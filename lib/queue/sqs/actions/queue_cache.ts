@@ -29,7 +29,7 @@ const MAX_AGE_MS = 1_000;
  * request therefore waits for a refresh.
  */
 const IDLE_MS = 5_000;
-/** The longest wait for the managers by a request that can do without them. */
+/** How long a request waits for the managers before it uses the cached state of its queue. */
 const MAX_WAIT_MS = 500;
 const PRODUCER_OPTIONS = { lingerMs: 2, deliveryMs: REQUEST_MS, bufferBytes: 128 * 1024 * 1024 };
 
@@ -48,7 +48,10 @@ export function existingQueue(catalog: Catalog, name: string): Queue {
 
 export class QueueCache {
   private catalog: Catalog | null = null;
-  /** The version of the catalog, or 0 if its parts may be from managers that lag behind. */
+  /**
+   * The metadata version of `catalog`, which is the cached list of queues. It is 0 if the catalog
+   * was loaded with stale reads, which may have returned outdated topics or options.
+   */
   private knownVersion = 0;
   private requestedAtMs = -Infinity;
   private hasRefreshFailed = false;
@@ -60,7 +63,10 @@ export class QueueCache {
 
   constructor(private readonly client: Client) {}
 
-  /** Returns a queue as it was about a second ago. Only an unknown name needs the managers. */
+  /**
+   * Returns a queue as it was about a second ago. The call fails without the managers only if the
+   * queue is not in the cache.
+   */
   async recent(name: string): Promise<Queue> {
     const ageMs = this.client.clock.monotonicMs() - this.requestedAtMs;
     if (ageMs >= IDLE_MS || this.catalog?.find(name) === undefined) return await this.current(name);
@@ -90,7 +96,7 @@ export class QueueCache {
   latest(): Promise<Catalog> {
     this.requestedAtMs = this.client.clock.monotonicMs();
     if (this.running === null) return this.running = this.refresh();
-    // The running refresh may have been answered before this call.
+    // The managers may have answered the running refresh before this call, so another must follow.
     return this.next ??= this.running.catch(() => {}).then(() => {
       this.next = null;
       return this.running ??= this.refresh();

@@ -49,7 +49,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
   };
   const queue = await cache.change(name, (catalog) =>
     declare(catalog).catch(async (thrown) => {
-      // Workers that start together create their queue through several servers at once.
+      // Clients that start together may create the same queue through several servers at once.
       if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
       return await declare(await cache.latest());
     }));
@@ -128,7 +128,10 @@ export const listDeadLetterSourceQueues: Action<"ListDeadLetterSourceQueues"> = 
   return { queueUrls: urls, NextToken };
 };
 
-/** Returns a page of the queues that the caller may see. A token holds the last URL of its page. */
+/**
+ * Returns a page of the queues that the caller may see. The returned `NextToken` encodes the URL of
+ * the last queue on the page.
+ */
 function pageOf(
   context: ActionContext,
   queues: readonly Queue[],

@@ -51,8 +51,9 @@ export const sendMessageBatch: Action<"SendMessageBatch"> = async (input, contex
 };
 
 /**
- * Stores messages in their order. It rejects if all messages failed or, in a FIFO queue, if any
- * failed. The reason is that SDKs retry a failed request, but not a failed entry of a batch.
+ * Stores messages in their order. The whole request fails if no message could be stored. In a FIFO
+ * queue, it fails if even one message could not be stored. These cases fail the request because
+ * SDKs retry a failed request, but not a failed entry of a batch.
  */
 async function send(
   context: ActionContext,

@@ -1,6 +1,7 @@
 /**
- * This module stores the attributes and tags of a queue in the options of its topic. Each value has
- * its own options, so concurrent changes of different attributes do not undo each other.
+ * This module stores the attributes and tags of a queue in the options of its topic, which are
+ * pairs of a name and a text. No two attributes share an option, so concurrent changes of different
+ * attributes do not undo each other.
  */
 
 import { limits } from "../../../base/limits.ts";
