@@ -1,0 +1,53 @@
+/** This module gives the reason for each of LocalStack's tests that trilog fails. */
+
+interface Reason {
+  /** The text by which the expected failure is told from another failure of the same test. */
+  readonly symptom: RegExp;
+  readonly reason: string;
+}
+
+export const REASONS: Readonly<Record<string, Reason>> = {
+  test_create_queue_recently_deleted: {
+    symptom: /DID NOT RAISE/,
+    reason: "The name of a deleted queue can be used again at once, not only after a minute.",
+  },
+  test_successive_purge_calls_fail: {
+    symptom: /DID NOT RAISE/,
+    reason: "A purge takes effect at once, so a second one within a minute is not refused.",
+  },
+  test_list_queues_multi_region_with_endpoint_strategy_standard: {
+    symptom: /in queue1_url/,
+    reason:
+      "It expects the region in the host name of a queue's URL, which is the request's `Host`.",
+  },
+  test_list_queues_multi_region_with_endpoint_strategy_domain: {
+    symptom: /in queue2_url/,
+    reason: "It expects Amazon's older host names, `REGION.queue`, in a queue's URL.",
+  },
+  test_get_queue_url_multi_region: {
+    symptom: /assert queue1_url != queue2_url/,
+    reason:
+      "It expects a name to have a different URL in each region, but regions share their queues.",
+  },
+  test_endpoint_strategy_with_multi_region: {
+    symptom: /queue_region1 != queue_region2|"foobar" not in/,
+    reason:
+      "It expects a message not to be received in another region, but regions share their queues.",
+  },
+  test_marker_serialization_json_protocol: {
+    symptom: /JSONDecodeError/,
+    reason: "It asks the Query dialect for a message in JSON, and gets XML.",
+  },
+  test_get_queue_attributes_json_format: {
+    symptom: /JSONDecodeError/,
+    reason: "It asks the Query dialect for attributes in JSON, and gets XML.",
+  },
+  test_get_list_queues_fails_json_format: {
+    symptom: /JSONDecodeError/,
+    reason: "It asks the Query dialect for an error in JSON, and gets XML.",
+  },
+  test_list_queues_pagination: {
+    symptom: /QueueUrls'\]\[0\] changed from \S+localstack\.cloud/,
+    reason: "The recorded URLs contain LocalStack's host name.",
+  },
+};
