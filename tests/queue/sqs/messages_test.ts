@@ -128,6 +128,8 @@ sqsTest("a FIFO queue drops duplicates for five minutes, within their scope", as
     sqs.ok("SendMessage", { QueueUrl: url, MessageBody, MessageGroupId });
   const ungrouped = { QueueUrl, MessageBody: "m" };
   assertEquals(await sqs.outcome("SendMessage", ungrouped), "400 MissingParameter");
+  const batch = { QueueUrl, Entries: [{ Id: "a", MessageBody: "m" }] };
+  assertEquals(await sqs.outcome("SendMessageBatch", batch), "400 InvalidParameterValue");
   const first = await send("m", "g");
   const scoped = await sqs.create("b.fifo", { DeduplicationScope: "messageGroup" });
   const Entries = ["g", "h", "g"].map((MessageGroupId, at) => (

@@ -48,7 +48,11 @@ export function checkQueueType({ isFifo, attributes }: Queue, input: MessageInpu
     throw valueError("MessageDeduplicationId", MessageDeduplicationId, WRONG_QUEUE_TYPE);
   }
   if (DelaySeconds) throw valueError("DelaySeconds", DelaySeconds, WRONG_QUEUE_TYPE);
-  if (MessageGroupId === undefined) throw missingParameterError("MessageGroupId");
+  if (MessageGroupId === undefined) {
+    const error = missingParameterError("MessageGroupId");
+    // Amazon gives an entry of a batch the same text under another code.
+    throw "Id" in input ? parameterError(error.message) : error;
+  }
   if (MessageDeduplicationId === undefined && attributes.ContentBasedDeduplication !== "true") {
     throw parameterError(
       "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId " +
