@@ -4,7 +4,7 @@
  * later. The tests and their server run in a network namespace that has only loopback, so that the
  * SDK cannot reach Amazon or a metadata address.
  *
- *     deno task sqs:localstack           runs all tests (two minutes)
+ *     deno task sqs:localstack           runs all tests (three minutes)
  *     deno task sqs:localstack FILTER    runs those that pytest's `-k` selects, and writes nothing
  *
  * The suite is kept in ~/.cache/trilog-localstack. LOCALSTACK_REPOSITORY may name a mirror of it.

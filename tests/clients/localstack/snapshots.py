@@ -37,8 +37,9 @@ def sqs_placeholders():
     return [
         member("receipt-handle", "ReceiptHandle"),
         member("task-handle", "TaskHandle"),
-        member("sender-id", "SenderId"),
+        # The sender's id consists of zeros, and would be found inside a sequence number.
         member("sequence-number", "SequenceNumber"),
+        member("sender-id", "SenderId"),
         JsonpathTransformer("$..MessageAttributes.RequestID.StringValue", "request-id"),
         KeyValueBasedTransformer(resource_of, "resource"),
     ]

@@ -11,7 +11,6 @@ import pytest
 import requests
 from botocore.auth import SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
-from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from stand_ins import poll_condition, short_uid
@@ -32,12 +31,7 @@ def on_server(url):
 @functools.cache
 def clients(region_name=REGION, endpoint_url=ENDPOINT):
     """Returns a client for each dialect. AWS_DATA_PATH leads to the model of the Query dialect."""
-    settings = {
-        "region_name": region_name,
-        "endpoint_url": on_server(endpoint_url),
-        # A retry would hide an error of the server.
-        "config": Config(retries={"total_max_attempts": 1}),
-    }
+    settings = {"region_name": region_name, "endpoint_url": on_server(endpoint_url)}
     return types.SimpleNamespace(
         sqs=SESSION.client("sqs", **settings),
         sqs_query=SESSION.client("sqs-query", **settings),

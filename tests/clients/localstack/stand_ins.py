@@ -69,6 +69,13 @@ NAMES = {
     # The recorded snapshots contain queue names that are derived from this value.
     "SQS_UUID_STRING_SEED": "123e4567-e89b-12d3-a456-426614174000",
     "arns": types.SimpleNamespace(sqs_queue_arn=queue_arn),
+    # Tests change these settings of LocalStack's server. They have no effect here.
+    "config": types.SimpleNamespace(
+        SQS_DELAY_PURGE_RETRY=None,
+        SQS_DELAY_RECENTLY_DELETED=None,
+        SQS_ENABLE_MESSAGE_RETENTION_PERIOD=None,
+        SQS_ENDPOINT_STRATEGY=None,
+    ),
     "decode_move_task_handle": fields_of_task_handle,
     "encode_move_task_handle": task_handle_of,
     "get_partition": lambda region: "aws",
@@ -94,6 +101,6 @@ MODULES = """
 
 
 def install():
-    """Other names become mocks. Only settings of LocalStack and unvalidated tests use them."""
+    """Other names become mocks. Only unvalidated tests use them."""
     for name in MODULES.split():
         sys.modules[name] = MagicMock(**NAMES)

@@ -30,13 +30,13 @@ async function assertUsable(sqs: Endpoint, QueueUrl: string): Promise<void> {
   assertEquals(await sqs.bodies(QueueUrl), ["m"]);
 }
 
-async function isAccepted(sqs: Endpoint, action: ActionName, DelaySeconds: number) {
-  const message = { MessageBody: "m", DelaySeconds };
-  if (action === "SendMessage") {
-    return await sqs.outcome(action, { QueueUrl, ...message }) === "200";
+/** Sends an entry alone or in a batch, as the action requires. */
+async function isAccepted(sqs: Endpoint, action: ActionName, entry: object): Promise<boolean> {
+  if (!action.endsWith("Batch")) {
+    return await sqs.outcome(action, { QueueUrl, ...entry } as never) === "200";
   }
-  const Entries = [{ Id: "a", ...message }];
-  return (await sqs.ok("SendMessageBatch", { QueueUrl, Entries })).Successful?.length === 1;
+  const input = { QueueUrl, Entries: [{ Id: "a", ...entry }] } as never;
+  return (await sqs.ok(action as "SendMessageBatch", input)).Successful?.length === 1;
 }
 
 const DIFFERENCES: Readonly<Record<string, Difference>> = {
@@ -61,6 +61,19 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
       if (action === "SetQueueAttributes") await sqs.ok(action, { QueueUrl, Attributes });
       assertObjectMatch(await sqs.attributes(QueueUrl), Attributes);
       await assertUsable(sqs, QueueUrl);
+    },
+  },
+  "Only the handle of the latest receive is accepted.": {
+    actions: ["ChangeMessageVisibility", "ChangeMessageVisibilityBatch"],
+    async check(sqs, action) {
+      await sqs.ok("SendMessage", { QueueUrl, MessageBody: "m" });
+      const [earlier] = await sqs.receive(QueueUrl, { VisibilityTimeout: 0 });
+      const [latest] = await sqs.receive(QueueUrl);
+      for (const message of [earlier, latest]) {
+        const change = { ReceiptHandle: message.ReceiptHandle, VisibilityTimeout: 0 };
+        assertEquals(await isAccepted(sqs, action, change), message === latest);
+        assertEquals(await sqs.bodies(QueueUrl), message === latest ? ["m"] : []);
+      }
     },
   },
   "It deletes the topic, also for clients of other protocols.": {
@@ -123,8 +136,8 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
     async check(sqs, action) {
       const Attributes = { MessageRetentionPeriod: "1000" };
       await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes });
-      assertEquals(await isAccepted(sqs, action, 999), true);
-      assertEquals(await isAccepted(sqs, action, 1_000), false);
+      assertEquals(await isAccepted(sqs, action, { MessageBody: "m", DelaySeconds: 999 }), true);
+      assertEquals(await isAccepted(sqs, action, { MessageBody: "m", DelaySeconds: 1_000 }), false);
       assertEquals((await sqs.attributes(QueueUrl)).ApproximateNumberOfMessagesDelayed, "1");
     },
   },
