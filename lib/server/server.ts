@@ -175,8 +175,8 @@ function adviseToJoin(node: Node, { join, logger, clock }: ServerOptions): Timer
     if (others.length === 0) return;
     timer.cancel();
     logger.warn(
-      "from now on start this server with --join; without it, an empty server would " +
-        "bootstrap another cluster",
+      "from now on start this server with --join; otherwise it would, with an empty data " +
+        "directory, bootstrap another cluster",
       {
         join: others.map(({ address }) => address).sort().join(","),
       },

@@ -41,7 +41,10 @@ export const setFlags = {
     completion: "topic",
   },
   clearDeadLetters: { type: "boolean", help: "stop copying dead jobs to a topic" },
-  keepDead: { type: "duration", help: "how long a job stays listed after it was dead-lettered" },
+  keepDead: {
+    type: "duration",
+    help: "how long a job stays listed after it was copied to the dead-letter topic",
+  },
   ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
   unordered: { type: "boolean", help: "run jobs regardless of their keys" },
   ...queueFlags,

@@ -15,7 +15,7 @@ import { jobLines, jobObject, jobRow, jobTable } from "./job_view.ts";
 const filterFlags = {
   state: { type: "choice", choices: JOB_STATES, help: "only jobs in this state" },
   topic: { type: "name", help: "only jobs of this topic", completion: "topic" },
-  error: { type: "string", help: "only jobs with an error that contains this text, in any case" },
+  error: { type: "string", help: "only jobs with an error that contains this text, ignoring case" },
 } as const;
 
 export const listFlags = {

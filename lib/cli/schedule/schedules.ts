@@ -44,7 +44,8 @@ export const setFlags = {
     type: "choice",
     choices: ["latest", "all"],
     default: "latest",
-    help: `which ticks to send after an outage: only the "latest", or "all" of the last 1,000`,
+    help:
+      `which missed runs to send after an outage: only the "latest", or "all" of the last 1,000`,
   },
   ...queueFlags,
 } as const;

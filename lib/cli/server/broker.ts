@@ -39,8 +39,8 @@ export const brokerCommandFlags = {
   rack: rackFlag,
   server: {
     type: "name",
-    help: "name of another broker or server on this machine; a partition never gets replicas on " +
-      "both that one and this broker",
+    help: "name of another broker or server on this machine; the two never hold replicas " +
+      "of the same partition",
   },
   siblings: {
     type: "string",

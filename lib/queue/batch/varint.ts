@@ -138,7 +138,8 @@ export class CorruptBatchError extends TrilogError {
 /** The batch does not belong to an open transaction. Kafka has a separate error code for this. */
 export class NotInTransaction extends TrilogError {
   constructor(label: string, producerId: number, producerEpoch: number) {
-    const reason = `the partition takes part in no open transaction of epoch ${producerEpoch}`;
+    const reason =
+      `the producer has no open transaction in epoch ${producerEpoch} for this partition`;
     super(
       "producer_fenced",
       `Cannot append batch of producer ${producerId} to ${label}: ${reason}`,

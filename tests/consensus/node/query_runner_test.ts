@@ -84,7 +84,11 @@ Deno.test("queries are abandoned after their deadline", async () => {
   const { ask, turn } = slowMachine();
   const few = ask(20);
   const late = assertRejects(() => ask(50, { endMs: 25 }), TrilogError, "waited for other queries");
-  const gone = assertRejects(() => ask(1_000, { endMs: 15 }), TrilogError, "waited for other queries");
+  const gone = assertRejects(
+    () => ask(1_000, { endMs: 15 }),
+    TrilogError,
+    "waited for other queries",
+  );
   let answered = 10;
   for (let more = await turn(); more > 0; more = await turn()) answered += more;
   await Promise.all([few, late, gone]);
