@@ -52,7 +52,8 @@ export class Connections<Socket extends Closable> {
    * the new one if none is idle.
    */
   add(socket: Socket): void {
-    const all = [...this.open.keys()];
+    // No limit can have been reached with fewer connections, so they need not be visited.
+    const all = this.open.size < this.maxPerAddress ? [] : [...this.open.keys()];
     const sameAddress = all.filter(({ remoteAddress }) => remoteAddress === socket.remoteAddress);
     const candidates = sameAddress.length >= this.maxPerAddress ? sameAddress : all;
     if (candidates === sameAddress || all.length >= this.maxConnections) {
