@@ -139,8 +139,10 @@ export async function measureIdlePolls(
     }
     const percents = await percentsOfCore(servers, 1_000 * POLL_SECONDS);
     const polled = queues.slice(0, polls);
+    // The polls use most of the connections that the first server allows for one address.
+    const other = servers.addresses.at(-1)!;
     await Promise.all(
-      polled.map((QueueUrl) => call(address, "SendMessage", { QueueUrl, MessageBody: BODY })),
+      polled.map((QueueUrl) => call(other, "SendMessage", { QueueUrl, MessageBody: BODY })),
     );
     await eventually("a message from every queue", () => served.size === polled.length || null);
     return { percents, unavailable };
