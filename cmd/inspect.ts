@@ -8,7 +8,10 @@ import { inspect } from "../lib/cli/inspect/report.ts";
 
 const flags = {
   records: { type: "boolean", help: "list every record of every segment" },
-  group: { type: "string", help: "show only this Raft group, such as atm or TOPIC/PARTITION" },
+  group: {
+    type: "string",
+    help: "show only this Raft group, given by its id or as TOPIC/PARTITION",
+  },
   at: {
     type: "string",
     placeholder: "INDEX|TIME",

@@ -30,7 +30,8 @@ export const limits = {
   /** The nesting depth of arrays and maps in any frame. */
   nestingDepth: 16,
   /**
-   * The number of values in one peer frame. An AppendEntries of the smallest entries has 200,000.
+   * The number of values in one peer frame. A full AppendEntries message whose entries all have
+   * the minimum size contains 200,000 values.
    */
   peerFrameValues: 512 * KIB,
   /** The total size of incomplete frames and unread responses of all clients of a process. */
@@ -94,7 +95,7 @@ export const limits = {
    * per second for half a year.
    */
   termsAhead: 2 ** 24,
-  /** The total size of the journal files of a process that has many logs. */
+  /** The total size of the journal, which makes writes to many logs durable with one sync. */
   journalBytes: 128 * MIB,
   snapshotChunkBytes: 256 * KIB,
   /** The size of a snapshot that is sent as one message, as the embedded Raft module does. */
@@ -156,8 +157,8 @@ export const limits = {
   /** The total size of the metadata and assignments of all members of one Kafka group. */
   kafkaGroupBytes: 896 * KIB,
   /**
-   * The total size of the member data of all groups of one kind. Beyond it, each group is limited
-   * to its fair share.
+   * The total size of the member data of all groups that use the same protocol. Beyond it, each
+   * group is limited to its fair share.
    */
   groupsBytes: 64 * MIB,
   /** The number of topics that one member subscribes to. */
@@ -261,7 +262,7 @@ export const limits = {
   /** The number of requests of one HTTP consumer that may wait behind its running request. */
   httpConsumerWaiting: 64,
 
-  /** The largest amount and balance in the bank, in cents (90,000,000,000,000.00). */
+  /** The largest amount and balance of `trilog atm`, in cents (90,000,000,000,000.00). */
   balanceCents: 9_000_000_000_000_000,
   /** The number of entries that are kept in an account's history. */
   historyEntries: 1_000,

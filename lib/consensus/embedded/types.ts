@@ -64,7 +64,7 @@ export interface ServerOptions {
   /** Randomizes the election timeouts. The default is the system's random source. */
   readonly random?: Random;
   /**
-   * A follower campaigns after one to two times this long without a leader's message (paper 5.2).
+   * A follower campaigns after one to two times this long without a leader's message (Raft paper §5.2).
    * The default is 500 milliseconds.
    */
   readonly electionTimeoutMs?: number;

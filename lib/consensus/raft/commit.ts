@@ -1,6 +1,6 @@
 /**
- * This module appends to the leader's log and advances its commit index (paper 5.3, 5.4.2). It also
- * starts the second half of a membership change once the first half is committed (paper 6).
+ * This module appends to the leader's log and advances its commit index (Raft paper §5.3, 5.4.2). It also
+ * starts the second half of a membership change once the first half is committed (Raft paper §6).
  *
  * A Ready is one batch of work that the core returns, such as entries to store and messages to
  * send.
@@ -48,7 +48,7 @@ export function appendEntry(
   return { index, term };
 }
 
-/** Appends a membership entry, which takes effect as soon as it is appended (paper 6). */
+/** Appends a membership entry, which takes effect as soon as it is appended (Raft paper §6). */
 export function appendMembership(
   core: Core,
   leadership: Leadership,

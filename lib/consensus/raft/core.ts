@@ -280,7 +280,7 @@ export class Core {
     for (const requestId of unforwarded.splice(0)) this.reject(requestId, "leadership_lost");
   }
 
-  /** Starts a new election timeout, chosen at random in [t, 2t) (paper 5.2). */
+  /** Starts a new election timeout, chosen at random in [t, 2t) (Raft paper §5.2). */
   resetElectionTimer(): void {
     const timeout = this.options.electionTimeoutMs;
     this.electionDeadlineMs = this.nowMs + timeout + this.random.next() * timeout;
@@ -289,7 +289,7 @@ export class Core {
   /**
    * Becomes a follower of `leader` in `term`. `leader` is null if it is unknown. A vote in the
    * current term is kept, because stepping down must not allow a second vote in the same term
-   * (paper 5.2).
+   * (Raft paper §5.2).
    */
   becomeFollower(term: Term, leader: ReplicaId | null): void {
     const termChanged = term > this.term;
@@ -325,7 +325,7 @@ export class Core {
 
   /**
    * Updates the leader's progress table for a new membership, which takes effect when it is
-   * appended rather than when it is committed (paper 6).
+   * appended rather than when it is committed (Raft paper §6).
    */
   membershipChanged(): void {
     const leadership = this.leadership;

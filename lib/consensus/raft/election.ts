@@ -1,5 +1,5 @@
 /**
- * This module implements elections (paper 5.2, 5.4.1) with pre-vote (thesis 9.6) and leader
+ * This module implements elections (Raft paper §5.2, 5.4.1) with pre-vote (thesis 9.6) and leader
  * stickiness (thesis 4.2.3). A pre-vote changes no state on other nodes. A node campaigns early
  * after a hint, which is a report from the host that the leader's process has probably died.
  *
@@ -7,7 +7,7 @@
  *   its next campaign.
  * - A new campaign invalidates earlier votes. A candidate's timer therefore starts only when its
  *   own vote is durable, which is when its requests are sent. If no voter has refused, the requests
- *   are retried (paper 5.1) instead of starting a new term.
+ *   are retried (Raft paper §5.1) instead of starting a new term.
  * - A host may postpone a campaign by setting `postponeCampaign` in its ticks.
  * - A tick reports how long the host was not running (`Starvation.pausedMs`). The election
  *   deadline, the last leader contact and check-quorum are shifted by that time. In addition,
@@ -90,7 +90,7 @@ function preCampaign(core: Core): void {
   tallyVotes(core);
 }
 
-/** Starts a new term as a candidate (paper 5.2). */
+/** Starts a new term as a candidate (Raft paper §5.2). */
 function campaign(core: Core, transfer: boolean): void {
   core.term += 1;
   core.vote = core.id;

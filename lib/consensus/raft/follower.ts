@@ -1,4 +1,4 @@
-/** This module implements the follower's side of replication (paper 5.3, figures 2 and 13). */
+/** This module implements the follower's side of replication (Raft paper §5.3, figures 2 and 13). */
 
 import { assert } from "../../base/assert.ts";
 import type { Core } from "./core.ts";

@@ -1,6 +1,6 @@
 /**
  * This module sends heartbeats. Each heartbeat carries the commit index and opens a round
- * (rounds.ts), whose responses confirm reads, leases and leadership (paper 5.2, thesis 6.4). In a
+ * (rounds.ts), whose responses confirm reads, leases and leadership (Raft paper §5.2, thesis 6.4). In a
  * busy group, AppendEntries messages do most of this work.
  *
  * The host is the code that drives the core and performs its I/O.
@@ -90,7 +90,7 @@ export function broadcastHeartbeat(core: Core, leadership: Leadership, isRoutine
 
 /**
  * Postpones the heartbeat if entries are about to be sent to every member. The AppendEntries
- * messages then open the next round (paper 5.2).
+ * messages then open the next round (Raft paper §5.2).
  *
  * Unlike heartbeat responses, responses to entries wait for disk syncs and do not show the leader
  * that messages were lost. The heartbeat is therefore postponed only if all members are responding,

@@ -128,7 +128,7 @@ function checkSameTerm(before: RaftStatus, after: RaftStatus): void {
 }
 
 function checkLeading(before: RaftStatus, after: RaftStatus, input: Input): void {
-  assert(after.last.index >= before.last.index, "a leader only appends (paper 5.3)");
+  assert(after.last.index >= before.last.index, "a leader only appends (Raft paper §5.3)");
   if (after.commit > before.commit) {
     const quorum = quorumValue(before.membership, (id) => matchIn(before, after, input, id));
     assert(

@@ -20,7 +20,7 @@ import { EntryKind, type MembershipTarget, type ReplicaId } from "./types.ts";
 
 /**
  * Becomes the leader and appends a no-op entry, because the commit index is up to date only once an
- * entry of the leader's own term is committed (paper 5.4.2).
+ * entry of the leader's own term is committed (Raft paper §5.4.2).
  */
 export function becomeLeader(core: Core): void {
   core.role = "leader";

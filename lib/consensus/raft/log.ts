@@ -106,7 +106,7 @@ export class Log {
     return this.termAt(id.index) === id.term;
   }
 
-  /** Whether a log that ends with `other` is at least as up to date as this one (paper 5.4.1). */
+  /** Whether a log that ends with `other` is at least as up to date as this one (Raft paper §5.4.1). */
   isUpToDate(other: LogId): boolean {
     return other.term > this.last.term ||
       (other.term === this.last.term && other.index >= this.last.index);
@@ -114,7 +114,7 @@ export class Log {
 
   /**
    * Returns the highest log id at or below `index` whose term is at most `term`. Two logs that
-   * conflict above it may still match there, so each probe skips a whole term (paper 5.3). If the
+   * conflict above it may still match there, so each probe skips a whole term (Raft paper §5.3). If the
    * search passes the base, the result lies before the base, which means that a snapshot is needed.
    */
   lastAtMost(index: Index, term: Term): LogId {
@@ -142,7 +142,7 @@ export class Log {
     if (entry.timeMs > this.lastTimeMs) this.lastTimeMs = entry.timeMs;
   }
 
-  /** Drops the entries from `from` on, which conflict with the leader's (paper 5.3). */
+  /** Drops the entries from `from` on, which conflict with the leader's (Raft paper §5.3). */
   truncate(from: Index): void {
     assert(from > this.commit, "committed entries are never removed");
     assert(

@@ -52,7 +52,7 @@ export function validateTarget(target: MembershipTarget): string | null {
 
 /**
  * Returns the first step from `current` to `target`. A change of voters goes through a joint
- * configuration (paper 6). A change of only learners or addresses does not, because no majority
+ * configuration (Raft paper §6). A change of only learners or addresses does not, because no majority
  * changes.
  */
 export function enterMembership(current: Membership, target: MembershipTarget): Membership {
@@ -200,7 +200,7 @@ function malformed(reason: string): TrilogError {
   return new TrilogError("malformed", `Cannot decode membership: ${reason}`);
 }
 
-/** The memberships in a log, oldest first. Each takes effect from its entry on (paper 6). */
+/** The memberships in a log, oldest first. Each takes effect from its entry on (Raft paper §6). */
 export class MembershipHistory {
   private base: Membership;
   private readonly changes: { readonly index: Index; readonly membership: Membership }[];

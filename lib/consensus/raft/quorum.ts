@@ -1,5 +1,5 @@
 /**
- * This module computes simple and joint majorities (paper 6). The commit index, the confirmed
+ * This module computes simple and joint majorities (Raft paper §6). The commit index, the confirmed
  * round, check-quorum and leases all depend on the highest value that a majority has reached. Vote
  * counting is the yes-or-no case.
  */

@@ -1,5 +1,5 @@
 /**
- * This module sends entries to each follower and handles the responses (paper 5.3). For pipelining
+ * This module sends entries to each follower and handles the responses (Raft paper §5.3). For pipelining
  * and the three follower states, see thesis 10.2.1 and progress.ts.
  *
  * The host is the code that drives the core and performs its I/O. A probe is an AppendEntries
@@ -120,7 +120,7 @@ export function onFetchedFor(core: Core, to: ReplicaId, entries: readonly Entry[
 }
 
 /**
- * Starts a snapshot transfer because the entries that the follower needs are compacted (paper 7).
+ * Starts a snapshot transfer because the entries that the follower needs are compacted (Raft paper §7).
  */
 function startSnapshot(core: Core, progress: Progress): void {
   progress.toSnapshot(core.log.base.index);
@@ -219,7 +219,7 @@ function onRejected(
 }
 
 /**
- * Returns where the logs may match, skipping a whole conflicting term on either side (paper 5.3).
+ * Returns where the logs may match, skipping a whole conflicting term on either side (Raft paper §5.3).
  */
 function possibleMatch(core: Core, hint: LogId | null): LogId {
   return hint === null ? { index: 0, term: 0 } : core.log.lastAtMost(hint.index, hint.term);

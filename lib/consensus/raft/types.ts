@@ -12,13 +12,13 @@
  */
 export type ReplicaId = string;
 
-/** An election term (paper 5.1), from 1 to below 2^53. It is 0 before the first election. */
+/** An election term (Raft paper §5.1), from 1 to below 2^53. It is 0 before the first election. */
 export type Term = number;
 
 /** A log index, from 1 to below 2^53. Index 0 precedes the first entry. */
 export type Index = number;
 
-/** Identifies an entry. Two logs that contain the same log id have the same prefix (paper 5.3). */
+/** Identifies an entry. Two logs that contain the same log id have the same prefix (Raft paper §5.3). */
 export interface LogId {
   readonly index: Index;
   readonly term: Term;
@@ -26,11 +26,11 @@ export interface LogId {
 
 /** The kinds of entry. The numbers are stored and sent, so never reuse one. */
 export const EntryKind = {
-  /** The entry that every new leader appends (paper 8). Its `data` is empty. */
+  /** The entry that every new leader appends (Raft paper §8). Its `data` is empty. */
   noop: 0,
   /** A command whose `data` the state machine interprets. */
   command: 1,
-  /** A membership, effective as soon as it is in the log (paper 6). */
+  /** A membership, effective as soon as it is in the log (Raft paper §6). */
   membership: 2,
   /**
    * A committed command that a later command has superseded. The storage layer has discarded the
@@ -64,7 +64,7 @@ export interface NodeInfo {
 }
 
 /**
- * A configuration (paper 6, thesis 4.3). All lists are sorted and have no duplicates. The
+ * A configuration (Raft paper §6, thesis 4.3). All lists are sorted and have no duplicates. The
  * configuration is joint if `outgoing` is not empty, and decisions then need a majority of both
  * `voters` and `outgoing`.
  */
@@ -124,7 +124,7 @@ export interface SnapshotMeta {
 export type TermRun = readonly [term: Term, first: Index];
 
 /**
- * A node's role (paper 5.1). A pre-candidate runs a pre-vote before it starts a new term (thesis
+ * A node's role (Raft paper §5.1). A pre-candidate runs a pre-vote before it starts a new term (thesis
  * 9.6).
  */
 export type Role = "follower" | "pre_candidate" | "candidate" | "leader";
@@ -441,7 +441,7 @@ export interface Ready {
 
 export interface RaftOptions {
   readonly id: ReplicaId;
-  /** The election timeout t in milliseconds. Each timeout is randomized in [t, 2t) (paper 5.2). */
+  /** The election timeout t in milliseconds. Each timeout is randomized in [t, 2t) (Raft paper §5.2). */
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
   /**

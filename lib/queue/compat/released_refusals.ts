@@ -91,8 +91,8 @@ const REWORDINGS: readonly (readonly [released: RegExp, replacement: string])[] 
     "the transactional id is unknown or has expired; initialise the producer again",
   ],
   [
-    /others of its home have open transactions$/,
-    "other ids in the same coordinator partition have open transactions",
+    /under another id: (\d+) others of its home have open transactions$/,
+    "with a new transactional id: its coordinator has reached the limit of $1 open transactions",
   ],
   [/epoch (\d+) is over: /, "epoch $1 was fenced: "],
   [/is not closed everywhere yet$/, "has not been completed in all its partitions yet"],

@@ -68,7 +68,7 @@ const FAMILIES: readonly (readonly [string, string, (queue: Queue) => number | n
   ["since_loss_seconds", "Time since a job was last lost.", (queue) => queue.sinceLoss],
   [
     "stuck_key_seconds",
-    "Time for which the first blocked job has been the first.",
+    "Time for which the same job has been the blocked job with the lowest offset.",
     (queue) => queue.stuck,
   ],
   ["full_partitions", "Partitions whose table of jobs is full.", (queue) => queue.fullPartitions],

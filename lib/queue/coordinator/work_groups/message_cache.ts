@@ -26,7 +26,7 @@ interface Page {
 
 /** An estimate of the memory that a decoded record takes in addition to its content. */
 const RECORD_OVERHEAD_BYTES = 200;
-/** The pages that no queue needs are evicted while the cache is larger than this. */
+/** Pages without jobs that are about to be delivered are evicted while the cache is larger than this. */
 const MAX_BYTES = 2 * 1024 * 1024;
 const MAX_PAGES = 64;
 /**
