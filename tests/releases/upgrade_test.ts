@@ -343,7 +343,7 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
     const topics = ["logs"];
     for (const [at, server] of cluster.servers.toReversed().entries()) {
       const again = await ask(next, "topic", "create", "logs");
-      assertMatch(again.stderr, /it exists/);
+      assertMatch(again.stderr, /it already exists/);
       await replace(harness, server, next, at % 2 === 0);
       await settled(cluster);
       await load.waitUntilConsumed();
