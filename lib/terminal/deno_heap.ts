@@ -16,9 +16,13 @@ import { every } from "../base/periodic.ts";
 
 export interface Heap {
   usedBytes(): number;
+  /** Returns the resident memory of the process, which includes the heap's free pages. */
+  residentBytes(): number;
   collectYoung(): void;
   /** Runs a full collection, which pauses the process for a time that grows with the heap. */
   collectAll(): void;
+  /** Runs two full collections, and returns the free pages to the operating system. */
+  shrink(): void;
 }
 
 const MIB = 2 ** 20;
@@ -39,15 +43,27 @@ const FULL_COLLECTION_RULES = [
   { collections: 30, growthBytes: 1.5 * MIB, maxBytes: 32 * MIB },
   { collections: 5, growthBytes: 8 * MIB, maxBytes: 64 * MIB },
 ];
+/**
+ * The conditions for shrinking the heap, where the growth is that of the resident memory. A burst of
+ * load, such as the scan of a million jobs, can leave 100 MiB of free pages. A normal collection
+ * keeps them, and V8 does not always release them later.
+ */
+const SHRINK_RULE = { collections: 6, growthBytes: 16 * MIB, maxBytes: 40 * MIB };
 
 export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap: Heap): Timer {
   let idleCollections = 0;
   let minUsedBytes = Infinity;
+  let idleCollectionsSinceShrink = 0;
+  let minResidentBytes = Infinity;
   return every(clock, COLLECT_INTERVAL_MS, () => {
     const beforeBytes = heap.usedBytes();
     heap.collectYoung();
     const usedBytes = heap.usedBytes();
-    idleCollections = beforeBytes - usedBytes < IDLE_GARBAGE_BYTES ? idleCollections + 1 : 0;
+    const isIdle = beforeBytes - usedBytes < IDLE_GARBAGE_BYTES;
+    idleCollections = isIdle ? idleCollections + 1 : 0;
+    idleCollectionsSinceShrink = isIdle ? idleCollectionsSinceShrink + 1 : 0;
+    const residentBytes = heap.residentBytes();
+    minResidentBytes = Math.min(minResidentBytes, residentBytes);
     minUsedBytes = Math.min(minUsedBytes, usedBytes);
     const isDue = FULL_COLLECTION_RULES.some((
       { collections, growthBytes, maxBytes: maxHeapBytes },
@@ -55,8 +71,15 @@ export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap:
       idleCollections >= collections && usedBytes - minUsedBytes > growthBytes &&
       usedBytes < maxHeapBytes
     );
-    if (!isDue) return;
-    heap.collectAll();
+    const shouldShrink = idleCollectionsSinceShrink >= SHRINK_RULE.collections &&
+      residentBytes - minResidentBytes > SHRINK_RULE.growthBytes &&
+      usedBytes < SHRINK_RULE.maxBytes;
+    if (!isDue && !shouldShrink) return;
+    if (shouldShrink) {
+      heap.shrink();
+      idleCollectionsSinceShrink = 0;
+      minResidentBytes = heap.residentBytes();
+    } else heap.collectAll();
     idleCollections = 0;
     minUsedBytes = heap.usedBytes();
   });
@@ -70,7 +93,9 @@ export function denoHeap(): Heap | null {
   const { gc } = globalThis as { gc?: (options: object) => void };
   return gc === undefined ? null : {
     usedBytes: () => Deno.memoryUsage().heapUsed,
+    residentBytes: () => Deno.memoryUsage().rss,
     collectYoung: () => gc({ type: "minor" }),
     collectAll: () => gc({ type: "major" }),
+    shrink: () => gc({ type: "major", flavor: "last-resort" }),
   };
 }

@@ -1,6 +1,6 @@
 /** These tests check when a server triggers its own garbage collections. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, fail } from "@std/assert";
 import { keepHeapSmall } from "../../lib/terminal/deno_heap.ts";
 import { VirtualClock } from "../virtual_time.ts";
 
@@ -19,6 +19,8 @@ async function collections(live: number, young: number, old: number): Promise<nu
       heap.young = young;
       return bytes;
     },
+    residentBytes: () => 100 * MIB,
+    shrink: () => fail("the heap was shrunk although the process has not grown"),
     collectYoung: () => Object.assign(heap, { young: 0, old: heap.old + old }),
     collectAll: () => Object.assign(heap, { young: 0, old: 0, whole: heap.whole + 1 }),
   });
@@ -39,4 +41,40 @@ Deno.test("a larger idle heap is collected for every 8 MiB of growth", async () 
 Deno.test("neither a busy server nor one with a large heap is paused for a full collection", async () => {
   assertEquals(await collections(16, 6, 1 / 64), 0);
   assertEquals(await collections(100, 1, 1 / 64), 0);
+});
+
+/**
+ * Returns how often a heap has been shrunk after each of several minutes. `garbage` holds the MiB
+ * that each young collection frees in that minute. The process grows only under load, and shrinking
+ * frees nothing, as in a fragmented heap.
+ */
+async function shrinkCounts(live: number, garbage: readonly number[]): Promise<number[]> {
+  const clock = new VirtualClock();
+  const heap = { garbage: 0, isCollected: false, resident: 100, shrinks: 0 };
+  const timer = keepHeapSmall(clock, {
+    usedBytes() {
+      const bytes = (live + (heap.isCollected ? 0 : heap.garbage)) * MIB;
+      heap.isCollected = false;
+      return bytes;
+    },
+    residentBytes: () => heap.resident * MIB,
+    collectYoung() {
+      heap.isCollected = true;
+      if (heap.garbage > 1) heap.resident += 1;
+    },
+    collectAll: () => {},
+    shrink: () => heap.shrinks += 1,
+  });
+  const counts: number[] = [];
+  for (heap.garbage of garbage) {
+    await clock.run(60_000);
+    counts.push(heap.shrinks);
+  }
+  timer.cancel();
+  return counts;
+}
+
+Deno.test("the heap is shrunk once after each burst that has enlarged the process, unless it is large", async () => {
+  assertEquals(await shrinkCounts(28, [6, 1, 1, 6, 1]), [0, 1, 1, 1, 2]);
+  assertEquals(await shrinkCounts(60, [6, 1]), [0, 0]);
 });
