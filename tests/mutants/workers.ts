@@ -26,7 +26,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "lost-lease-not-signalled",
     file: "lib/queue/client/job_prefetcher.ts",
-    find: "        this.runningJobs.abortLost(key);\n",
+    find: "        this.runningJobs.abortLost(job);\n",
     put: "",
     breaks: "The handler of a cancelled job is never told to stop.",
     killers: [HANDLERS],

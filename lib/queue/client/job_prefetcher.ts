@@ -7,6 +7,7 @@ import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import {
+  COORDINATOR_TOPIC,
   createCoordinatorTopicMethod,
   type Delivery,
   type SettingsUpdate,
@@ -16,13 +17,14 @@ import {
   type WorkResponse,
   type WorkResult,
 } from "../protocol/mod.ts";
-import { callCoordinatorOf, isCoordinatorTopicMissing } from "./coordinators.ts";
+import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "./coordinators.ts";
 import { Job, type JobReport } from "./job.ts";
 import { integerOption, labelOption, nameOption } from "./options.ts";
 import { RunningJobs } from "./running_jobs.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 interface PendingOutcome extends WorkResult {
+  readonly job: WorkJob;
   readonly resolve: () => void;
   readonly reject: (reason: unknown) => void;
 }
@@ -78,11 +80,12 @@ export class JobPrefetcher {
   private readonly id: string;
   private readonly settings: SettingsUpdate;
   private readonly prefetch: number;
+  private readonly coordinatorPartition: number;
   private readonly clock: Clock;
   /** The jobs that have been fetched but not yet passed to the application. */
   private fetched: PrefetchedJob[] = [];
-  /** All jobs that are leased to this worker, keyed by delivery. */
-  private readonly leasedJobs = new Map<string, WorkJob>();
+  /** All jobs that are leased to this worker. */
+  private readonly leasedJobs = new Set<WorkJob>();
   private readonly runningJobs: RunningJobs;
   private waiters: JobWaiter[] = [];
   private pendingOutcomes: PendingOutcome[] = [];
@@ -119,6 +122,7 @@ export class JobPrefetcher {
     nameOption("group", options.group);
     for (const topic of topics) nameOption("topics", topic);
     this.clock = access.clock;
+    this.coordinatorPartition = coordinatorPartitionOf(options.group);
     this.runningJobs = new RunningJobs(access.clock);
     this.id = access.newRequestId();
     this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 0);
@@ -143,12 +147,11 @@ export class JobPrefetcher {
   async next(maxJobs: number): Promise<Job[]> {
     const jobs = await this.take(maxJobs);
     return jobs.map((delivered) => {
-      const key = keyOf(delivered);
       const job = new Job(delivered, (report) => {
-        this.runningJobs.remove(key);
+        this.runningJobs.remove(delivered);
         return this.reportOutcome(delivered, report);
       });
-      this.runningJobs.add(key, job, this.timeoutMs);
+      this.runningJobs.add(delivered, job, this.timeoutMs);
       return job;
     });
   }
@@ -268,7 +271,7 @@ export class JobPrefetcher {
       this.wasLastFetchFull = false;
     }
     const jobs = [...response.jobs];
-    for (const job of jobs) this.leasedJobs.set(keyOf(job), job);
+    for (const job of jobs) this.leasedJobs.add(job);
     while (jobs.length > 0 && this.waiters.length > 0) {
       const { maxJobs, resolve } = this.waiters.shift()!;
       resolve(jobs.splice(0, maxJobs));
@@ -284,6 +287,7 @@ export class JobPrefetcher {
     const { outcome, delayMs, error, isAbandoned } = report;
     return new Promise((resolve, reject) => {
       this.pendingOutcomes.push({
+        job,
         sharePartition,
         offset,
         delivery,
@@ -335,17 +339,18 @@ export class JobPrefetcher {
   ): Promise<WorkResponse | null> {
     const { group, name: client = "" } = this.options;
     const { access, topics, settings, id: worker } = this;
-    // Request jobs from all partitions, starting at the first message.
-    const requested = {
+    // Spread syntax is avoided here, because it takes V8 longer than encoding the request.
+    const fullRequest = {
+      sequence: request.sequence,
+      maxJobs: request.maxJobs,
+      maxWaitMs: request.maxWaitMs,
+      immediate: request.immediate,
+      // Request jobs from all partitions, starting at the first message.
       topics,
       partitionRefs: null,
       fromEnd: false,
       settings,
       maxBytes: MAX_FETCH_BYTES,
-    };
-    const fullRequest = {
-      ...request,
-      ...requested,
       group,
       worker,
       client,
@@ -355,10 +360,16 @@ export class JobPrefetcher {
     const deadlineMs = request.maxWaitMs + timeoutMs;
     if (leasedJobs !== null) this.lastRenewalMs = this.clock.monotonicMs();
     try {
-      const response = await callCoordinatorOf(access, group, workMethod, fullRequest, deadlineMs);
+      const response = await access.partitionRequest(
+        COORDINATOR_TOPIC,
+        this.coordinatorPartition,
+        workMethod,
+        fullRequest,
+        { deadlineMs },
+      );
       this.applyResponse(response);
       for (const result of results) {
-        this.leasedJobs.delete(keyOf(result));
+        this.leasedJobs.delete(result.job);
         result.resolve();
       }
       return response;
@@ -379,9 +390,10 @@ export class JobPrefetcher {
     if (lost.length > 0) {
       const lostKeys = new Set(lost.map(keyOf));
       this.fetched = this.fetched.filter(({ job }) => !lostKeys.has(keyOf(job)));
-      for (const key of lostKeys) {
-        this.leasedJobs.delete(key);
-        this.runningJobs.abortLost(key);
+      for (const job of this.leasedJobs) {
+        if (!lostKeys.has(keyOf(job))) continue;
+        this.leasedJobs.delete(job);
+        this.runningJobs.abortLost(job);
       }
     }
     // If the group now forbids prefetching, for example because it was paused, the worker must not
@@ -404,7 +416,7 @@ export class JobPrefetcher {
       return null;
     }
     for (const result of results) {
-      this.leasedJobs.delete(keyOf(result));
+      this.leasedJobs.delete(result.job);
       result.reject(error);
     }
     if (!isTransient) this.fail(error);

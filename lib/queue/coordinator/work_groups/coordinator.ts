@@ -24,6 +24,7 @@ import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts
 import {
   type Delivery,
   type GroupJobCounts,
+  type WorkJob,
   type WorkRequest,
   type WorkResponse,
 } from "../../protocol/work.ts";
@@ -350,14 +351,14 @@ export class WorkGroupCoordinator {
       const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
       const { group, topics, partitionRefs } = request;
       const matchKey = JSON.stringify([group, topics, partitionRefs]);
-      const emptyResult = { jobs: [], bytes: 0 };
       this.newRequests.push({
         request,
         matchKey,
         worker,
         deadlineMs,
         isCancelled,
-        ...emptyResult,
+        jobs: [],
+        bytes: 0,
         resolve,
         reject,
       });
@@ -471,9 +472,8 @@ export class WorkGroupCoordinator {
     const reported = new Set(
       [...held, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
     );
-    for (
-      const [key, { sharePartition, offset, delivery, sequence: deliverySequence }] of worker.jobs
-    ) {
+    for (const { sharePartition, offset, delivery, sequence: deliverySequence } of worker.jobs) {
+      const key = `${sharePartition}/${offset}`;
       if (deliverySequence >= sequence || reported.has(key)) continue;
       changes.add(sharePartition, "release", offset, offset + 1, { delivery });
     }
@@ -566,12 +566,13 @@ export class WorkGroupCoordinator {
       }
       const sharePartitions = this.options.machine.sharePartitionsOf(pending.request.group);
       const tables = new Map(sharePartitions.map(({ number, table }) => [number, table]));
-      const delivered = pending.jobs.splice(0).flatMap((job) => {
+      const delivered: WorkJob[] = [];
+      for (const job of pending.jobs.splice(0)) {
         const existing = tables.get(job.sharePartition)?.at(job.offset);
         // An earlier entry that appeared to have failed may already have delivered this job.
-        if (existing?.state !== "taken" || existing.mark !== index) return [];
-        return [{ ...job, delivery: index, attempt: existing.attempts }];
-      });
+        if (existing?.state !== "taken" || existing.mark !== index) continue;
+        delivered.push({ ...job, delivery: index, attempt: existing.attempts });
+      }
       const { group, sequence } = pending.request;
       const lease = { sinceMs: nowMs, sequence, leaseMs: this.leaseMsOf(group) };
       for (const job of delivered) this.workers.assign(pending.worker, job, lease);

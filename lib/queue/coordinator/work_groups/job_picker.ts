@@ -20,7 +20,7 @@ const SUSPECT_QUEUES = classesOfQueues("suspect");
 
 export class JobPicker {
   /** For each queue number, the queues that may have jobs, with the next one to serve last. */
-  private readonly candidates: JobQueue[][] = Array.from({ length: QUEUE_COUNT }, () => []);
+  private readonly candidates: JobQueue[][] = [];
   /** For each queue number, the message of the next job. */
   private readonly heads: (BatchRecord | null)[] = new Array(QUEUE_COUNT).fill(null);
   /**
@@ -31,6 +31,7 @@ export class JobPicker {
   private loading = 0;
 
   constructor(partitions: readonly PartitionJobs[], private readonly round: Round) {
+    for (let number = 0; number < QUEUE_COUNT; number += 1) this.candidates.push([]);
     for (const partition of partitions) {
       for (const queue of partition.queues) {
         const mayHaveJobs = !queue.due.isComplete || queue.due.peek(round) !== null;
@@ -38,7 +39,7 @@ export class JobPicker {
       }
     }
     this.candidates.forEach((queues, number) => {
-      queues.reverse().sort((left, right) => right.servedAt - left.servedAt);
+      if (queues.length > 1) queues.reverse().sort((left, right) => right.servedAt - left.servedAt);
       this.findHead(number);
     });
   }

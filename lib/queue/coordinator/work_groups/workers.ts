@@ -16,6 +16,7 @@ import type { Delivery, WorkJob, WorkResponse } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
 
 export interface LeasedJob extends Delivery {
+  readonly worker: Worker;
   readonly sinceMs: number;
   /** The sequence number of the request that received the job. */
   readonly sequence: number;
@@ -34,8 +35,8 @@ export class Worker {
   hasLeft = false;
   /** Whether the last response allowed the worker to prefetch jobs. */
   mayPrefetch = true;
-  /** The jobs that the worker holds, keyed by share partition and offset. */
-  readonly jobs = new Map<string, LeasedJob>();
+  /** The jobs that the worker holds, in the order of their delivery. */
+  readonly jobs = new Set<LeasedJob>();
   /** The response to the worker's last request for jobs. A retry gets the same response. */
   lastResponse: { readonly sequence: number; readonly response: Promise<WorkResponse> } | null =
     null;
@@ -73,14 +74,13 @@ export function jobOf(
   };
 }
 
-function keyOf({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): string {
-  return `${sharePartition}/${offset}`;
-}
-
 export class Workers {
   private readonly workers = new Map<string, Worker>();
-  /** The holder of each job, keyed by share partition and offset. */
-  private readonly owners = new Map<string, Worker>();
+  /**
+   * The leased jobs by share partition and offset. No inner map is empty. The keys are numbers,
+   * because building and hashing strings would be the largest cost of a job.
+   */
+  private readonly leases = new Map<number, Map<number, LeasedJob>>();
 
   of(group: string): Worker[] {
     return [...this.workers.values()].filter((worker) => worker.group === group);
@@ -105,14 +105,17 @@ export class Workers {
   assign(
     receiver: Worker,
     { sharePartition, offset, delivery }: Delivery,
-    { sinceMs, sequence, leaseMs }: Omit<LeasedJob, keyof Delivery>,
+    { sinceMs, sequence, leaseMs }: Omit<LeasedJob, keyof Delivery | "worker">,
   ): void {
-    const key = keyOf({ sharePartition, offset });
     // The lease starts when the worker receives the job, however long its request has waited.
     const worker = this.recordContact(receiver.id, sinceMs, () => receiver);
-    this.owners.get(key)?.jobs.delete(key);
-    this.owners.set(key, worker);
-    worker.jobs.set(key, { sharePartition, offset, delivery, sinceMs, sequence, leaseMs });
+    let leases = this.leases.get(sharePartition);
+    if (leases === undefined) this.leases.set(sharePartition, leases = new Map());
+    const former = leases.get(offset);
+    former?.worker.jobs.delete(former);
+    const job = { sharePartition, offset, delivery, worker, sinceMs, sequence, leaseMs };
+    leases.set(offset, job);
+    worker.jobs.add(job);
     worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
   }
 
@@ -128,8 +131,8 @@ export class Workers {
       for (const job of worker.jobs.values()) job.leaseMs = Math.max(job.leaseMs, leaseMs);
     }
     for (const delivery of renewed) {
-      const job = worker.jobs.get(keyOf(delivery));
-      if (job?.delivery === delivery.delivery) job.leaseMs = leaseMs;
+      const job = this.leases.get(delivery.sharePartition)?.get(delivery.offset);
+      if (job?.worker === worker && job.delivery === delivery.delivery) job.leaseMs = leaseMs;
     }
     worker.leaseMs = leaseMs;
   }
@@ -160,37 +163,39 @@ export class Workers {
   }
 
   /** Removes a job from the worker that holds it. */
-  unassign(job: Pick<Delivery, "sharePartition" | "offset">): void {
-    const key = keyOf(job);
-    this.owners.get(key)?.jobs.delete(key);
-    this.owners.delete(key);
+  unassign({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): void {
+    const leases = this.leases.get(sharePartition);
+    const job = leases?.get(offset);
+    if (leases === undefined || job === undefined) return;
+    job.worker.jobs.delete(job);
+    leases.delete(offset);
+    if (leases.size === 0) this.leases.delete(sharePartition);
   }
 
   /** Returns the leased jobs at the offsets [from, to) of a share partition, with their workers. */
   *leasedIn(sharePartition: number, from: number, to: number): Generator<[Worker, LeasedJob]> {
-    const keys = to - from <= this.owners.size
-      ? Array.from({ length: to - from }, (_, at) => keyOf({ sharePartition, offset: from + at }))
-      : this.owners.keys();
-    for (const key of keys) {
-      const worker = this.owners.get(key);
-      const job = worker?.jobs.get(key);
-      if (job?.sharePartition === sharePartition && job.offset >= from && job.offset < to) {
-        yield [worker!, job];
-      }
+    const leases = this.leases.get(sharePartition);
+    if (leases === undefined) return;
+    const offsets = to - from <= leases.size
+      ? Array.from({ length: to - from }, (_, at) => from + at)
+      : leases.keys();
+    for (const offset of offsets) {
+      const job = leases.get(offset);
+      if (job !== undefined && offset >= from && offset < to) yield [job.worker, job];
     }
   }
 
   /** Removes the jobs at the offsets [from, to) of a share partition from their workers. */
   unassignRange(sharePartition: number, from: number, to: number): void {
-    if (to - from <= this.owners.size) {
+    if (to - from <= (this.leases.get(sharePartition)?.size ?? 0)) {
       for (let offset = from; offset < to; offset += 1) this.unassign({ sharePartition, offset });
       return;
     }
     for (const [, job] of this.leasedIn(sharePartition, from, to)) this.unassign(job);
   }
 
-  isLeased(job: Pick<Delivery, "sharePartition" | "offset">): boolean {
-    return this.owners.has(keyOf(job));
+  isLeased({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): boolean {
+    return this.leases.get(sharePartition)?.has(offset) ?? false;
   }
 
   markLeft(worker: Worker): void {
