@@ -22,18 +22,18 @@ export const nextRelease: readonly Patch[] = [
     file: "lib/queue/metadata/state.ts",
     find: "  partitions: t.list(partitionCodec),\n",
     put: "  partitions: t.list(partitionCodec),\n" +
-      '  authenticatedLogin: t.since(4, t.text, ""),\n',
+      '  owner: t.since(4, t.text, ""),\n',
   },
   {
     file: TOPICS,
     find: "      settings: fields.settings,\n",
     put: "      settings: fields.settings,\n" +
-      "      authenticatedLogin: fields.authenticatedLogin,\n",
+      "      owner: fields.owner,\n",
   },
   {
     file: "lib/cli/shared/managers_client.ts",
     find: "name, partitions, settings };",
-    put: 'name, partitions, settings, authenticatedLogin: name.startsWith("owned") ? "me" : "" };',
+    put: 'name, partitions, settings, owner: name.startsWith("owned") ? "me" : "" };',
   },
   // The error for an existing topic gets a different message.
   {
