@@ -163,6 +163,8 @@ Deno.test("SQS queues: a paused group delivers nothing, and a concurrency limit 
   await world.settle(jobs.pause());
   assertEquals(await queue.bodies(), []);
   await world.settle(jobs.configure({ concurrency: 2 }));
+  assertEquals(await queue.bodies(), [], "a new limit does not end the pause");
+  await world.settle(jobs.resume());
   const messages = await queue.receive();
   assertEquals([messages.length, await queue.bodies()], [2, []]);
   const poll = queue.poll({ waitMs: 20_000 });
