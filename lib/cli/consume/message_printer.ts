@@ -135,7 +135,7 @@ export class MessagePrinter {
 function withMetadata(partition: number, record: BatchRecord): Uint8Array {
   const { offset, timestampMs } = record;
   const key = record.key === null ? "-" : printable(displayText(record.key));
-  const start = `${partition}\t${offset}\t${timeText(timestampMs)}\t${key}\t`;
+  const start = `${partition}\t${offset}\t${timestampText(timestampMs)}\t${key}\t`;
   return concatBytes([utf8(start), record.value ?? new Uint8Array(0)]);
 }
 
@@ -151,7 +151,7 @@ function jsonOf(partition: number, record: BatchRecord): string {
     return {
       partition,
       offset,
-      time: timeText(timestampMs),
+      time: timestampText(timestampMs),
       key: encodeNullable(record.key),
       value: encodeNullable(record.value),
       ...(headers.length === 0
@@ -172,7 +172,7 @@ function jsonOf(partition: number, record: BatchRecord): string {
  * Formats a timestamp as RFC 3339, or as milliseconds since 1970 if it is outside the range of
  * `Date`.
  */
-function timeText(timestampMs: number): string {
+export function timestampText(timestampMs: number): string {
   const date = new Date(timestampMs);
   return Number.isNaN(date.getTime()) ? String(timestampMs) : date.toISOString();
 }

@@ -5,6 +5,7 @@ import { counted, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import type { JobAttempt, JobDetails } from "../../queue/client/job_types.ts";
 import { right, tableLines } from "../../terminal/table.ts";
+import { timestampText } from "../consume/message_printer.ts";
 
 /** The maximum length of a job's value or error in the job table, in characters. */
 const CELL_CHARACTERS = 60;
@@ -89,5 +90,5 @@ function cell(text = ""): string {
 
 /** Formats a time as RFC 3339, or as milliseconds since 1970 if it is outside the range of `Date`. */
 function timeText(timeMs: number | null): string | null {
-  return timeMs === null ? null : new Date(timeMs).toJSON() ?? String(timeMs);
+  return timeMs === null ? null : timestampText(timeMs);
 }

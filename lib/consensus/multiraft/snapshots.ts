@@ -260,7 +260,7 @@ export class SnapshotTransfers {
 
   /**
    * Runs one step of receiving a snapshot. If the disk is full or the file does not read back as
-   * written, the partial snapshot is deleted and the transfer is refused for now.
+   * written, the partial snapshot is deleted and this attempt at the transfer is refused.
    */
   private runOrRefuse(
     from: ReplicaId,

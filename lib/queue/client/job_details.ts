@@ -67,7 +67,8 @@ function runsOf(jobs: readonly ListedJob[]): ListedJob[][] {
   const runs = new Map<string, ListedJob[]>();
   for (const [at, job] of jobs.entries()) {
     const key = `${job.raftGroupId} ${Math.floor(at / length)}`;
-    runs.set(key, [...runs.get(key) ?? [], job]);
+    if (!runs.has(key)) runs.set(key, []);
+    runs.get(key)!.push(job);
   }
   return [...runs.values()];
 }
