@@ -44,7 +44,6 @@ const PURE_IMPORTS = [
   "lib/apps/replicated_app/command.ts",
   "lib/apps/replicated_app/machine.ts",
   "lib/apps/replicated_app/request_memory.ts",
-  "lib/apps/replicated_app/variants.ts",
 ];
 
 interface Ban {

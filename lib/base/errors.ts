@@ -83,6 +83,8 @@ export const errorCodes = {
   no_such_key: { retryable: false, outcome: "certain" },
   key_exists: { retryable: false, outcome: "certain" },
   value_differs: { retryable: false, outcome: "certain" },
+  /** A write's `ifRevision` is not the revision of its key. */
+  revision_differs: { retryable: false, outcome: "certain" },
   invalid_key: { retryable: false, outcome: "certain" },
   key_too_large: { retryable: false, outcome: "certain" },
   value_too_large: { retryable: false, outcome: "certain" },

@@ -70,7 +70,15 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/registrations/state.ts",
     STATE_MACHINE,
   ],
-  "queue/client": ["base", "queue/batch", "queue/protocol", "consensus/net"],
+  "queue/client": [
+    "base",
+    "queue/batch",
+    "queue/protocol",
+    "consensus/net",
+    // The client of `trilog kv` calls the nodes as the terminal does.
+    "consensus/node/backends.ts",
+    "consensus/node/turn_batches.ts",
+  ],
   "queue/replica": ["base", "consensus", "queue/protocol"],
   "queue/coordinator": [
     "queue/replica",
@@ -144,7 +152,13 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "apps/history": ["base"],
   "apps/replicated_app": ["base", "terminal", "consensus", "monitor/explain"],
   "apps/bank": ["base", "terminal", "consensus", "apps/replicated_app"],
-  "apps/kv": ["base", "terminal", "consensus", "apps/replicated_app"],
+  "apps/kv": [
+    "base",
+    "terminal",
+    "consensus",
+    "queue/protocol/store_format.ts",
+    "apps/replicated_app",
+  ],
   "server": ["base", "terminal", "consensus", "queue", "monitor", "apps"],
   "cli": ["base", "terminal", "consensus", "queue", "monitor", "apps", "server"],
   "verify/failure": ["base"],

@@ -2,7 +2,7 @@
 
 import { whole } from "../../base/codec.ts";
 import * as app from "../replicated_app/application.ts";
-import { Form } from "../replicated_app/variants.ts";
+import { Form } from "../../base/variants.ts";
 import { accounts, accountsResponse } from "./commands/accounts.ts";
 import { balance, balanceResponse } from "./commands/balance.ts";
 import { deposit } from "./commands/deposit.ts";

@@ -8,7 +8,7 @@ import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { visible } from "../../base/visible.ts";
-import { errorCode, type FieldsOf, Form } from "../replicated_app/variants.ts";
+import { errorCode, type FieldsOf, Form } from "../../base/variants.ts";
 import { formatCents, isAmount } from "./amounts.ts";
 
 /**

@@ -3,14 +3,15 @@
  * `commands/`.
  */
 
-import { whole } from "../../base/codec.ts";
+import { commandForms, responseForms } from "../../queue/protocol/store_format.ts";
 import * as app from "../replicated_app/application.ts";
-import { Form } from "../replicated_app/variants.ts";
 import { cas } from "./commands/cas.ts";
+import { deleteIf, renew, setIf } from "./commands/conditional.ts";
 import { deleted, deletion } from "./commands/delete.ts";
 import { get, valueResponse } from "./commands/get.ts";
-import { entriesResponse, list } from "./commands/list.ts";
+import { entriesResponse, list, page } from "./commands/list.ts";
 import { set, setResponse } from "./commands/set.ts";
+import { skip } from "./commands/skip.ts";
 import { changes, changesResponse, revision, revisionResponse, watch } from "./commands/watch.ts";
 import { reasonOf, refuse, refused } from "./refusals.ts";
 
@@ -18,11 +19,26 @@ import { reasonOf, refuse, refused } from "./refusals.ts";
  * A command whose only effect is to add an entry with a new timestamp to the log. Every key whose
  * expiry time is at or before that timestamp then expires.
  */
-const expire = { kind: "change", form: new Form(4, {}), apply: revision.apply } as const;
+const expire = { kind: "change", form: commandForms.expire, apply: revision.apply } as const;
 
 export const kvApp = new app.Application({
   name: "store",
-  commands: { set, get, delete: deletion, cas, list, watch, expire, revision, changes },
+  commands: {
+    set,
+    get,
+    delete: deletion,
+    cas,
+    list,
+    watch,
+    expire,
+    revision,
+    changes,
+    setIf,
+    deleteIf,
+    renew,
+    skip,
+    page,
+  },
   responses: {
     refused,
     set: setResponse,
@@ -31,7 +47,8 @@ export const kvApp = new app.Application({
     entries: entriesResponse,
     revision: revisionResponse,
     changes: changesResponse,
-    requests: new Form(7, { requests: whole }),
+    requests: responseForms.requests,
+    page: responseForms.page,
   },
   refuse,
   reasonOf,

@@ -20,6 +20,11 @@ export class ExpiryHeap {
     return this.heap[0] ?? null;
   }
 
+  /** Returns the keys in no particular order. */
+  keys(): string[] {
+    return this.heap.map(({ key }) => key);
+  }
+
   /** Adds an expiry. It replaces `previous`, the key's previous expiry, unless that is null. */
   add(key: string, atMs: number, previous: Expiry | null): Expiry {
     const expiry = { key, atMs, index: previous?.index ?? this.heap.length };

@@ -8,10 +8,10 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { formatDuration, formatSize, parseDuration } from "../../base/units.ts";
 import { type ParsedArgs, usageError } from "../replicated_app/command.ts";
-import { errorCode, Form } from "../replicated_app/variants.ts";
+import { responseForms } from "../../queue/protocol/store_format.ts";
 import { bytesFrom, keyText } from "./texts.ts";
 
-export const refused = new Form(0, { code: errorCode });
+export const { refused } = responseForms;
 
 export function refuse(code: ErrorCode): Packable {
   return refused.encode({ code });

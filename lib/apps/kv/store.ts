@@ -35,7 +35,7 @@ export type PackedChange = readonly [kind: ChangeKind, key: Uint8Array, value: U
 
 export class Store {
   readonly entries = new OrderedMap<StoredEntry>();
-  readonly changes = new ChangeLog();
+  changes = new ChangeLog();
   private readonly expiries = new ExpiryHeap();
   /** The current size of the state, which must not exceed {@link limits.stateBytes}. */
   private usedBytes = 0;
@@ -73,6 +73,28 @@ export class Store {
     const revision = this.addChange("set", key, stored);
     this.put(key, before, stored, revision, expiresAtMs);
     return revision;
+  }
+
+  /** Sets a key's expiry time and returns its revision, or null if there is no such key. */
+  renew(key: string, expiresAtMs: number): number | null {
+    const entry = this.entries.get(key);
+    if (entry === undefined) return null;
+    this.put(key, entry, entry.value, entry.revision, expiresAtMs);
+    return entry.revision;
+  }
+
+  /**
+   * Raises the revision to at least `revision` and discards the retained changes, so that every
+   * watcher must list the keys again. Keys that expire get new revisions, because they may be locks
+   * that passed to other holders in the lost history. Their former tokens then pass no fence.
+   */
+  skipTo(revision: number): void {
+    this.lastRevision = Math.max(this.lastRevision + 1, revision);
+    this.changes = new ChangeLog();
+    for (const key of this.expiries.keys().sort()) {
+      const entry = this.entries.get(key)!;
+      this.put(key, entry, entry.value, this.lastRevision += 1, entry.expiry!.atMs);
+    }
   }
 
   /** Deletes a key, which must exist. */

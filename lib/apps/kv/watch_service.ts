@@ -13,11 +13,12 @@ import { TurnBudget } from "../../base/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { estimatedBytesOf } from "../../consensus/node/query_runner.ts";
 import { timeoutCodec } from "../../consensus/node/protocol.ts";
+import { WATCH_METHOD } from "../../queue/protocol/store_format.ts";
 import { kvApp } from "./application.ts";
 import { keyOf } from "./stored_bytes.ts";
 import type { KvMachine } from "./machine.ts";
 
-export const WATCH_METHOD = "kv.watch";
+export { WATCH_METHOD };
 
 /** A request for the changes after the revision `after` to keys that start with `prefix`. */
 export const watchCodec = record({ prefix: binary, after: whole, deadlineMs: timeoutCodec });

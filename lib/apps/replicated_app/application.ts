@@ -5,7 +5,14 @@
 
 import type { ErrorCode } from "../../base/errors.ts";
 import { type Packable, packTemporary } from "../../base/msgpack.ts";
-import { type Fields, Form, type Forms, type UnionOf, type Variant, Variants } from "./variants.ts";
+import {
+  type Fields,
+  Form,
+  type Forms,
+  type UnionOf,
+  type Variant,
+  Variants,
+} from "../../base/variants.ts";
 
 /**
  * A declaration made by `change` or `query`. The kind "change" is a write command, and "question"

@@ -8,7 +8,7 @@ import { type Codec, text } from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import { type Fields, type FieldsOf, Form } from "./variants.ts";
+import { type Fields, type FieldsOf, Form } from "../../base/variants.ts";
 
 /** The arguments of a command, split into named flags and positional arguments. */
 export interface ParsedArgs {
@@ -54,6 +54,14 @@ export interface ResponseView<Result, Args, Style> {
 export class ResponseForm<F extends Fields, Args, Style> extends Form<F> {
   constructor(number: number, fields: F, readonly view: ResponseView<FieldsOf<F>, Args, Style>) {
     super(number, fields);
+  }
+
+  /** Adds a display to a format that is declared elsewhere. */
+  static of<F extends Fields, Args, Style>(
+    { number, fields }: Form<F>,
+    view: ResponseView<FieldsOf<F>, Args, Style>,
+  ): ResponseForm<F, Args, Style> {
+    return new ResponseForm(number, fields, view);
   }
 }
 

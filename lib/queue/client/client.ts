@@ -27,6 +27,9 @@ import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { GroupRequests } from "./group_requests.ts";
 import { JobGroup, listJobGroups } from "./job_group.ts";
 import type { JobGroupSummary } from "./job_types.ts";
+import { StoreRequests } from "./kv.ts";
+import { ClusterStoreBackend } from "./kv_cluster.ts";
+import type { KeyValueStore } from "./kv_types.ts";
 import { OffsetRequests } from "./offset_requests.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { Managers, retryableIfWrongCluster } from "./managers.ts";
@@ -113,6 +116,8 @@ const ATTEMPT_TIMEOUT_MS = 3_000;
 
 /** A connection to a cluster. It creates producers, consumers, workers and readers. */
 export class Client {
+  /** The cluster's key-value store. The cluster creates it when it is first used. */
+  readonly kv: KeyValueStore;
   /** @internal */
   readonly clock: Clock;
   /** @internal */
@@ -158,6 +163,7 @@ export class Client {
     this.offsetRequests = new OffsetRequests(this.clock, this);
     this.groups = new GroupRequests(this.clock, this);
     this.transactions = new Transactions(this);
+    this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
   }
 
   /** Creates the client's connections, which authenticate with the credentials in the options. */

@@ -50,10 +50,12 @@ export function headerList(
 }
 
 /** Returns text and bytes unchanged, and any other value as JSON. Throws `invalid_argument`. */
-export function jobValue(value: unknown): BytesOrText {
+export function jobValue(value: unknown, owner: string = "the job"): BytesOrText {
   if (typeof value === "string" || value instanceof Uint8Array) return value;
   const refusal = (reason: string, cause?: unknown) =>
-    new TrilogError("invalid_argument", `Cannot encode the value of the job: ${reason}`, { cause });
+    new TrilogError("invalid_argument", `Cannot encode the value of ${owner}: ${reason}`, {
+      cause,
+    });
   // JSON would turn binary data into `{}` or into an object with one key per index.
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
     throw refusal("binary data must be a Uint8Array");

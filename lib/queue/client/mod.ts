@@ -162,6 +162,22 @@ export type {
   JobState,
   JobWorker,
 } from "./job_types.ts";
+export type {
+  KeyValueStore,
+  KvChange,
+  KvChanges,
+  KvChangesOptions,
+  KvEntry,
+  KvFence,
+  KvListOptions,
+  KvPage,
+  KvRenewOptions,
+  KvRequestOptions,
+  KvSetOptions,
+  KvWatchOptions,
+  KvWriteOptions,
+} from "./kv_types.ts";
+export { StoreClient, type StoreClientOptions } from "./store_client.ts";
 export type { Message, MessageBatch } from "./message.ts";
 export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts";
 export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_reader.ts";

@@ -26,6 +26,7 @@ export * from "./partitions.ts";
 export * from "./schedules.ts";
 export * from "./sqs.ts";
 export * from "./status.ts";
+export * from "./store.ts";
 export * from "./compaction.ts";
 export * from "./topic_options.ts";
 export * from "./transactional_ids.ts";

@@ -4,6 +4,7 @@
  * entries that have expired by the command's timestamp.
  */
 
+import { assert } from "../../base/assert.ts";
 import { textOf, utf8 } from "../../base/bytes.ts";
 import { silentLogger } from "../../base/logger.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -38,7 +39,7 @@ export const kvWorkload: WorkloadSpec<Command, Read, KvResponse, KvMachine> = {
       propose: (command) => service.command(command),
     }),
   app: kvApp,
-  requestIdOf: (command) => command.op === "expire" ? null : command.requestId,
+  requestIdOf: (command) => "requestId" in command ? command.requestId : null,
   drawCommand,
   drawQuery: drawRead,
   probeCommand: (random, requestId) => ({ ...drawSet(random, requestId), key: KEYS[0] }),
@@ -107,6 +108,8 @@ class KvReference implements Reference<Command, Read, KvResponse> {
   }
 
   private run(command: Exclude<Command, { op: "expire" }>, timeMs: number): KvResponse {
+    const { op } = command;
+    assert(op === "set" || op === "delete" || op === "cas", "the workload draws only these writes");
     const name = textOf(command.key);
     const existing = this.entries.get(name);
     if (command.op === "delete") {

@@ -6,7 +6,7 @@
 import { flag, list, text, whole } from "../../../base/codec.ts";
 import { binarySearch } from "../../../base/binary_search.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
-import { pair } from "../../replicated_app/variants.ts";
+import { pair } from "../../../base/variants.ts";
 import { formatCents } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 

@@ -4,7 +4,7 @@ import { text } from "../../../base/codec.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { change, type ParsedArgs } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../replicated_app/variants.ts";
+import { anyNumber } from "../../../base/variants.ts";
 import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { accountName, refuse, validationRefusal } from "../refusals.ts";

@@ -4,7 +4,7 @@ import { type Decoded, list, nullable, record, text, whole } from "../../../base
 import { isValidName, limits } from "../../../base/limits.ts";
 import { groupedNumber } from "../../../base/units.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../replicated_app/variants.ts";
+import { anyNumber } from "../../../base/variants.ts";
 import { formatCents } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { movement } from "../history.ts";

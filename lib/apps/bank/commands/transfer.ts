@@ -4,7 +4,7 @@ import { text, whole } from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../replicated_app/variants.ts";
+import { anyNumber } from "../../../base/variants.ts";
 import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { accountName, refuse, validationRefusal } from "../refusals.ts";

@@ -1,7 +1,7 @@
 /** This module declares the compare-and-set command, `cas KEY OLD|--absent NEW`. */
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { binary, nullable, whole } from "../../../base/codec.ts";
+import { writeFormats } from "../../../queue/protocol/store_format.ts";
 import { change, usageError } from "../../replicated_app/command.ts";
 import { counted } from "../../../base/units.ts";
 import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";
@@ -13,9 +13,7 @@ import { setResponse, setValue } from "./set.ts";
 const USAGE = "cas KEY OLD|--absent NEW";
 
 export const cas = change({
-  number: 3,
-  /** `old` is the expected value, or null if the key must not exist. */
-  fields: { key: binary, old: nullable(binary), value: binary, ttlMs: nullable(whole) },
+  ...writeFormats.cas,
   usage: USAGE,
   summary: "set the value only if it is OLD, or if the key is absent",
   flags: ["--ttl"],

@@ -1,13 +1,13 @@
 /** This module declares the `delete KEY` command. */
 
-import { binary, flag } from "../../../base/codec.ts";
+import { responseForms, writeFormats } from "../../../queue/protocol/store_format.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
 import { keyFrom, validationRefusal } from "../refusals.ts";
 import { keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";
 import { bytesJson, keyText } from "../texts.ts";
 
-export const deleted = new ResponseForm(2, { existed: flag }, {
+export const deleted = ResponseForm.of(responseForms.deleted, {
   lines: ({ existed }) => [existed ? "deleted" : "there was none"],
   json: ({ existed }, { key }: { readonly key: Uint8Array }, base64: boolean) => {
     return { ...bytesJson("key", key, base64), existed };
@@ -16,8 +16,7 @@ export const deleted = new ResponseForm(2, { existed: flag }, {
 
 /** The name differs from the command because `delete` is a reserved word. */
 export const deletion = change({
-  number: 2,
-  fields: { key: binary },
+  ...writeFormats.delete,
   usage: "delete KEY",
   summary: "delete a key",
   read: ({ args }, base64: boolean) => ({ key: keyFrom(args[0], base64) }),

@@ -1,21 +1,13 @@
 /** This module declares the `get KEY` query. */
 
-import { binary, type Decoded, nullable, record, whole } from "../../../base/codec.ts";
+import { type KeyValue, queryForms, responseForms } from "../../../queue/protocol/store_format.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
 import { keyFrom, refuse } from "../refusals.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";
 import type { Store, StoredEntry } from "../store.ts";
 import { bytesJson, keyText } from "../texts.ts";
 
-export const keyValue = record({
-  key: binary,
-  value: binary,
-  /** The revision of the change that set the value. */
-  revision: whole,
-  /** The expiry time in milliseconds since 1970, or null if the key does not expire. */
-  expiresAtMs: nullable(whole),
-});
-export type KeyValue = Readonly<Decoded<typeof keyValue>>;
+export type { KeyValue };
 
 /** Converts a stored entry to the form that clients receive. */
 export function keyValueOf(key: Uint8Array, { value, revision, expiry }: StoredEntry): KeyValue {
@@ -32,14 +24,14 @@ export function entryJson(entry: KeyValue, base64: boolean): Record<string, unkn
   };
 }
 
-export const valueResponse = new ResponseForm(3, { entry: keyValue }, {
+export const valueResponse = ResponseForm.of(responseForms.value, {
   lines: ({ entry: { value } }, _, base64: boolean) => base64 ? [value.toBase64()] : value,
   json: ({ entry }, _, base64: boolean) => entryJson(entry, base64),
 });
 
 export const get = query({
-  number: 1,
-  fields: { key: binary },
+  number: queryForms.get.number,
+  fields: queryForms.get.fields,
   usage: "get KEY",
   summary: "print the value",
   silentCode: "no_such_key",

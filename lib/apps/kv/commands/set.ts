@@ -1,8 +1,8 @@
 /** This module declares the `set KEY VALUE` command. */
 
-import { binary, nullable, whole } from "../../../base/codec.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
+import { responseForms, writeFormats } from "../../../queue/protocol/store_format.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
 import { counted } from "../../../base/units.ts";
 import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";
@@ -10,8 +10,7 @@ import { keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";
 import { bytesFrom, bytesJson, keyText } from "../texts.ts";
 
-/** `revision` is the revision of this change. */
-export const setResponse = new ResponseForm(1, { revision: whole }, {
+export const setResponse = ResponseForm.of(responseForms.set, {
   lines: () => ["ok"],
   json: ({ revision }, { key }: { readonly key: Uint8Array }, base64: boolean) => {
     return { ...bytesJson("key", key, base64), revision };
@@ -32,8 +31,7 @@ export function setValue(store: Store, command: SetCommand, { timeMs }: ApplyCon
 }
 
 export const set = change({
-  number: 1,
-  fields: { key: binary, value: binary, ttlMs: nullable(whole) },
+  ...writeFormats.set,
   usage: "set KEY VALUE [--ttl 10s]",
   summary: "set a value; with --ttl it expires",
   flags: ["--ttl"],

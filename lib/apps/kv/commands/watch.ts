@@ -3,27 +3,21 @@
  * `revision` and `changes`.
  */
 
-import { binary, type Decoded, list, nullable, record, whole, word } from "../../../base/codec.ts";
+import {
+  queryForms,
+  responseForms,
+  type WatchedChange,
+} from "../../../queue/protocol/store_format.ts";
 import { type ParsedArgs, usageError } from "../../replicated_app/command.ts";
-import { Form } from "../../replicated_app/variants.ts";
 import { refuse } from "../refusals.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";
 import { bytesFrom, bytesJson, keyText, lineText, wordText } from "../texts.ts";
 import { PAGE_BYTES, PAGE_ENTRY_BYTES } from "./list.ts";
 
-const watchedChange = record({
-  revision: whole,
-  kind: word("set", "delete", "expire"),
-  key: binary,
-  /** The new value, or null if the key was deleted or expired. */
-  value: nullable(binary),
-});
-export type WatchedChange = Readonly<Decoded<typeof watchedChange>>;
+export type { WatchedChange };
 
-export const revisionResponse = new Form(5, { revision: whole });
-/** `upTo` is the revision up to which the list of changes is complete. */
-export const changesResponse = new Form(6, { changes: list(watchedChange), upTo: whole });
+export const { revision: revisionResponse, changes: changesResponse } = responseForms;
 
 /** This command exists only in the terminal. The client implements it by polling for changes. */
 export const watch = {
@@ -44,7 +38,7 @@ export const watch = {
 function countOf({ flags }: ParsedArgs, name: string): number | null {
   const text = flags.get(name);
   if (text === undefined) return null;
-  if (/^\d{1,15}$/.test(text)) return Number(text);
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
   throw usageError("watch", `${name} needs a whole number`);
 }
 
@@ -54,14 +48,14 @@ function countOf({ flags }: ParsedArgs, name: string): number | null {
  */
 export const revision = {
   kind: "question",
-  form: new Form(3, {}),
+  form: queryForms.revision,
   apply: (store: Store) => revisionResponse.encode({ revision: store.revision }),
 } as const;
 
 /** The query for changes after a revision to keys that start with `prefix`. */
 export const changes = {
   kind: "question",
-  form: new Form(4, { prefix: binary, after: whole }),
+  form: queryForms.changes,
   apply(store: Store, query: { readonly prefix: Uint8Array; readonly after: number }) {
     const found = store.changes.after(query.after, store.revision);
     if (found === null) return refuse("changes_forgotten");

@@ -5,10 +5,10 @@
  * numbers are stored in logs and snapshots, so never reuse one.
  */
 
-import { type Codec, type Decoded, record } from "../../base/codec.ts";
-import { type ErrorCode, isErrorCode } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
-import { type Packable, packTemporary, unpack } from "../../base/msgpack.ts";
+import { type Codec, type Decoded, record } from "./codec.ts";
+import { type ErrorCode, isErrorCode } from "./errors.ts";
+import { FIRST_LEVEL } from "./levels.ts";
+import { type Packable, packTemporary, unpack } from "./msgpack.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Fields = { readonly [name: string]: Codec<any> };
