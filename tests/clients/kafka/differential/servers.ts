@@ -1,0 +1,61 @@
+/** This module starts the two systems of the differential test: one Kafka node and one trilog. */
+
+import { join } from "@std/path";
+import { classPath } from "../../../bench/peers/kafka_clients.ts";
+import { waitForPorts } from "../../../bench/peers/peer.ts";
+import { freePort, type Harness } from "../../../e2e/harness.ts";
+import { findProgram, outputOf } from "../../../programs.ts";
+
+/** The JVM options for a fast start next to other tests. */
+const JVM_OPTIONS = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+const CLUSTER_ID = "dHJpbG9nLWRpZmZlcmVudA";
+
+/**
+ * Kafka keeps its defaults, except where one node cannot meet them, where they only cost time, and
+ * where trilog documents another default (`num.partitions`). The authorizer makes Kafka serve the
+ * ACL requests.
+ */
+const KAFKA_SETTINGS = `process.roles=broker,controller
+node.id=1
+controller.listener.names=CONTROLLER
+num.partitions=4
+offsets.topic.replication.factor=1
+offsets.topic.num.partitions=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+transaction.state.log.num.partitions=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
+share.coordinator.state.topic.num.partitions=1
+group.initial.rebalance.delay.ms=0
+log.cleaner.dedupe.buffer.size=4194304
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+`;
+
+/** Starts Kafka and returns its address. */
+export async function startKafka(harness: Harness): Promise<string> {
+  const directory = harness.temporaryDirectory();
+  const [port, controller] = [freePort(), freePort()];
+  const settings = join(directory, "server.properties");
+  Deno.writeTextFileSync(
+    settings,
+    `${KAFKA_SETTINGS}controller.quorum.voters=1@127.0.0.1:${controller}
+listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controller}
+log.dirs=${join(directory, "logs")}
+`,
+  );
+  const java = [findProgram("java")!, ...JVM_OPTIONS, ...await classPath()];
+  await outputOf([...java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", settings]);
+  harness.startCommand(...java, "kafka.Kafka", settings);
+  await waitForPorts([port]);
+  return `127.0.0.1:${port}`;
+}
+
+/** Starts `trilog server` and returns its address. */
+export async function startTrilog(harness: Harness): Promise<string> {
+  const port = freePort();
+  harness.start("server", "--listen", `127.0.0.1:${port}`, "--data", harness.temporaryDirectory());
+  await waitForPorts([port]);
+  return `127.0.0.1:${port}`;
+}
