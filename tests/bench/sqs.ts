@@ -33,8 +33,8 @@ import {
 /** The flags of `unshare`. All processes end with the namespace. */
 const ISOLATED = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"]
   .concat("sh", "-c", 'ip link set lo up && "$@"; exit $?', "sh");
-/** The warm-up times, in measurements. Java's compiler needs much longer than V8. */
-const WARM_UPS = { trilog: 1, elasticMq: 5 };
+/** The warm-up times, in measurements. Java's compiler needs longer than V8. */
+const WARM_UPS = { trilog: 3, elasticMq: 5 };
 const CREATIONS_AT_ONCE = 20;
 const REST_MS = 4_000;
 

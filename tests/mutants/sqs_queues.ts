@@ -16,6 +16,14 @@ export const sqsQueueMutants: readonly Mutant[] = [
     killers: [RECEIVE_TEST],
   },
   {
+    name: "lost-receive-stays-hidden",
+    file: `${QUEUES}/receive_attempts.ts`,
+    find: "if (ranges === undefined) return null;",
+    put: "if (ranges === undefined || ranges.length > 0) return null;",
+    breaks: "A failover hides messages that nobody has received for the whole visibility timeout.",
+    killers: ["tests/queue/sqs_queues/long_polls_slow_test.ts"],
+  },
+  {
     name: "hidden-follower-skipped",
     file: `${QUEUES}/message_picker.ts`,
     find: "record === null || !isVisible ||",

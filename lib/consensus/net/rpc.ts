@@ -34,6 +34,8 @@ export interface Call {
   readonly deadlineMs: number;
   /** Aborted when the caller cancels, its deadline passes or the connection ends. */
   readonly signal: AbortSignal;
+  /** Equals `signal.aborted`, but saves the creation of the signal and its timer. */
+  readonly isAborted?: boolean;
   /** The caller's connection, so that handlers with large responses can watch its queue. */
   readonly connection: Connection;
 }
@@ -251,6 +253,10 @@ class RunningCall implements Call {
       else this.timer = this.clock.after(this.deadlineMs, () => this.abort(this.deadlineError()));
     }
     return this.controller.signal;
+  }
+
+  get isAborted(): boolean {
+    return this.abortReason !== null || this.clock.monotonicMs() >= this.deadlineAt;
   }
 
   abort(reason: TrilogError): void {

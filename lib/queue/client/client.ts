@@ -20,6 +20,7 @@ import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./access.ts";
+import { BrokerProbes } from "./broker_probes.ts";
 import { Consumer } from "./consumer.ts";
 import type { ConsumerOptions } from "./consumer_options.ts";
 import { enqueueJob } from "./enqueue.ts";
@@ -159,7 +160,9 @@ export class Client {
     this.routing = new Routing(this.random);
     this.partitionErrors = new PartitionErrors((raftGroupId) => this.routing.has(raftGroupId));
     this.metadata = new MetadataCache(this.clock, this.random, this.managers, this.routing);
-    this.leaders = new LeaderWatch(this.clock, this.rpc, this.routing);
+    // Only servers probe, because a cluster has few of them, and may have thousands of clients.
+    const probes = this.connections === null ? new BrokerProbes(this.clock, this.rpc) : null;
+    this.leaders = new LeaderWatch(this.clock, this.rpc, this.routing, probes);
     this.offsetRequests = new OffsetRequests(this.clock, this);
     this.groups = new GroupRequests(this.clock, this);
     this.transactions = new Transactions(this);
@@ -419,11 +422,7 @@ export class Client {
     let route: Route | null = null;
     const result = await retry.run(async (remainingMs) => {
       route = null;
-      const routeLookup = this.pinnedRoute(topic, partition, pin);
-      route = await withTimeout(this.clock, remainingMs, routeLookup, () => {
-        const reason = `the managers did not report the leader of ${topic}/${partition} in time`;
-        return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
-      });
+      route = await this.routeWithin(remainingMs, topic, partition, pin);
       const attemptMs = Math.min(retry.remainingMs, longPollMs(request) + ATTEMPT_TIMEOUT_MS);
       const response = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
@@ -444,6 +443,21 @@ export class Client {
     const inDoubt = retry.mayHaveHappened && !method.isRead;
     const isRefused = result.kind === "refused" && !(inDoubt && mayRefuseRetry);
     throw (isRefused ? refusal : retriesExhaustedError)(result.error!, inDoubt);
+  }
+
+  /** Like {@link pinnedRoute}, but with a timeout. A cached route needs no timer. */
+  private routeWithin(
+    timeoutMs: number,
+    topic: string,
+    partition: number,
+    pin: PartitionPin | undefined,
+  ): Route | Promise<Route> {
+    const cached = this.metadata.cached(topic) && this.routing.route(topic, partition);
+    if (cached && matchesPin(cached, pin)) return cached;
+    return withTimeout(this.clock, timeoutMs, this.pinnedRoute(topic, partition, pin), () => {
+      const reason = `the managers did not report the leader of ${topic}/${partition} in time`;
+      return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
+    });
   }
 
   /**

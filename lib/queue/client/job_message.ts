@@ -28,13 +28,13 @@ export function withJobHeaders(
   headers: readonly OutgoingHeader[],
   { id, priority, dueAtMs, expiresAtMs }: JobProperties,
 ): readonly OutgoingHeader[] {
+  if ((id ?? priority ?? dueAtMs ?? expiresAtMs) === undefined) return headers;
   const added = Object.entries({
     [ID_HEADER]: id,
     [PRIORITY_HEADER]: priority,
     [NOT_BEFORE_HEADER]: dueAtMs,
     [EXPIRES_HEADER]: expiresAtMs,
   }).flatMap(([key, value]) => value === undefined ? [] : [{ key, value: utf8(String(value)) }]);
-  if (added.length === 0) return headers;
   return [...headers.filter((header) => !added.some(({ key }) => key === header?.key)), ...added];
 }
 

@@ -3,7 +3,8 @@
  * still pending. It is needed because a hung server (SIGSTOP, power loss, dropped packets) does not
  * close its connections. When a request takes several times longer than average, the client asks
  * the other replicas for the current leader. If that has changed, the pending request fails and is
- * retried at the new leader, which detects duplicates.
+ * retried at the new leader, which detects duplicates. With `BrokerProbes`, a long poll is treated
+ * in the same way as soon as its broker stops answering probes.
  */
 
 import type { BackoffRange } from "../../base/backoff.ts";
@@ -12,6 +13,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { callMethod } from "../protocol/calls.ts";
 import { leadersMethod } from "../protocol/mod.ts";
+import type { BrokerProbes } from "./broker_probes.ts";
 import type { Route, Routing } from "./routing.ts";
 
 /**
@@ -29,11 +31,16 @@ const LATEST_SAMPLE_WEIGHT = 0.1;
 interface PendingRequest {
   readonly route: Route;
   readonly suspectAtMs: number;
+  readonly isProbed: boolean;
   readonly fail: (error: TrilogError) => void;
 }
 
 /** The interval between checks. */
 const CHECK_INTERVAL_MS = 50;
+/** The interval between checks while all requests are probed, and none is about to be suspect. */
+const PROBED_CHECK_INTERVAL_MS = 200;
+/** A poll that waits for longer than this is probed, and may then also end this much late. */
+const LONG_POLL_MS = 1_000;
 /** The timeout of one query for the current leader. */
 const QUERY_TIMEOUT_MS = 500;
 /**
@@ -53,6 +60,7 @@ const MAX_CHECK_DELAY_MS = 50;
 export class LeaderWatch {
   private readonly pending = new Set<PendingRequest>();
   private timer: Timer | null = null;
+  private timerDueMs = 0;
   private averageLatencyMs = 0;
   private round = 0;
   /** The time since which at least one request has been suspect, or null if none is. */
@@ -66,6 +74,7 @@ export class LeaderWatch {
     private readonly clock: Clock,
     private readonly caller: Caller,
     private readonly routing: Routing,
+    private readonly probes: BrokerProbes | null = null,
   ) {}
 
   /**
@@ -75,35 +84,64 @@ export class LeaderWatch {
   watch<T>(route: Route, longPollMs: number, call: Promise<T>): Promise<T> {
     const startMs = this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
-      const suspectAtMs = startMs + longPollMs + SUSPECT_MS +
-        LATENCY_FACTOR * this.averageLatencyMs;
-      const pending = { route, suspectAtMs, fail: reject };
+      const endProbes = longPollMs > LONG_POLL_MS ? this.probes?.add(route.address) : undefined;
+      const isProbed = endProbes !== undefined;
+      const suspectAtMs = startMs + longPollMs + (isProbed ? LONG_POLL_MS : this.patienceMs);
+      const pending = { route, suspectAtMs, isProbed, fail: reject };
       this.pending.add(pending);
-      this.scheduleCheck();
+      if (this.timerDueMs > suspectAtMs) this.cancelCheck();
+      this.scheduleCheck(false);
+      const forget = () => {
+        this.pending.delete(pending);
+        endProbes?.();
+      };
       call.then((response) => {
         const tookMs = this.clock.monotonicMs() - startMs;
         const countedMs = Math.min(tookMs - longPollMs, MAX_LATENCY_SAMPLE_MS);
-        if (countedMs >= 0) {
+        if (countedMs >= 0 && !isProbed) {
           this.averageLatencyMs += (countedMs - this.averageLatencyMs) * LATEST_SAMPLE_WEIGHT;
         }
         resolve(response);
-      }, reject).finally(() => this.pending.delete(pending));
+      }, reject).finally(forget);
     });
   }
 
   close(): void {
-    this.timer?.cancel();
-    this.timer = null;
+    this.cancelCheck();
     this.pending.clear();
   }
 
-  private scheduleCheck(): void {
+  /** The time after which a request that does not wait for anything is suspect. */
+  private get patienceMs(): number {
+    return SUSPECT_MS + LATENCY_FACTOR * this.averageLatencyMs;
+  }
+
+  private suspectAtMsOf({ route, suspectAtMs, isProbed }: PendingRequest): number {
+    if (!isProbed) return suspectAtMs;
+    return Math.min(suspectAtMs, this.probes!.silentSinceMs(route.address) + this.patienceMs);
+  }
+
+  private cancelCheck(): void {
+    this.timer?.cancel();
+    this.timer = null;
+  }
+
+  private scheduleCheck(mayWait: boolean): void {
     if (this.timer !== null) return;
-    const dueMs = this.clock.monotonicMs() + CHECK_INTERVAL_MS;
-    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => {
+    const { clock } = this;
+    const delayMs = mayWait
+      ? clock.sharedDelay?.(PROBED_CHECK_INTERVAL_MS) ?? PROBED_CHECK_INTERVAL_MS
+      : CHECK_INTERVAL_MS;
+    this.timerDueMs = clock.monotonicMs() + delayMs;
+    this.timer = clock.after(delayMs, () => {
       this.timer = null;
-      if (this.clock.monotonicMs() - dueMs < MAX_CHECK_DELAY_MS) this.check();
-      if (this.pending.size > 0) this.scheduleCheck();
+      const nowMs = clock.monotonicMs();
+      if (nowMs - this.timerDueMs < MAX_CHECK_DELAY_MS) this.check();
+      if (this.pending.size === 0) return;
+      const isCalm = (pending: PendingRequest) =>
+        pending.isProbed && this.suspectAtMsOf(pending) > nowMs + PROBED_CHECK_INTERVAL_MS;
+      this.scheduleCheck(this.pending.values().every(isCalm));
+      this.probes?.send(nowMs);
     });
   }
 
@@ -116,7 +154,7 @@ export class LeaderWatch {
     if (!this.isDue(nowMs)) return;
     const queries = new Map<string, PendingRequest[]>();
     for (const pending of this.pending) {
-      if (nowMs < pending.suspectAtMs) continue;
+      if (nowMs < this.suspectAtMsOf(pending)) continue;
       const others = this.routing.otherReplicaAddresses(pending.route);
       if (others.length === 0) continue;
       const broker = others[this.round % others.length];
@@ -131,7 +169,7 @@ export class LeaderWatch {
 
   /** Returns whether a request is suspect and the next query is due. */
   private isDue(nowMs: number): boolean {
-    if (![...this.pending].some(({ suspectAtMs }) => nowMs >= suspectAtMs)) {
+    if (!this.pending.values().some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
       this.suspectSinceMs = null;
       this.queryDelayMs = 0;
       return false;

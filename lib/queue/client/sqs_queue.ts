@@ -66,6 +66,8 @@ interface QueueFields {
 }
 
 const REQUEST_MS = 5_000;
+/** How long a server tries to reveal the messages that a failed receive may have hidden. */
+const RELEASE_MS = 60_000;
 
 /**
  * One queue. The object holds no state, so it can be created for each request. Its methods reject
@@ -94,8 +96,15 @@ export class SqsQueue {
     const end = () =>
       void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(() => {});
     signal?.addEventListener("abort", end, { once: true });
-    const messages = await this.poll(requestId, options)
-      .finally(() => signal?.removeEventListener("abort", end));
+    let messages: readonly LentMessage[];
+    try {
+      messages = await this.poll(requestId, options);
+    } catch (thrown) {
+      if (toTrilogError(thrown).outcomeUnknown) this.release(requestId).catch(() => {});
+      throw thrown;
+    } finally {
+      signal?.removeEventListener("abort", end);
+    }
     if (!signal?.aborted) return messages.map(receivedMessageOf);
     await this.changeVisibility(messages.map(({ receipt }) => ({ receipt, visibilityMs: 0 })));
     return [];
@@ -165,8 +174,12 @@ export class SqsQueue {
     const leftMs = () => signal?.aborted ? 0 : Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
     const { messages } = await this.withTopic((fields) => {
       const request = {
-        ...fields,
-        ...{ requestId, maxMessages, visibilityMs, attemptId },
+        queue: fields.queue,
+        partitionIds: fields.partitionIds,
+        requestId,
+        maxMessages,
+        visibilityMs,
+        attemptId,
         // This getter runs again for each retry, so a failover does not prolong the poll.
         get maxWaitMs() {
           return leftMs();
@@ -176,6 +189,14 @@ export class SqsQueue {
       return this.call(receiveMessagesMethod, request, { deadlineMs, signal });
     });
     return messages;
+  }
+
+  /** Reveals the messages of a receive whose response never arrived. */
+  private async release(requestId: string): Promise<void> {
+    const request = { requestId, maxMessages: 0, visibilityMs: 0, maxWaitMs: 0, attemptId: null };
+    await this.withTopic((fields) =>
+      this.call(receiveMessagesMethod, { ...fields, ...request }, { deadlineMs: RELEASE_MS })
+    );
   }
 
   private async change(changes: readonly MessageChange[]): Promise<readonly ReceiptResult[]> {
@@ -217,5 +238,18 @@ function receivedMessageOf(message: LentMessage): ReceivedMessage {
   const { partitionId, offset, attempt } = message.receipt;
   const origin = originOf(partitionId, offset, message);
   const deadLetterSource = deadLetterSourceOf(message.headers);
-  return { ...message, origin, receiveCount: origin.receives + attempt, deadLetterSource };
+  const { receipt, timestampMs, firstReceivedAtMs, key, value, headers } = message;
+  const receiveCount = origin.receives + attempt;
+  // Spreading `message` would take several times as long.
+  return {
+    receipt,
+    timestampMs,
+    firstReceivedAtMs,
+    key,
+    value,
+    headers,
+    origin,
+    receiveCount,
+    deadLetterSource,
+  };
 }

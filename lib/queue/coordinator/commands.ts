@@ -18,6 +18,7 @@ import { scheduleDefinition } from "../protocol/schedules.ts";
 import { moveTask } from "../protocol/sqs.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
+import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./work_groups/failure_batch.ts";
 
 const startedPartition = t.record({
@@ -60,6 +61,8 @@ const commandTypes = {
   work: defineCommand(3, {
     sharePartitions: t.list(sharePartitionChanges),
     failures: t.since(THIRD_LEVEL, t.nullable(entryFailures), null),
+    /** The SQS receive requests to which the changes lend messages. */
+    receives: t.since(THIRD_LEVEL, t.nullable(t.list(servedReceive)), null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */
   restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),

@@ -22,6 +22,7 @@ import { MembershipState } from "./consumer_groups/membership_state.ts";
 import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
 import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
 import { MoveTable } from "./sqs_queues/move_table.ts";
+import { RecentReceives } from "./sqs_queues/recent_receives.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
 import { WorkTable } from "./work_groups/work_table.ts";
 
@@ -82,6 +83,7 @@ export class GroupMachine implements StateMachine {
   schedules = new ScheduleTable();
   failures = new FailureLog();
   moves = new MoveTable();
+  readonly recentReceives = new RecentReceives();
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
 
@@ -404,7 +406,8 @@ export class GroupMachine implements StateMachine {
     }
   }
 
-  private applyWork({ sharePartitions, failures }: CommandOf<"work">, context: ApplyContext): void {
+  private applyWork(command: CommandOf<"work">, context: ApplyContext): void {
+    const { sharePartitions, failures, receives } = command;
     if (failures !== null) {
       recordFailures(this.failures, this.sharePartitions, failures, context.timeMs);
     }
@@ -416,6 +419,7 @@ export class GroupMachine implements StateMachine {
         forgetFinished(this.failures, sharePartition, change);
       }
     }
+    if (receives !== null) this.recentReceives.record(receives, this.sharePartitions);
   }
 
   private resetGroup(command: CommandOf<"reset">): void {

@@ -428,13 +428,12 @@ function bodyOf(
       else fail("the server is receiving too many other requests", "overloaded");
     });
     request.on("end", () => resolve(chunks.length === 1 ? chunks[0] : concatBytes(chunks)));
-    const onAborted = () =>
-      reject(
-        unreadableRequestError(
-          "the connection closed before the request was complete",
-          "cancelled",
-        ),
-      );
+    const onAborted = () => {
+      // Every request closes, and creating an error is costly.
+      if (request.readableEnded) return;
+      const reason = "the connection closed before the request was complete";
+      reject(unreadableRequestError(reason, "cancelled"));
+    };
     request.on("error", onAborted);
     request.on("close", onAborted);
   });

@@ -19,6 +19,8 @@ const CHUNK_BYTES = 16 * 1024;
 class AcceptedStream extends Duplex {
   readonly remoteAddress: string;
   readonly remotePort: number;
+  /** The buffer for the next read. */
+  private chunk: Uint8Array | null = null;
 
   /** `firstBytes` holds the bytes that were already read from the socket. */
   constructor(private readonly accepted: Socket, private firstBytes: Uint8Array | null) {
@@ -46,9 +48,13 @@ class AcceptedStream extends Duplex {
     const first = this.firstBytes;
     this.firstBytes = null;
     if (first !== null) return first;
-    const chunk = new Uint8Array(CHUNK_BYTES);
+    const chunk = this.chunk ??= new Uint8Array(CHUNK_BYTES);
     const count = await this.accepted.read(chunk);
-    return count === null ? null : chunk.subarray(0, count);
+    if (count === null) return null;
+    // Copying a short request costs less than allocating and collecting another buffer.
+    if (count < CHUNK_BYTES / 2) return chunk.slice(0, count);
+    this.chunk = null;
+    return chunk.subarray(0, count);
   }
 
   private async send(bytes: Uint8Array): Promise<void> {

@@ -44,6 +44,8 @@ const receipt = t.record({
   offset: t.whole,
   /** The number of times that the message has been received from this queue. */
   attempt: t.whole,
+  /** The time of this receive, on the clock of the coordinator partition's log. */
+  receivedAtMs: t.whole,
 });
 export type Receipt = t.Decoded<typeof receipt>;
 
@@ -75,8 +77,12 @@ export const receiveMessagesMethod = method(
   "groups.receive_messages",
   {
     ...queueFields,
-    /** The id by which {@link endReceiveMethod} names this request. */
+    /**
+     * The id by which {@link endReceiveMethod} names this request. A retry has the same id, and
+     * gets the messages that an earlier attempt has hidden.
+     */
     requestId: t.token,
+    /** With 0, the request gets only the messages of its earlier attempts. */
     maxMessages: t.whole,
     visibilityMs: t.whole,
     maxWaitMs: t.whole,
@@ -100,9 +106,10 @@ export const endReceiveMethod = method(
 
 /**
  * The result of using a receipt. `expired` means that its delivery has ended, and `missing` that
- * the message no longer exists. Deleting a missing message counts as `done`.
+ * the message no longer exists. Deleting a missing message counts as `done`. `too_long` means that
+ * the message would be hidden for more than twelve hours since its receive.
  */
-const receiptResult = t.word("done", "expired", "missing");
+const receiptResult = t.word("done", "expired", "missing", "too_long");
 export type ReceiptResult = t.Decoded<typeof receiptResult>;
 
 /** A null `visibilityMs` deletes the message, and any other value hides it for that long. */

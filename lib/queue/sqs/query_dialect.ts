@@ -47,19 +47,19 @@ export const queryDialect: Dialect = {
     return document(200, `${action}Response`, result + metadata, requestId);
   },
 
-  failure({ code, status, message, senderFault }, requestId) {
-    const text = element(
-      "Message",
-      xmlText(
-        message === NO_SUCH_QUEUE ? NO_SUCH_QUEUE_IN_QUERY : message,
-      ),
-    );
+  failure(refusal, requestId) {
+    const { code, status, senderFault } = refusal;
+    const text = element("Message", xmlText(messageInQuery(refusal)));
     if (code === "UnknownOperationException") return document(status, code, text, requestId);
     const type = element("Type", senderFault ? "Sender" : "Receiver");
     const error = element("Error", `${type}${element("Code", code)}${text}<Detail/>`);
     return document(status, "ErrorResponse", error + element("RequestId", requestId), requestId);
   },
 };
+
+export function messageInQuery({ message }: SqsError): string {
+  return message === NO_SUCH_QUEUE ? NO_SUCH_QUEUE_IN_QUERY : message;
+}
 
 /** The parameters whose names share a prefix, by the next part of their names. */
 interface Node {

@@ -25,6 +25,7 @@ import type { Dialect } from "./dialect.ts";
 import { toSqsError } from "./errors.ts";
 import { jsonDialect } from "./json_dialect.ts";
 import { queryDialect } from "./query_dialect.ts";
+import { queryJsonDialect } from "./query_json_dialect.ts";
 import { mayBeSqsRequest } from "./recognition.ts";
 import { ALGORITHM, signatureOf } from "./signature.ts";
 
@@ -101,7 +102,9 @@ export class SqsService {
   private run(action: ActionName, input: unknown, context: ActionContext): Promise<unknown> {
     const { actions, clock } = this.options;
     const output: Promise<unknown> = actions[action](input as never, context);
-    return withTimeout(clock, action === "ReceiveMessage" ? RECEIVE_MS : ACTION_MS, output, () => {
+    const timeoutMs = action === "ReceiveMessage" ? RECEIVE_MS : ACTION_MS;
+    // Requests whose timeouts end at the same tick share one of the runtime's costly timers.
+    return withTimeout(clock, clock.sharedDelay?.(timeoutMs) ?? timeoutMs, output, () => {
       const message = "Cannot determine the outcome of the request: it timed out";
       return new TrilogError("outcome_unknown", message);
     });
@@ -151,7 +154,8 @@ export class SqsService {
 }
 
 function dialectOf({ headers }: RequestHead): Dialect {
-  return headers["x-amz-target"] === undefined ? queryDialect : jsonDialect;
+  if (headers["x-amz-target"] !== undefined) return jsonDialect;
+  return /^\s*application\/json\b/i.test(headers.accept ?? "") ? queryJsonDialect : queryDialect;
 }
 
 /**

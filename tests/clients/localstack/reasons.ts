@@ -34,25 +34,9 @@ export const REASONS: Readonly<Record<string, Reason>> = {
     reason:
       "It expects a message not to be received in another region, but regions share their queues.",
   },
-  test_marker_serialization_json_protocol: {
-    symptom: /JSONDecodeError/,
-    reason: "It asks the Query dialect for a message in JSON, and gets XML.",
-  },
-  test_get_queue_attributes_json_format: {
-    symptom: /JSONDecodeError/,
-    reason: "It asks the Query dialect for attributes in JSON, and gets XML.",
-  },
-  test_get_list_queues_fails_json_format: {
-    symptom: /JSONDecodeError/,
-    reason: "It asks the Query dialect for an error in JSON, and gets XML.",
-  },
   test_list_queues_pagination: {
     symptom: /QueueUrls'\]\[0\] changed from \S+localstack\.cloud/,
     reason: "The recorded URLs contain LocalStack's host name.",
-  },
-  test_get_list_queues_with_query_auth: {
-    symptom: /JSONDecodeError/,
-    reason: "It asks the Query dialect for a list of queues in JSON, and gets XML.",
   },
   test_terminate_visibility_timeout_after_receive: {
     symptom: /not available for visibility timeout change/,

@@ -14,7 +14,7 @@ export const INSTALLED = join(
 );
 
 const PYTHON = ["boto3==1.45.8", "celery[sqs]==5.7.0", "pycurl==7.49.1"];
-const CLI = ["awscli==1.46.3"];
+const CLI = ["awscli=2.36.47"];
 const NODE = ["@aws-sdk/client-sqs@3.1193.0", "sqs-consumer@15.0.3"];
 const GO = ["config@v1.34.2", "service/sqs@v1.55.2"]
   .map((name) => `github.com/aws/aws-sdk-go-v2/${name}`);
@@ -39,19 +39,22 @@ async function once(
   return true;
 }
 
-function inVirtualEnvironment(name: string, packages: readonly string[]): Installer {
-  return async () => {
-    const python = findPython("venv");
-    return python !== null && await once(name, packages, async (directory) => {
-      await outputOf([python, "-m", "venv", directory]);
-      await outputOf([join(directory, "bin/pip"), "install", "--no-compile", ...packages]);
-    });
-  };
-}
+export const installPython: Installer = async () => {
+  const python = findPython("venv");
+  return python !== null && await once("python", PYTHON, async (directory) => {
+    await outputOf([python, "-m", "venv", directory]);
+    await outputOf([join(directory, "bin/pip"), "install", "--no-compile", ...PYTHON]);
+  });
+};
 
-export const installPython = inVirtualEnvironment("python", PYTHON);
-// The CLI pins its own version of botocore.
-export const installCli = inVirtualEnvironment("cli", CLI);
+/** Version 2 of the CLI is not on PyPI. */
+export const installCli: Installer = async () => {
+  const conda = findProgram("micromamba, mamba or conda", ["micromamba", "mamba", "conda"]);
+  return conda !== null && await once("cli", CLI, (directory) => {
+    const flags = ["--yes", "--override-channels", "--channel", "conda-forge"];
+    return outputOf([conda, "create", ...flags, "--prefix", join(directory, "aws"), ...CLI]);
+  });
+};
 
 export const installNode: Installer = async () => {
   const npm = findProgram("npm");

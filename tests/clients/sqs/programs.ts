@@ -48,9 +48,9 @@ export const programs: Readonly<Record<string, Program>> = {
     run: { check: [...PYTHON, source("python/sdk.py")] },
   },
   "cli": {
-    title: "AWS CLI 1.46",
+    title: "AWS CLI 2.36",
     install: installCli,
-    run: { check: ["sh", source("python/cli.sh"), installed("cli/bin/aws")] },
+    run: { check: ["sh", source("python/cli.sh"), installed("cli/aws/bin/aws")] },
   },
   "javascript": {
     title: "JavaScript SDK 3.1193",

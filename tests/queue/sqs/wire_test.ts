@@ -246,3 +246,24 @@ Deno.test("sqs: one address can hold 2,000 long polls, and others still connect"
   poll("10.0.0.2");
   assertEquals(connections.size, size + 1);
 });
+
+Deno.test("sqs: the Query dialect answers in JSON if the request prefers it", async () => {
+  const wire = new WireFixture();
+  const ask = async (form: string, accept = "application/json, text/plain, */*") =>
+    (await wire.service.handle(withHeaders(formRequest(form), { accept }))).body;
+  const message = { MessageId: "i", ReceiptHandle: "h", MD5OfBody: "d", Body: "b" };
+  wire.answer = () => ({ Messages: [{ ...message, Attributes: { SenderId: "s" } }] });
+  const receive = "Action=ReceiveMessage&QueueUrl=q";
+  const absent = { MD5OfMessageAttributes: null, MessageAttributes: null };
+  const messages = [{ ...message, ...absent, Attributes: [{ Name: "SenderId", Value: "s" }] }];
+  assertEquals(JSON.parse(await ask(receive)), {
+    ReceiveMessageResponse: {
+      ReceiveMessageResult: { messages },
+      ResponseMetadata: { RequestId: "id-1" },
+    },
+  });
+  assertEquals(JSON.parse(await ask("Action=Nothing")).Error.Code, "InvalidAction");
+  for (const xml of [await ask("Version=1"), await ask(receive, "text/xml, application/json")]) {
+    assertEquals(xml.slice(0, 5), "<?xml");
+  }
+});

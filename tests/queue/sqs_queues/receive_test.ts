@@ -41,6 +41,19 @@ Deno.test("SQS queues: a deadline survives a failover, and only the latest recei
   assertEquals([await queue.delete(a), await queue.hide(0, again[0])], [["done"], ["missing"]]);
 });
 
+Deno.test("SQS queues: one receive hides a message for at most twelve hours in total", async () => {
+  const queue = await TestQueue.start();
+  await queue.send("a");
+  const [first] = await queue.receive();
+  assertEquals(await queue.hide(12 * HOUR_MS, first), ["done"]);
+  await queue.failOver();
+  await queue.world.cluster.run(10_000);
+  assertEquals(await queue.hide(12 * HOUR_MS, first), ["too_long"]);
+  assertEquals(await queue.hide(12 * HOUR_MS - 30_000, first), ["done"]);
+  assertEquals(await queue.hide(0, first), ["done"]);
+  assertEquals(await queue.hide(12 * HOUR_MS, ...await queue.receive()), ["done"]);
+});
+
 Deno.test("SQS queues: a message keeps the time of its first receive", async () => {
   const queue = await TestQueue.start();
   await queue.send("a");

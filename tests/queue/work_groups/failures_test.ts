@@ -245,7 +245,7 @@ Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", as
   const end = MAX_COPIED_JOBS + 11;
   const details = { delivery: world.index + 1 };
   for (const kind of ["take", "reject", "copy"] as const) changes.add(1, kind, 1, end, details);
-  world.apply({ kind: "work", sharePartitions: changes.encode(), failures: null });
+  world.apply({ kind: "work", sharePartitions: changes.encode(), failures: null, receives: null });
   await world.run(1_100);
   assertEquals(world.table().count("copied"), MAX_COPIED_JOBS);
   // `apply` gives its entry the time 0, so these jobs died before the first one.

@@ -36,7 +36,7 @@ Deno.test("a leader that is cut off renews no lease, and its decisions are ignor
   const lapse = { kind: "retry", from: 0, to: 1, delivery: job.delivery, untilMs: 0 } as const;
   const sharePartitions = [{ sharePartition: job.sharePartition, changes: encodeChanges([lapse]) }];
   assertEquals(
-    world.apply({ kind: "work", sharePartitions, failures: null }, world.term - 1),
+    world.apply({ kind: "work", sharePartitions, failures: null, receives: null }, world.term - 1),
     false,
   );
   assertEquals(world.table().count("taken"), 1);
@@ -196,7 +196,12 @@ Deno.test("a full table takes no new job and says why, until some are finished",
     "Cannot deliver new jobs: the group tracks a million ranges",
   ]);
   const changes = encodeChanges([{ kind: "finish", from: 0, to: 9, delivery: 0, untilMs: 0 }]);
-  world.apply({ kind: "work", sharePartitions: [{ sharePartition, changes }], failures: null });
+  world.apply({
+    kind: "work",
+    sharePartitions: [{ sharePartition, changes }],
+    failures: null,
+    receives: null,
+  });
   assertEquals((await ask(world, "a", { ...TAKE, sequence: 3 })).length, 1);
 });
 

@@ -650,7 +650,7 @@ export class CoordinatorService {
     term: number,
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
-    return new WorkGroupCoordinator({
+    const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       messages: new QueueMessages(this.options.queue),
       scanBudget: this.scanBudget,
@@ -662,6 +662,13 @@ export class CoordinatorService {
         return { index: id.index, response };
       },
     });
+    // The next leader's first entry sends the waiting requests on sooner than a periodic check.
+    const stopListening = replica.onApplied(() => {
+      if (coordinatorPartition.leadsIn(term)) return;
+      stopListening();
+      coordinator.stop();
+    });
+    return coordinator;
   }
 
   /** Returns the metrics of the work groups that this broker coordinates. */

@@ -7,8 +7,8 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
 import type { Client } from "../../client/client.ts";
 import { sendOneMessage } from "../../client/one_message.ts";
-import { PartitionReads, recordsFrom } from "../../client/partition_reads.ts";
-import type { PartitionRef } from "../../protocol/mod.ts";
+import { recordsFrom } from "../../client/partition_reads.ts";
+import { fetchMethod, type PartitionRef } from "../../protocol/mod.ts";
 import { deadLetterOf, type Death } from "../work_groups/dead_letter_message.ts";
 import type { FetchedRecords, MessageSource } from "../work_groups/ready_jobs.ts";
 import type { SharePartition } from "../machine.ts";
@@ -20,6 +20,7 @@ const READ_BYTES = 256 * 1024;
  * is still waiting.
  */
 const READ_WAIT_MS = 1_000;
+/** The timeout of a request, in addition to its wait. */
 const REQUEST_MS = 5_000;
 
 export class QueueMessages implements MessageSource {
@@ -34,14 +35,13 @@ export class QueueMessages implements MessageSource {
     return this.queue.offset(topic, partition, at);
   }
 
-  async read(topicPartition: PartitionRef, offset: number): Promise<FetchedRecords> {
-    const bounds = () => ({
-      deadlineMs: REQUEST_MS,
-      pin: { raftGroupId: topicPartition.raftGroupId },
-    });
-    const reads = new PartitionReads(this.queue, topicPartition, bounds);
+  async read(
+    topicPartition: PartitionRef,
+    offset: number,
+    maxWaitMs: number = READ_WAIT_MS,
+  ): Promise<FetchedRecords> {
     try {
-      const fetched = await reads.fetch(offset, READ_BYTES, { maxWaitMs: READ_WAIT_MS });
+      const fetched = await this.fetch(topicPartition, offset, maxWaitMs);
       const records = recordsFrom(fetched, offset);
       const last = fetched.batches.at(-1);
       // Compaction has removed all messages in these batches, so reading continues after them. If
@@ -59,6 +59,23 @@ export class QueueMessages implements MessageSource {
       if (startOffset <= offset) throw thrown;
       return await this.read(topicPartition, startOffset);
     }
+  }
+
+  private fetch({ topic, partition, raftGroupId }: PartitionRef, offset: number, waitMs: number) {
+    const { clock } = this.queue;
+    const endMs = clock.monotonicMs() + waitMs;
+    const request = {
+      offset,
+      maxBytes: READ_BYTES,
+      minBytes: 1,
+      isolation: "committed",
+      // This getter runs again for each retry, whose wait must end before the deadline too.
+      get maxWaitMs() {
+        return Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
+      },
+    } as const;
+    const options = { deadlineMs: waitMs + REQUEST_MS, pin: { raftGroupId } };
+    return this.queue.partitionRequest(topic, partition, fetchMethod, request, options);
   }
 
   /**

@@ -24,6 +24,7 @@ import type { Round } from "../work_groups/round.ts";
 import { FirstReceives } from "./first_receives.ts";
 import { type Loan, MessagePicker, type PickOptions } from "./message_picker.ts";
 import { applyReceipt } from "./receipts.ts";
+import type { LentRange, ServedReceive } from "./recent_receives.ts";
 
 export interface LendingOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
   readonly supply: JobSupply;
@@ -83,6 +84,8 @@ export class Lending {
   private servedChanges: PendingChanges[] = [];
   private readonly firstReceives = new FirstReceives();
   private stopReason: TrilogError | null = null;
+  /** Whether every poll at the last check had seen all messages, and so only waits for new ones. */
+  isAtRest = true;
 
   constructor(private readonly options: LendingOptions) {}
 
@@ -127,10 +130,13 @@ export class Lending {
     });
   }
 
-  /** Returns a loan in the form of a response. */
-  messageOf({ sharePartition, record, attempt }: Omit<Loan, "untilMs">): LentMessage {
+  /** Returns a loan in the form of a response. `receivedAtMs` is a time of the log's clock. */
+  messageOf(
+    { sharePartition, record, attempt }: Omit<Loan, "untilMs">,
+    receivedAtMs: number,
+  ): LentMessage {
     const { offset, timestampMs, key, value, headers } = record;
-    const receipt = { partitionId: sharePartition.raftGroupId, offset, attempt };
+    const receipt = { partitionId: sharePartition.raftGroupId, offset, attempt, receivedAtMs };
     const firstReceivedAtMs = this.firstReceives.of(sharePartition, offset) ??
       Math.max(0, timestampMs);
     return { receipt, timestampMs, firstReceivedAtMs, key, value, headers };
@@ -149,6 +155,14 @@ export class Lending {
       const group = machine.group(name);
       if (group !== undefined) this.serveGroup(group, polls, round);
     }
+  }
+
+  /** Returns what the entry of the current round records about its polls, or null without any. */
+  servedReceives(): ServedReceive[] | null {
+    if (this.servedPolls.length === 0) return null;
+    return this.servedPolls.map(({ request: { requestId }, loans }) => (
+      { requestId, ranges: rangesOf(loans) }
+    ));
   }
 
   /** Responds to the requests of the round that has just been committed. */
@@ -195,10 +209,12 @@ export class Lending {
 
   /** Ends the polls whose time is over, or whose caller or queue is gone. */
   check(): void {
+    this.isAtRest = true;
     for (const [name, polls] of this.waiting) {
-      if (polls.some(({ hasSeenAll }) => !hasSeenAll)) this.options.schedule();
+      this.isAtRest &&= polls.every(({ hasSeenAll }) => hasSeenAll);
       this.endFinishedPolls(name);
     }
+    if (!this.isAtRest) this.options.schedule();
   }
 
   private enqueue(poll: Poll): void {
@@ -297,6 +313,18 @@ export class Lending {
 /** Returns the share partitions of a queue, without those of a deleted topic of the same name. */
 export function queuePartitions(group: WorkGroup, queue: string): SharePartition[] {
   return currentSharePartitions(group).filter(({ topic }) => topic === queue);
+}
+
+function rangesOf(loans: readonly Loan[]): LentRange[] {
+  const ranges: (LentRange & { to: number })[] = [];
+  for (const { sharePartition: { number }, record: { offset }, attempt } of loans) {
+    const last = ranges.at(-1);
+    const isNext = last?.to === offset && last.sharePartition === number &&
+      last.attempt === attempt;
+    if (isNext) last.to += 1;
+    else ranges.push({ sharePartition: number, from: offset, to: offset + 1, attempt });
+  }
+  return ranges;
 }
 
 function isConfirmed({ sharePartition, record, attempt, untilMs }: Loan): boolean {

@@ -108,7 +108,7 @@ export class MessageMover {
     await lending.change(
       group,
       loans.map((loan, at) => (
-        { receipt: lending.messageOf(loan).receipt, visibilityMs: at < sent ? null : 0 }
+        { receipt: lending.messageOf(loan, 0).receipt, visibilityMs: at < sent ? null : 0 }
       )),
     );
     if (sent === 0 && failure === null) return task;

@@ -12,10 +12,16 @@ import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
 import type { WorkGroup } from "../machine.ts";
 import type { Round } from "../work_groups/round.ts";
 
+/**
+ * The longest time for which one receive may hide a message. It is Amazon's twelve hours, and a
+ * second more so that a consumer can ask for all of them directly after the receive.
+ */
+const MAX_HIDDEN_MS = 12 * 3_600_000 + 1_000;
+
 /** Records the deletion of a message or the change of its visibility, if its receipt allows that. */
 export function applyReceipt(
   group: WorkGroup | undefined,
-  { receipt: { partitionId, offset, attempt }, visibilityMs }: MessageChange,
+  { receipt: { partitionId, offset, attempt, receivedAtMs }, visibilityMs }: MessageChange,
   { changes, nowMs }: Round,
 ): ReceiptResult {
   const sharePartition = group?.sharePartitions.get(partitionId);
@@ -37,6 +43,7 @@ export function applyReceipt(
     return "done";
   }
   if (!isLent) return "expired";
+  if (visibilityMs > 0 && nowMs + visibilityMs > receivedAtMs + MAX_HIDDEN_MS) return "too_long";
   const details = { delivery: attempt, untilMs: nowMs + visibilityMs };
   changes.add(sharePartition.number, "extend", offset, offset + 1, details);
   return "done";

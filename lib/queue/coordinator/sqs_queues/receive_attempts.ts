@@ -1,14 +1,17 @@
 /**
  * This module repeats the response of a receive request that names the same attempt id again, as
- * Amazon's `ReceiveRequestAttemptId` does. The ids are in memory, so a failover forgets them.
+ * Amazon's `ReceiveRequestAttemptId` does. The ids are in memory, so a failover forgets them. It
+ * also repeats a response that was lost between two servers, even after a failover.
  *
  * A loan is a received message. Its job is in the state `lent`, which means that the message is
  * hidden until a deadline. The job's `mark` is that deadline.
  */
 
+import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { LentMessage } from "../../protocol/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import { QueueMessages } from "../service/queue_messages.ts";
+import type { PollRequest } from "./lending.ts";
 import type { Loan } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
@@ -24,24 +27,27 @@ interface RememberedLoan {
   mark: number;
 }
 
+interface Attempt {
+  readonly atMs: number;
+  /** The time in the receipts, which stay the same in each response. */
+  readonly receivedAtMs: number;
+  readonly loans: readonly RememberedLoan[];
+}
+
 const MEMORY_MS = 5 * 60_000;
 /** Beyond this number of attempts, the oldest tenth is forgotten. */
 const MAX_ATTEMPTS = 10_000;
 
 export class ReceiveAttempts {
-  private readonly attempts = new Map<string, { atMs: number; loans: RememberedLoan[] }>();
+  private readonly attempts = new Map<string, Attempt>();
 
   constructor(private readonly context: QueueContext) {}
 
-  remember(group: string, id: string, loans: readonly Loan[]): void {
+  remember(group: string, id: string, loans: readonly Loan[], receivedAtMs: number): void {
     if (loans.length === 0) return;
-    const { attempts } = this;
-    if (attempts.size >= MAX_ATTEMPTS) {
-      for (const key of [...attempts.keys().take(MAX_ATTEMPTS / 10)]) attempts.delete(key);
-    }
-    attempts.delete(`${group} ${id}`);
-    attempts.set(`${group} ${id}`, {
+    this.store(group, id, {
       atMs: this.context.clock.monotonicMs(),
+      receivedAtMs,
       loans: loans.map(({ sharePartition, record: { offset }, attempt }) => {
         return { sharePartition, offset, attempt, mark: markOf(sharePartition, offset) };
       }),
@@ -53,18 +59,71 @@ export class ReceiveAttempts {
    * unknown, or if any of the messages has been deleted, changed or become visible.
    */
   async repeat(group: string, id: string, visibilityMs: number): Promise<LentMessage[] | null> {
-    const { clock, queue, coordinator: { lending } } = this.context;
     const known = this.attempts.get(`${group} ${id}`);
-    if (known === undefined || clock.monotonicMs() - known.atMs >= MEMORY_MS) return null;
-    const { loans } = known;
-    const messages: LentMessage[] = [];
-    for (const { sharePartition, offset, attempt } of loans) {
-      if (!loans.every((loan) => this.isUnchanged(loan))) return null;
-      const [record] = (await new QueueMessages(queue).read(sharePartition, offset)).records;
-      if (record?.offset !== offset) return null;
-      messages.push(lending.messageOf({ sharePartition, record, attempt }));
+    if (known === undefined || this.context.clock.monotonicMs() - known.atMs >= MEMORY_MS) {
+      return null;
     }
-    const changes = messages.map(({ receipt }) => ({ receipt, visibilityMs }));
+    return await this.lendAgain(group, known, visibilityMs);
+  }
+
+  /**
+   * Returns the messages that an earlier attempt of a request has hidden, or null if there are
+   * none. They are hidden for the full time again.
+   */
+  async recover(
+    { group, requestId, visibilityMs }: PollRequest,
+    attemptId: string | null,
+  ): Promise<LentMessage[] | null> {
+    const { clock, partition: { machine, replica } } = this.context;
+    const ranges = machine.recentReceives.of(requestId);
+    if (ranges === undefined) return null;
+    const loans = ranges.flatMap(({ sharePartition: number, from, to, attempt }) => {
+      const sharePartition = machine.sharePartition(number);
+      if (sharePartition?.group !== group) return [];
+      return Array.from({ length: to - from }, (_, at) => {
+        const offset = from + at;
+        return { sharePartition, offset, attempt, mark: markOf(sharePartition, offset) };
+      });
+    }).filter((loan) => this.isUnchanged(loan));
+    if (loans.length === 0) return null;
+    const attempt = { atMs: clock.monotonicMs(), receivedAtMs: replica.logTimeMs(), loans };
+    const messages = await this.lendAgain(group, attempt, visibilityMs);
+    if (attemptId !== null) this.store(group, attemptId, attempt);
+    return messages;
+  }
+
+  private store(group: string, id: string, attempt: Attempt): void {
+    const { attempts } = this;
+    if (attempts.size >= MAX_ATTEMPTS) {
+      for (const key of [...attempts.keys().take(MAX_ATTEMPTS / 10)]) attempts.delete(key);
+    }
+    attempts.delete(`${group} ${id}`);
+    attempts.set(`${group} ${id}`, attempt);
+  }
+
+  private async lendAgain(
+    group: string,
+    { loans, receivedAtMs }: Attempt,
+    visibilityMs: number,
+  ): Promise<LentMessage[] | null> {
+    const { queue, partition: { replica }, coordinator: { lending } } = this.context;
+    const messages: LentMessage[] = [];
+    let page: readonly BatchRecord[] = [];
+    for (const [at, { sharePartition, offset, attempt }] of loans.entries()) {
+      if (!loans.every((loan) => this.isUnchanged(loan))) return null;
+      const find = () => page.find((record) => record.offset === offset);
+      if (sharePartition !== loans[at - 1]?.sharePartition || find() === undefined) {
+        page = (await new QueueMessages(queue).read(sharePartition, offset)).records;
+      }
+      const record = find();
+      if (record === undefined) return null;
+      messages.push(lending.messageOf({ sharePartition, record, attempt }, receivedAtMs));
+    }
+    // This is a receive, so the limit on the total of all extensions does not apply.
+    const nowMs = replica.logTimeMs();
+    const changes = messages.map(({ receipt }) => (
+      { receipt: { ...receipt, receivedAtMs: nowMs }, visibilityMs }
+    ));
     const results = await lending.change(group, changes);
     for (const loan of loans) loan.mark = markOf(loan.sharePartition, loan.offset);
     return messages.filter((_, at) => results[at] === "done");

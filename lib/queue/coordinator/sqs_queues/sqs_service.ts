@@ -52,6 +52,8 @@ interface Queues extends QueueContext {
   readonly groups: QueueGroups;
   readonly attempts: ReceiveAttempts;
   readonly mover: MessageMover;
+  /** For each running receive request, a promise that resolves when its last attempt has ended. */
+  readonly receiving: Map<string, Promise<void>>;
 }
 
 interface QueueRequest extends PartitionRequest {
@@ -70,7 +72,7 @@ export class SqsService {
   serve(): void {
     this.handleQueue(configureQueueMethod, () => ({}));
     this.handleQueue(receiveMessagesMethod, async (queues, request, call) => (
-      { messages: await receive(queues, request, call) }
+      { messages: await receiveInTurn(queues, request, call) }
     ));
     this.handleQueue(countMessagesMethod, (queues, { queue }) => countMessages(queues, queue));
     this.handleQueue(purgeQueueMethod, async (queues, { queue, partitionIds, endOffsets }) => {
@@ -143,6 +145,7 @@ export class SqsService {
       groups: new QueueGroups(context),
       attempts: new ReceiveAttempts(context),
       mover: new MessageMover(context, logger),
+      receiving: new Map(),
     };
     this.queues.set(coordinator, queues);
     return queues;
@@ -173,26 +176,53 @@ export class SqsService {
   }
 }
 
+/** Serves a receive request after any earlier attempt of it has ended. */
+function receiveInTurn(
+  queues: Queues,
+  request: RequestOf<typeof receiveMessagesMethod>,
+  call: Call,
+): Promise<LentMessage[]> {
+  const { coordinator: { lending }, receiving } = queues;
+  const { queue: { name }, requestId } = request;
+  const earlier = receiving.get(requestId);
+  if (earlier !== undefined) lending.end(sqsGroupOf(name), requestId);
+  const run = () => receive(queues, request, call);
+  const messages = earlier === undefined ? run() : earlier.then(run);
+  const forget = () => void (receiving.get(requestId) === ended && receiving.delete(requestId));
+  const ended: Promise<void> = messages.then(forget, forget);
+  receiving.set(requestId, ended);
+  return messages;
+}
+
 async function receive(
-  { coordinator: { lending }, attempts }: Queues,
+  { coordinator: { lending }, partition: { replica }, attempts }: Queues,
   request: RequestOf<typeof receiveMessagesMethod>,
   call: Call,
 ): Promise<LentMessage[]> {
   const { queue: { name: topic, retentionMs }, partitionIds: [partitionId], attemptId } = request;
   const { requestId, maxMessages, visibilityMs, maxWaitMs } = request;
-  requireMessageCount(maxMessages);
+  if (maxMessages !== 0) requireMessageCount(maxMessages);
   validDelayMs("the visibility", visibilityMs);
   const group = sqsGroupOf(topic);
-  const repeated = attemptId === null
-    ? null
-    : await attempts.repeat(group, attemptId, visibilityMs);
-  if (repeated !== null) return repeated;
-  const loans = await lending.receive({
-    ...{ group, topic, partitionId, requestId, maxMessages, visibilityMs, retentionMs, maxWaitMs },
-    isCancelled: () => call.signal.aborted,
-  });
-  if (attemptId !== null) attempts.remember(group, attemptId, loans);
-  return loans.map((loan) => lending.messageOf(loan));
+  const isCancelled = () => call.isAborted ?? call.signal.aborted;
+  const poll = {
+    group,
+    topic,
+    partitionId,
+    requestId,
+    maxMessages,
+    visibilityMs,
+    retentionMs,
+    maxWaitMs,
+    isCancelled,
+  };
+  const repeated = await attempts.recover(poll, attemptId) ??
+    (attemptId === null ? null : await attempts.repeat(group, attemptId, visibilityMs));
+  if (repeated !== null || maxMessages === 0) return repeated ?? [];
+  const loans = await lending.receive(poll);
+  const nowMs = replica.logTimeMs();
+  if (attemptId !== null) attempts.remember(group, attemptId, loans, nowMs);
+  return loans.map((loan) => lending.messageOf(loan, nowMs));
 }
 
 /** Returns the share partition under which the move tasks of a queue are stored. */

@@ -86,6 +86,11 @@ interface PendingRequest extends JobRequest {
 /** The interval between checks for due jobs and expired leases. */
 const CHECK_INTERVAL_MS = 50;
 /**
+ * The interval while the coordinator is at rest, which means that it has no workers and nothing is
+ * about to become due. These checks share one wake-up with the other periodic tasks of the process.
+ */
+const REST_INTERVAL_MS = 200;
+/**
  * After a round with this many requests, the next round first reads pending network input, so that
  * more requests share one entry.
  */
@@ -117,6 +122,7 @@ export class WorkGroupCoordinator {
   private isRequested = false;
   private scheduled = false;
   private stopped = false;
+  private isAtRest = false;
   /** Whether the last round had many requests. */
   private wasBusyRound = false;
   private readonly leaseExpiry: LeaseExpiry;
@@ -147,6 +153,7 @@ export class WorkGroupCoordinator {
         this.lending.isAwaited(group) ||
         this.waitingRequests.some(({ request }) => request.group === group),
       schedule: () => this.schedule(),
+      wake: () => this.wake(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
     };
     this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
@@ -162,7 +169,9 @@ export class WorkGroupCoordinator {
       changeInRound: this.changeInRound.bind(this),
     });
     const isBusy = () => machine.hasWork || this.waitingRequests.length > 0;
-    this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, isBusy), () => this.check());
+    const whileBusy = whileNeeded(CHECK_INTERVAL_MS, isBusy);
+    const intervalMs = () => this.isAtRest ? REST_INTERVAL_MS : whileBusy();
+    this.checkTimer = every(clock, intervalMs, () => this.check());
   }
 
   /**
@@ -281,8 +290,10 @@ export class WorkGroupCoordinator {
     throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
   }
 
-  /** Resumes the periodic checks, because the first work group may just have been created. */
+  /** Resumes the frequent checks, because something may have given the coordinator work. */
   wake(): void {
+    if (this.isAtRest) this.leaseExpiry.endRest();
+    this.isAtRest = false;
     this.checkTimer.reschedule();
   }
 
@@ -406,9 +417,10 @@ export class WorkGroupCoordinator {
     this.supply.endRound(round);
     try {
       const failures = this.options.level() >= THIRD_LEVEL ? changes.failures.encode() : null;
+      const receives = this.lending.servedReceives();
       const index = changes.isEmpty
         ? 0
-        : await this.run({ kind: "work", sharePartitions: changes.encode(), failures });
+        : await this.run({ kind: "work", sharePartitions: changes.encode(), failures, receives });
       // Only the leader may renew leases. A round that writes no entry has not confirmed the
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
@@ -424,6 +436,7 @@ export class WorkGroupCoordinator {
     } finally {
       this.busy = false;
     }
+    if (!changes.isEmpty) this.wake();
     if (this.isRequested) this.schedule();
   }
 
@@ -524,7 +537,8 @@ export class WorkGroupCoordinator {
     if (level() >= THIRD_LEVEL || clusterLevel() < THIRD_LEVEL) return;
     this.isRaisingLevel = true;
     // If the entry is lost, the next check writes it again.
-    await this.run({ kind: "work", sharePartitions: [], failures: null }).catch(() => {});
+    await this.run({ kind: "work", sharePartitions: [], failures: null, receives: null })
+      .catch(() => {});
     this.isRaisingLevel = false;
   }
 
@@ -647,8 +661,11 @@ export class WorkGroupCoordinator {
     this.limits.check();
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
-    this.supply.check();
+    if (this.isAtRest) this.leaseExpiry.endRest();
+    const isSupplyAtRest = this.supply.check(REST_INTERVAL_MS);
     this.lending.check();
+    this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.lending.isAtRest &&
+      this.workers.isEmpty && this.waitingRequests.length === 0;
     const nowMs = this.options.clock.monotonicMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
     if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();

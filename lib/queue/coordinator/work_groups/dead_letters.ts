@@ -36,6 +36,8 @@ export class DeadLetters {
   /** For each share partition, the offset after the last job that was attempted. */
   private readonly resumeOffsets = new WeakMap<SharePartition, number>();
   private nextDropMs = 0;
+  /** Whether the last check found dead jobs to copy. */
+  hasWork = false;
 
   constructor(private readonly options: DeadLettersOptions) {}
 
@@ -43,10 +45,13 @@ export class DeadLetters {
   check(): void {
     const { machine, clock, logger } = this.options;
     if (clock.monotonicMs() >= this.nextDropMs) void this.dropOldCopies();
+    this.hasWork = false;
     for (const { settings: { deadLetters }, sharePartitions } of machine.list()) {
       if (deadLetters === null) continue;
       for (const sharePartition of sharePartitions.values()) {
-        if (sharePartition.table.count("dead") === 0 || this.busy.has(sharePartition)) continue;
+        if (sharePartition.table.count("dead") === 0) continue;
+        this.hasWork = true;
+        if (this.busy.has(sharePartition)) continue;
         this.busy.add(sharePartition);
         const markIdle = () => void this.busy.delete(sharePartition);
         this.copyNext(deadLetters, sharePartition).then(markIdle, (thrown) => {

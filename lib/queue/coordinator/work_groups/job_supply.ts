@@ -27,6 +27,8 @@ export interface JobSourceOptions extends CoordinatorLeadership {
   readonly isAwaited: (group: string) => boolean;
   /** Requests a dispatch round. */
   readonly schedule: () => void;
+  /** Requests a prompt call of {@link JobSource.check}. */
+  readonly wake: () => void;
   readonly onReadFailed: (sharePartition: SharePartition, thrown: unknown) => void;
 }
 
@@ -40,8 +42,11 @@ export interface JobSource {
   /** Records the changes that no request has caused, after all requests have been served. */
   endRound(round: Round): void;
   onCommitted(changes: JobChanges): void;
-  /** Requests a round if the passing of time has made one necessary. */
-  check(): void;
+  /**
+   * Requests a round if the passing of time has made one necessary. Returns whether the next check
+   * can wait for `restMs`.
+   */
+  check(restMs: number): boolean;
   /** Discards the in-memory state that may be wrong if the last entry was not committed. */
   clear(): void;
 }
@@ -144,17 +149,23 @@ export class JobSupply implements JobSource {
     this.progress.notify();
   }
 
-  check(): void {
+  check(restMs: number): boolean {
     const { clock, logTimeMs, isAwaited, schedule } = this.options;
     const nowMs = logTimeMs();
     if (clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    let isAtRest = this.partitions.size > 0;
     for (const partition of this.partitions.values()) {
       const { group, table } = partition.sharePartition;
       partition.check();
       if (partition.hasChanges) this.active.add(partition);
-      if (table.lowestMark() <= nowMs && isAwaited(group)) schedule();
+      const dueInMs = table.lowestMark() - nowMs;
+      const isWanted = dueInMs <= 0 && isAwaited(group);
+      if (isWanted) schedule();
+      // A rest may last half as long again, because it ends at a tick that other timers share.
+      isAtRest &&= !isWanted && (dueInMs <= 0 || dueInMs > 2 * restMs) && partition.isAtRest;
     }
     if (this.active.size > 0) schedule();
+    return isAtRest && this.active.size === 0;
   }
 
   clear(): void {
@@ -254,11 +265,17 @@ export class JobSupply implements JobSource {
     if (existing?.sharePartition === sharePartition && existing.isOrdered === ordered) {
       return existing;
     }
-    const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed } = this.options;
+    const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, wake } = this.options;
     const partition: PartitionJobs = new PartitionJobs({
       ...{ clock, logTimeMs, messages, budget, sharePartition, ordered },
-      onRead: () => this.isCurrent(partition) && this.continueWith(partition, true),
-      onFailed: (thrown) => onReadFailed(sharePartition, thrown),
+      onRead: () => {
+        wake();
+        if (this.isCurrent(partition)) this.continueWith(partition, true);
+      },
+      onFailed: (thrown) => {
+        wake();
+        onReadFailed(sharePartition, thrown);
+      },
     });
     this.partitions.set(sharePartition.number, partition);
     return partition;

@@ -60,6 +60,11 @@ export class LeaseExpiry {
     for (const { name } of this.options.machine.list()) this.orphans.set(name, nowMs);
   }
 
+  /** Records that checks were left out on purpose, so that the gap does not count as a stall. */
+  endRest(): void {
+    this.lastCheckMs = this.options.clock.monotonicMs();
+  }
+
   /** Returns whether any lease has expired, in which case {@link collect} must be called. */
   check(): boolean {
     const { machine, workers } = this.options;

@@ -115,6 +115,12 @@ export class PartitionJobs {
     return order === null || (!order.hasUncheckedKeys && order.wantedOffset === null);
   }
 
+  /** Whether {@link check} has nothing to do until a read ends or a round changes the table. */
+  get isAtRest(): boolean {
+    const { order, scan, sharePartition: { table } } = this;
+    return scan.isWaiting && (order?.wantedOffset ?? null) === null && table.count("taken") === 0;
+  }
+
   /** Prepares the queues for the requests of a round. */
   open(round: Round): void {
     if (this.requestedIn === round) return;

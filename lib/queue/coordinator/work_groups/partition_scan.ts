@@ -48,6 +48,10 @@ interface ScannedPage {
 
 /** The pause after a read that has found nothing or failed, in a partition without workers. */
 const IDLE_PAUSE_MS = 2_000;
+/** The time for which a read waits for messages if nothing else about the partition matters. */
+const LONG_READ_MS = 50_000;
+/** A long read is assumed to return a new message within this time, even across a failover. */
+const MAX_READ_LAG_MS = 3_000;
 export const READ_RETRY_DELAY_MS = 200;
 /** The bytes that each record uses of the scan's read budget, in addition to its content. */
 const RECORD_COST_BYTES = 16;
@@ -90,6 +94,11 @@ export class PartitionScan {
     const { table } = this.options.sharePartition;
     if (this.startOffset > this.next || (this.page !== null && !table.isFull)) return true;
     return this.startOffset > table.first && table.find(UNDELIVERED, 0, this.startOffset) !== null;
+  }
+
+  /** Whether the scan waits for a read or pauses, and so needs no prompt call of {@link read}. */
+  get isWaiting(): boolean {
+    return this.isReading || this.options.clock.monotonicMs() < this.pausedUntilMs;
   }
 
   /** Ends the pause of an idle scan. */
@@ -197,9 +206,13 @@ export class PartitionScan {
 
   private async readPage(isUrgent: boolean): Promise<void> {
     const { messages, sharePartition, logTimeMs, budget, cache } = this.options;
-    const { next, reachedEndAtMs: invisibleAtMs } = this;
-    const startedMs = logTimeMs();
-    const fetched = await messages.read(sharePartition, next);
+    const { next, reachedEndAtMs } = this;
+    const calledMs = logTimeMs();
+    const isLong = this.mayWaitLong();
+    const fetched = await (isLong ? this.readLong(next) : messages.read(sharePartition, next));
+    const startedMs = isLong ? Math.max(calledMs, logTimeMs() - MAX_READ_LAG_MS) : calledMs;
+    // A read that has waited this long found no message at first.
+    const invisibleAtMs = startedMs > calledMs ? startedMs : reachedEndAtMs;
     const { records, startOffset, endOffset } = fetched;
     this.startOffset = Math.max(this.startOffset, startOffset);
     this.endOffset = Math.max(this.endOffset, endOffset);
@@ -211,6 +224,27 @@ export class PartitionScan {
     this.pageLength = records.length;
     if (isUrgent || isAtEnd) cache(next, fetched);
     else budget.charge(contentBytes(records) + records.length * RECORD_COST_BYTES);
+  }
+
+  /**
+   * Only the response to a read shows that retention has deleted messages. A partition with jobs
+   * that could be lost in that way therefore gets short reads.
+   */
+  private mayWaitLong(): boolean {
+    const { budget, sharePartition: { table } } = this.options;
+    return budget.allowsLongRead && this.reachedEndAtMs > 0 && !this.hasBacklog &&
+      this.admittedTo <= table.next && table.count("taken") === 0 &&
+      table.find(UNDELIVERED) === null;
+  }
+
+  private async readLong(offset: number): Promise<FetchedRecords> {
+    const { messages, sharePartition, budget } = this.options;
+    budget.longReads += 1;
+    try {
+      return await messages.read(sharePartition, offset, LONG_READ_MS);
+    } finally {
+      budget.longReads -= 1;
+    }
   }
 
   /** Follows the bounds of the partition while the table has no room for its messages. */

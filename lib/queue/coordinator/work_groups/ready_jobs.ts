@@ -36,7 +36,8 @@ export interface MessageSource {
   /** Returns the partitions of a topic. Rejects with `no_such_topic`. */
   partitions(topic: string): Promise<readonly PartitionRef[]>;
   offset(topicPartition: PartitionRef, at: "earliest" | "latest"): Promise<number>;
-  read(topicPartition: PartitionRef, offset: number): Promise<FetchedRecords>;
+  /** At the end of the partition, a read waits for messages for `maxWaitMs`, or else a second. */
+  read(topicPartition: PartitionRef, offset: number, maxWaitMs?: number): Promise<FetchedRecords>;
   /** Sends a copy of a dead job to a partition of the dead-letter topic. It is idempotent. */
   sendDeadLetter(
     topicPartition: PartitionRef,

@@ -60,12 +60,13 @@ export class SecondLevelSupply implements JobSource {
     }
   }
 
-  check(): void {
+  check(): boolean {
     const { machine, logTimeMs, isAwaited, schedule } = this.options;
     for (const [number, { group, ready }] of this.partitions) {
       if (!machine.hasSharePartition(number)) this.partitions.delete(number);
       else if ((ready.dueMs ?? Infinity) <= logTimeMs() && isAwaited(group)) schedule();
     }
+    return false;
   }
 
   clear(): void {

@@ -86,6 +86,10 @@ export class Workers {
     return [...this.workers.values()].filter((worker) => worker.group === group);
   }
 
+  get isEmpty(): boolean {
+    return this.workers.size === 0;
+  }
+
   all(): IterableIterator<Worker> {
     return this.workers.values();
   }

@@ -4,15 +4,20 @@
  */
 
 import { createHash } from "node:crypto";
-import { charactersOf, utf8 } from "../../../base/bytes.ts";
+import { charactersOf } from "../../../base/bytes.ts";
 import { crc32c } from "../../../base/crc32c.ts";
 import type { Receipt } from "../../protocol/mod.ts";
 import { SqsError } from "../errors.ts";
 import { bytesOfToken, quoted } from "./parameters.ts";
 
+const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 const MAX_CACHED_PARTITIONS = 10_000;
 const MAX_HANDLE_CHARACTERS = 1_024;
-const HANDLE = /^[0-9a-f]{8} (\S+) (\d{1,15}) (\d{1,15}) \S+$/;
+const HANDLE = /^[0-9a-f]{8} (\S+) (\d{1,15}) (\d{1,15}) (\d{1,15}) \S+$/;
+const CHECKSUM_CHARACTERS = 8;
+/** Handles are built in this buffer, because allocating one takes longer than the rest. */
+const handleBytes = new Uint8Array(MAX_HANDLE_CHARACTERS);
+const encoder = new TextEncoder();
 
 /** The UUID of each recently used partition, so that a message id needs no hash of its own. */
 const partitionUuids = new Map<string, string>();
@@ -51,7 +56,8 @@ function scrambled(word: number): number {
 }
 
 function hexWord(word: number): string {
-  return (word >>> 0).toString(16).padStart(8, "0");
+  return HEX_BYTES[word >>> 24] + HEX_BYTES[word >>> 16 & 0xff] + HEX_BYTES[word >>> 8 & 0xff] +
+    HEX_BYTES[word & 0xff];
 }
 
 /** Like Amazon's, the numbers have twenty digits, so they can also be compared as text. */
@@ -60,10 +66,13 @@ export function sequenceNumberOf(offset: number): string {
 }
 
 /** A handle has a checksum, so that a damaged one cannot delete another message. */
-export function receiptHandleOf(queue: string, { partitionId, offset, attempt }: Receipt): string {
-  const text = `${partitionId} ${offset} ${attempt} ${queue}`;
-  return utf8(`${hexWord(crc32c(utf8(text)))} ${text}`)
-    .toBase64({ alphabet: "base64url", omitPadding: true });
+export function receiptHandleOf(queue: string, receipt: Receipt): string {
+  const { partitionId, offset, attempt, receivedAtMs } = receipt;
+  const text = `00000000 ${partitionId} ${offset} ${attempt} ${receivedAtMs} ${queue}`;
+  const { written } = encoder.encodeInto(text, handleBytes);
+  const checksum = hexWord(crc32c(handleBytes, CHECKSUM_CHARACTERS, written));
+  for (let at = 0; at < CHECKSUM_CHARACTERS; at += 1) handleBytes[at] = checksum.charCodeAt(at);
+  return handleBytes.subarray(0, written).toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
 /** Throws `ReceiptHandleIsInvalid` unless the handle was made for a queue of this name. */
@@ -71,7 +80,8 @@ export function receiptOf(queue: string, handle: string): Receipt {
   const bytes = handle.length > MAX_HANDLE_CHARACTERS ? null : bytesOfToken(handle, "base64url");
   const match = bytes && HANDLE.exec(charactersOf(bytes));
   if (match !== null) {
-    const receipt = { partitionId: match[1], offset: +match[2], attempt: +match[3] };
+    const [offset, attempt, receivedAtMs] = [+match[2], +match[3], +match[4]];
+    const receipt = { partitionId: match[1], offset, attempt, receivedAtMs };
     if (receiptHandleOf(queue, receipt) === handle) return receipt;
   }
   const message = `The input receipt handle "${quoted(handle)}" is not a valid receipt handle.`;

@@ -1,9 +1,10 @@
 /** This module ends long polls when their caller disconnects or their server stops. */
 
 import type { Clock, Timer } from "../../../base/clock.ts";
+import { every } from "../../../base/periodic.ts";
 import type { ActionContext } from "../action.ts";
 
-const CHECK_INTERVAL_MS = 250;
+const CHECK_INTERVAL_MS = 200;
 
 /** One timer serves all polls of a server, so that idle polls cost almost nothing. */
 class LongPolls {
@@ -18,7 +19,7 @@ class LongPolls {
     if (context.signal.aborted) abort();
     context.signal.addEventListener("abort", abort);
     this.polls.set(controller, context);
-    this.timer ??= this.clock.after(CHECK_INTERVAL_MS, () => this.check());
+    this.timer ??= every(this.clock, CHECK_INTERVAL_MS, () => this.check());
     try {
       return await poll(controller.signal);
     } finally {
@@ -32,7 +33,6 @@ class LongPolls {
   }
 
   private check(): void {
-    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => this.check());
     for (const [controller, context] of this.polls) {
       if (context.isServerStopping()) controller.abort();
     }

@@ -108,7 +108,13 @@ function changeAll(context: ActionContext, queue: Queue, entries: readonly Entry
   return runAccepted(changes, async (accepted) => {
     const results = await messagesOf(context, queue)
       .changeVisibility(accepted.map(({ change }) => change));
-    return results.map((result, index) => outcomeOf(queue, accepted[index].handle, result));
+    return results.map((result, index) => {
+      const { handle, change: { visibilityMs } } = accepted[index];
+      if (result !== "too_long") return outcomeOf(queue, handle, result);
+      const reason = "Total VisibilityTimeout for the message is beyond the limit " +
+        `[${MAX_VISIBILITY_SECONDS} seconds]`;
+      return valueError("VisibilityTimeout", visibilityMs / 1_000, reason);
+    });
   });
 }
 

@@ -1,6 +1,5 @@
 # This script takes a message through a queue with the AWS CLI, whose path is its argument.
 set -eux
-# Version 1 of the CLI ignores the variable for SQS unless it is passed as a flag.
 aws="$1 --endpoint-url $AWS_ENDPOINT_URL_SQS --output text sqs"
 url=$($aws create-queue --queue-name mail --tags team=shop)
 test "$($aws list-queues --page-size 1 --query QueueUrls)" = "$url"

@@ -1,0 +1,63 @@
+/**
+ * PURE. This module remembers which messages the latest receive requests got. A leader may commit
+ * the entry that hides some messages and then fail before it responds. The retry of that request
+ * reaches the next leader, which finds the messages here. Otherwise they would stay hidden for the
+ * whole visibility timeout, although nobody has them.
+ *
+ * Every replica takes these records from the entries that it applies. No command depends on them,
+ * and they matter only for seconds, so snapshots and checksums omit them.
+ */
+
+import * as t from "../../../base/codec.ts";
+import type { SharePartition } from "../machine.ts";
+
+/** The messages at the offsets [from, to), each of which is received for the `attempt`th time. */
+const lentRange = t.record({
+  sharePartition: t.whole,
+  from: t.whole,
+  to: t.whole,
+  attempt: t.whole,
+});
+export type LentRange = t.Decoded<typeof lentRange>;
+
+/** A receive request that a log entry serves, with its messages in their order. */
+export const servedReceive = t.record({
+  requestId: t.token,
+  ranges: t.list(lentRange),
+});
+export type ServedReceive = t.Decoded<typeof servedReceive>;
+
+/**
+ * At least this many requests are remembered. Only the requests of a leader's last entry can have
+ * lost their responses, and they are retried before those of an ordinary load replace them.
+ */
+const GENERATION_SIZE = 4_096;
+
+export class RecentReceives {
+  private newer = new Map<string, readonly LentRange[]>();
+  private older = new Map<string, readonly LentRange[]>();
+
+  /** Records the requests of an entry that has just been applied. */
+  record(
+    receives: readonly ServedReceive[],
+    sharePartitions: ReadonlyMap<number, SharePartition>,
+  ): void {
+    // An earlier change in the entry may have kept a message from being lent. Its next receive
+    // then has the same attempt number, and belongs to another request.
+    const wasLent = ({ sharePartition, from, to, attempt }: LentRange) => {
+      const table = sharePartitions.get(sharePartition)?.table;
+      for (let offset = from; offset < to; offset += 1) {
+        if (table?.at(offset)?.attempts !== attempt) return false;
+      }
+      return true;
+    };
+    for (const { requestId, ranges } of receives) {
+      if (this.newer.size >= GENERATION_SIZE) [this.older, this.newer] = [this.newer, new Map()];
+      this.newer.set(requestId, ranges.filter(wasLent));
+    }
+  }
+
+  of(requestId: string): readonly LentRange[] | undefined {
+    return this.newer.get(requestId) ?? this.older.get(requestId);
+  }
+}
