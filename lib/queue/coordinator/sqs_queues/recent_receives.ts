@@ -9,7 +9,7 @@
  */
 
 import * as t from "../../../base/codec.ts";
-import type { SharePartition } from "../machine.ts";
+import type { WorkTable } from "../work_groups/work_table.ts";
 
 /** The messages at the offsets [from, to), each of which is received for the `attempt`th time. */
 const lentRange = t.record({
@@ -40,7 +40,7 @@ export class RecentReceives {
   /** Records the requests of an entry that has just been applied. */
   record(
     receives: readonly ServedReceive[],
-    sharePartitions: ReadonlyMap<number, SharePartition>,
+    sharePartitions: ReadonlyMap<number, { readonly table: WorkTable }>,
   ): void {
     // An earlier change in the entry may have kept a message from being lent. Its next receive
     // then has the same attempt number, and belongs to another request.
