@@ -25,6 +25,8 @@ export const limits = {
   kafkaLoginBytes: 60 * KIB,
   /** The size of a frame between peers. */
   peerFrameBytes: 8 * MIB,
+  /** The size of a request or response that carries a large batch, from feature level 3 on. */
+  largeFrameBytes: 17 * MIB,
   /** The number of values in one client frame. Each value takes up to about 50 bytes of memory. */
   clientFrameValues: 64 * KIB,
   /** The nesting depth of arrays and maps in any frame. */
@@ -61,7 +63,7 @@ export const limits = {
   /** Bytes queued for one connection before its newest messages are dropped (peers) or refused. */
   connectionQueueBytes: 32 * MIB,
 
-  /** The size of the value of one queue message. */
+  /** The size of the value of one queue message, unless its topic has a higher limit. */
   messageBytes: 1 * MIB,
   /** The total size of a message's key, value and encoded headers. */
   recordBytes: 1 * MIB + 32 * KIB,
@@ -69,11 +71,19 @@ export const limits = {
    * The latest timestamp of a message, in milliseconds since 1970. It is the largest valid `Date`.
    */
   timestampMs: 8_640_000_000_000_000,
-  /** The stored size of one record batch, whether compressed or not. */
+  /** The size of a record batch that is stored in one log entry, whether compressed or not. */
   batchBytes: 1 * MIB + 64 * KIB,
   /**
-   * The uncompressed size of a Kafka client's compressed batch, which is split into several batches
-   * for storage.
+   * The highest limit that a topic can have. Kafka's clients count a whole batch against it, so it
+   * leaves room for the key, headers and framing of a value of 16 MiB.
+   */
+  largeMessageBytes: 16 * MIB + 64 * KIB,
+  /** The counterparts of `recordBytes` and `batchBytes` for a batch that is stored in pieces. */
+  largeRecordBytes: 16 * MIB + 96 * KIB,
+  largeBatchBytes: 16 * MIB + 128 * KIB,
+  /**
+   * The uncompressed size of a Kafka client's compressed batch below feature level 3, where it is
+   * split into several batches for storage.
    */
   dividedBytes: 16 * MIB,
   /** The size of one entry's data in any Raft log. */
@@ -311,6 +321,8 @@ assert(
 );
 assert(limits.recordBytes + KIB < limits.batchBytes, "a batch holds the largest message");
 assert(limits.batchBytes < limits.entryBytes, "an entry holds the largest batch");
+assert(limits.largeBatchBytes < limits.largeFrameBytes, "a large frame holds the largest batch");
+assert(limits.largeFrameBytes < limits.uncommittedBytes, "a leader accepts all pieces of a batch");
 assert(limits.entryBytes < limits.clientFrameBytes, "a client frame holds the largest entry");
 assert(
   limits.appendBytes + limits.entryBytes < limits.peerFrameBytes,

@@ -58,6 +58,11 @@ export interface FrameSink {
    * Throwing closes the connection.
    */
   frame(payload: Uint8Array): void | Promise<void>;
+  /**
+   * Called before more of an incomplete frame of `frameBytes` is read. If the method returns a
+   * promise, reading waits for it.
+   */
+  beforeReading?(frameBytes: number): void | Promise<void>;
   /** Returns the last frame to send when this side closes the connection, or null to send none. */
   closeFrame(reason: TrilogError): Packable | null;
   /** Called once when the connection ends for any reason. */
@@ -112,6 +117,10 @@ export class Connection {
   private flushScheduled = false;
   private writing = false;
   private writingBytes = 0;
+  /** The stream position after the last large frame that was sent. */
+  private largeFrameEnd = 0;
+  /** The number of bytes of large frames that have been written or read so far. */
+  largeFrameProgress = 0;
   private readonly socketEnded = deferred<void>();
   /** Resolves when the socket itself is closed, after the last bytes. */
   readonly ended = this.socketEnded.promise;
@@ -153,19 +162,32 @@ export class Connection {
 
   /**
    * Queues one frame. Returns false without queueing it if the connection has ended or its queue
-   * would exceed `queueBytes`. Throws `frame_too_large`.
+   * would exceed `queueBytes`. Throws `frame_too_large` if the frame exceeds `maxFrameBytes`, which
+   * defaults to the connection's limit.
    */
-  send(frame: Packable, queueBytes: number = limits.connectionQueueBytes): boolean {
+  send(frame: Packable, queueBytes: number = limits.connectionQueueBytes, maxFrameBytes?: number): boolean {
     if (this.closeReason !== null) return false;
     const availableBytes = queueBytes - this.writingBytes;
     if (this.encoder.bytes >= availableBytes) return false;
-    const bytes = this.encoder.append(frame, availableBytes);
+    const bytes = this.encoder.append(frame, availableBytes, maxFrameBytes);
     if (bytes === 0) return false;
     this.sentPosition += bytes;
+    if (bytes > limits.clientFrameBytes) this.largeFrameEnd = this.sentPosition;
     this.options.counters.framesOut += 1;
     this.options.onBuffersGrown?.(bytes);
     this.scheduleFlush();
     return true;
+  }
+
+  /** Whether a large frame is being written or read. */
+  get hasLargeFrame(): boolean {
+    return this.sentPosition - this.queuedBytes < this.largeFrameEnd ||
+      this.decoder.pendingFrameBytes > limits.clientFrameBytes;
+  }
+
+  /** The size of the frame that was last passed to {@link send}, whether it was queued or not. */
+  get lastFrameBytes(): number {
+    return this.encoder.lastPayloadBytes;
   }
 
   /** Resolves when fewer than `belowBytes` are queued, or the connection has ended. */
@@ -225,6 +247,10 @@ export class Connection {
         }
         const handling = this.dispatchFrames();
         if (handling !== undefined) await handling;
+        if (this.decoder.pendingFrameBytes > limits.clientFrameBytes) {
+          this.largeFrameProgress += count;
+          await this.sink.beforeReading?.(this.decoder.pendingFrameBytes);
+        }
         usedBytes += count;
         // Delivered frames are views into the chunk, so its filled part is never overwritten.
         if (chunk.length - usedBytes < chunk.length / CHUNK_FREE_SPACE_DIVISOR) {
@@ -315,6 +341,7 @@ export class Connection {
       counters.writes += 1;
       const count = await socket.write(bytes.subarray(bytes.length - this.writingBytes));
       counters.bytesOut += count;
+      if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) this.largeFrameProgress += count;
       this.writingBytes -= count;
       if (this.waiters.size > 0) this.wakeWaiters();
     }

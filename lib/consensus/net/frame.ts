@@ -20,7 +20,7 @@ const TRUSTED_FRAME_BYTES = 64 * 1024;
 /** A frame's declared length is trusted once it is at most this many times the bytes received. */
 const TRUSTED_LENGTH_FACTOR = 8;
 
-function tooLarge(bytes: number, limit: number): TrilogError {
+export function frameTooLarge(bytes: number, limit: number): TrilogError {
   const reason = `it has ${bytes} bytes, the limit is ${limit}`;
   return new TrilogError("frame_too_large", `Cannot transfer frame: ${reason}`);
 }
@@ -34,6 +34,8 @@ const BUFFER_SLACK_FACTOR = 4;
 export class FrameEncoder {
   private buffer: Uint8Array = EMPTY_BYTES;
   private used = 0;
+  /** The size of the payload that was last passed to {@link append}. */
+  lastPayloadBytes = 0;
 
   /** `maxFrameBytes` is the largest payload. A larger one is refused with `frame_too_large`. */
   constructor(public maxFrameBytes: number) {}
@@ -48,9 +50,10 @@ export class FrameEncoder {
    * the buffer would then exceed `maxBufferedBytes`. Throws `frame_too_large` if the frame exceeds the
    * limit.
    */
-  append(value: Packable, maxBufferedBytes: number = Infinity): number {
+  append(value: Packable, maxBufferedBytes: number = Infinity, maxFrameBytes: number = this.maxFrameBytes): number {
     const payload = packShared(value);
-    if (payload.length > this.maxFrameBytes) throw tooLarge(payload.length, this.maxFrameBytes);
+    this.lastPayloadBytes = payload.length;
+    if (payload.length > maxFrameBytes) throw frameTooLarge(payload.length, maxFrameBytes);
     const end = this.used + FRAME_HEADER_BYTES + payload.length;
     if (end > maxBufferedBytes) return 0;
     if (end > this.buffer.length) this.grow(end);
@@ -112,6 +115,11 @@ export class FrameDecoder {
     return this.partial?.length ?? this.chunk.length - this.at;
   }
 
+  /** The declared length of the incomplete frame, or 0 if its header has not arrived. */
+  get pendingFrameBytes(): number {
+    return this.headerBytesRead === FRAME_HEADER_BYTES ? this.length : 0;
+  }
+
   /** Supplies the next chunk after `next` returned null. The decoder does not modify it. */
   push(chunk: Uint8Array): void {
     const unread = this.chunk.subarray(this.at);
@@ -167,7 +175,7 @@ export class FrameDecoder {
       this.at += 1;
       this.headerBytesRead += 1;
       if (this.headerBytesRead === FRAME_HEADER_BYTES && this.length > this.maxFrameBytes) {
-        throw tooLarge(this.length, this.maxFrameBytes);
+        throw frameTooLarge(this.length, this.maxFrameBytes);
       }
     }
     return true;

@@ -7,6 +7,9 @@
 import { AssertionError } from "@std/assert/assertion-error";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
+import { frameTooLarge } from "./frame.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
@@ -74,6 +77,8 @@ const PAUSE_READING_BYTES = limits.connectionQueueBytes / 4;
  * and the client gets no close frame.
  */
 const MAX_LINGERING_BYTES = 64 * 1024;
+/** The total size of the large requests that are received and handled at a time. */
+const LARGE_REQUESTS_BYTES = 3 * limits.largeFrameBytes;
 
 export class Mux {
   private readonly listeners: Listener[] = [];
@@ -95,6 +100,8 @@ export class Mux {
   private readonly rateLimitedLog: RateLimitedLog;
   private readonly foreignContext: ForeignContext;
   readonly clients: Clients;
+  /** The memory of the large requests of all protocols, from their first byte to their response. */
+  readonly largeRequests: ByteReservations;
   private readonly maxConnections: number;
 
   constructor(readonly options: MuxOptions) {
@@ -103,9 +110,11 @@ export class Mux {
     const reserved = Math.min(limits.reservedConnections, Math.floor(this.maxConnections / 2));
     this.clients = new Clients(this.maxConnections - reserved);
     const { clock, admission: { keys, users, anonymous, attempts } } = options;
+    this.largeRequests = new ByteReservations(clock, LARGE_REQUESTS_BYTES);
     this.foreignContext = {
       clock,
       clients: this.clients,
+      largeRequests: this.largeRequests,
       access: {
         users,
         attempts,
@@ -348,8 +357,10 @@ export class Mux {
     if (!isPeer) this.clients.add(router);
     this.unadmitted.delete(connection);
     this.admitted.set(connection, identity);
-    const bytesIn = isPeer ? limits.peerFrameBytes : limits.clientFrameBytes;
-    connection.admit(bytesIn, limits.peerFrameBytes, router);
+    const { largeFrameBytes, peerFrameBytes } = limits;
+    const allowsLarge = levelOf(identity) >= THIRD_LEVEL && this.options.rpc.hasLargeRequests;
+    const bytesIn = allowsLarge ? largeFrameBytes : router.maxRequestBytes;
+    connection.admit(bytesIn, allowsLarge ? largeFrameBytes : peerFrameBytes, router);
     if (!isPeer) return;
     for (const { peers } of addressedIdentities) peers.countInbound(identity.replicaId!, 1);
     this.dropEarlierStarts(identity);
@@ -424,6 +435,11 @@ class Router implements FrameSink, Client {
   private readonly session: RpcSession;
   private readonly login: AuthenticatedLogin;
   private readonly maxValues: number;
+  /** The size limit of a frame, except for the requests of methods that accept large ones. */
+  readonly maxRequestBytes: number;
+  /** Releases the memory that is reserved for the frame that is being received. */
+  private release: Release | null = null;
+  private readonly closing = new AbortController();
   /** The timer that closes the connection if the other side stops sending pings. */
   private pingTimer: Timer | null = null;
 
@@ -439,6 +455,14 @@ class Router implements FrameSink, Client {
     this.lastActivityAt = mux.clients.logicalTime;
     const isClient = identity.role === "client";
     this.maxValues = isClient ? limits.clientFrameValues : limits.peerFrameValues;
+    this.maxRequestBytes = isClient ? limits.clientFrameBytes : limits.peerFrameBytes;
+  }
+
+  beforeReading(frameBytes: number): void | Promise<void> {
+    if (frameBytes <= this.maxRequestBytes || this.release !== null) return;
+    return this.mux.largeRequests.reserve(frameBytes, this.closing.signal).then((release) => {
+      this.release = release;
+    });
   }
 
   get isIdle(): boolean {
@@ -461,6 +485,10 @@ class Router implements FrameSink, Client {
   frame(payload: Uint8Array): void | Promise<void> {
     this.lastActivityAt = this.mux.clients.logicalTime;
     const frame = asFrame(unpack(payload, this.maxValues));
+    const isLarge = payload.length > this.maxRequestBytes;
+    if (isLarge && frame[0] !== Channel.request) {
+      throw frameTooLarge(payload.length, this.maxRequestBytes);
+    }
     switch (frame[0]) {
       case Channel.peer:
         this.peerFrame(frame);
@@ -473,7 +501,8 @@ class Router implements FrameSink, Client {
               "log in again",
           );
         }
-        this.session.request(frame);
+        if (isLarge) this.largeRequest(frame, payload.length);
+        else this.session.request(frame);
         break;
       case Channel.cancel:
         this.session.cancel(frame);
@@ -491,7 +520,16 @@ class Router implements FrameSink, Client {
     }
   }
 
+  private largeRequest(frame: readonly Packable[], bytes: number): void {
+    const { release } = this;
+    this.release = null;
+    const refusal = frameTooLarge(bytes, this.maxRequestBytes);
+    this.session.request(frame, { refusal, onHandled: () => release?.() });
+  }
+
   connectionClosedError(reason: TrilogError): void {
+    this.closing.abort();
+    this.release?.();
     this.pingTimer?.cancel();
     this.session.closed(reason);
     this.mux.clients.delete(this);

@@ -1,14 +1,15 @@
 /**
  * This module lets other protocols share trilog's port. The first five bytes of a connection
  * identify its protocol. HTTP starts with a letter and TLS with 0x16. All other protocols start
- * with a 4-byte length whose first byte is 0, because no frame reaches 16 MiB. The fifth byte
- * starts a MessagePack array (0x90 to 0x9f) in trilog's protocol and is 0 in Kafka's.
+ * with a 4-byte length. The fifth byte starts a MessagePack array (0x90 to 0x9f) in trilog's
+ * protocol and is 0 in Kafka's.
  *
  * The HTTP and Kafka handlers get the socket if they are registered (`Mux.register`). Other
  * connections are closed. A connection that has sent fewer than five bytes may belong to a slow
  * client, so the server waits up to a minute for the remaining bytes.
  */
 
+import type { ByteReservations, Release } from "../../base/byte_reservations.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -24,6 +25,8 @@ import { type Socket, wrappedSocket } from "./socket.ts";
 const FIRST_BYTES = 5;
 
 const TLS_HANDSHAKE = 0x16;
+/** The highest first byte of a length. A Kafka client may begin with its largest request. */
+export const MAX_LENGTH_BYTE = limits.kafkaProduceBytes >> 24;
 
 export function isTls([first]: Uint8Array): boolean {
   return first === TLS_HANDSHAKE;
@@ -39,10 +42,11 @@ export function startsWithLetter([first]: Uint8Array): boolean {
  */
 export function protocolOf(bytes: Uint8Array): "trilog" | "other" | "none" | null {
   if (startsWithLetter(bytes) || isTls(bytes)) return "other";
-  if (bytes.length > 0 && bytes[0] !== 0) return "none";
+  if (bytes.length > 0 && bytes[0] > MAX_LENGTH_BYTE) return "none";
   if (bytes.length < FIRST_BYTES) {
     return bytes.length === FRAME_HEADER_BYTES && bytes.every((byte) => byte === 0) ? "none" : null;
   }
+  if (bytes[0] !== 0) return bytes[4] === 0 ? "other" : "none";
   return (bytes[4] & 0xf0) === 0x90 ? "trilog" : "other";
 }
 
@@ -80,6 +84,11 @@ export interface OtherConnection {
    */
   reportBufferedBytes(bytes: number): void;
   /**
+   * Waits until a large request may be read. The handler releases the reservation when it no longer
+   * holds the request. Resolves with null if the connection ends first.
+   */
+  reserve(bytes: number): Promise<Release | null>;
+  /**
    * Sets the idle test, for a handler that keeps reading while requests run. By default a client
    * counts as idle while a read is pending.
    */
@@ -103,6 +112,7 @@ export interface ForeignContext {
   readonly clock: Clock;
   readonly access: ClientAccess;
   readonly clients: Clients;
+  readonly largeRequests: ByteReservations;
   /** Counts the connection as a client. Throws `overloaded` if too many clients are connected. */
   admitted(connection: ForeignConnection): void;
   onEnded(connection: ForeignConnection, failure: unknown): void;
@@ -158,6 +168,10 @@ export class ForeignConnection implements OtherConnection, Client {
     const addedBytes = bytes - this.bufferedBytes;
     this.bufferedBytes = bytes;
     if (addedBytes > 0) this.context.clients.onBuffersGrown(addedBytes);
+  }
+
+  reserve(bytes: number): Promise<Release | null> {
+    return this.context.largeRequests.reserve(bytes, this.signal);
   }
 
   /** Runs the handler until it is done. */

@@ -53,7 +53,16 @@ const SERVER_KINDS = ["manager", "broker"];
 /** Who may call a method: only peers, or clients as well. */
 export type AllowedCallers = "peers" | "clients";
 
+/** A request that exceeds the usual size limit of frames. */
+export interface LargeRequest {
+  /** The response if the method does not accept large requests. */
+  readonly refusal: TrilogError;
+  /** Called when the handler has finished, even if the call was cancelled earlier. */
+  readonly onHandled: () => void;
+}
+
 export class RpcServer {
+  private readonly largeMethods = new Set<string>();
   private readonly methods = new Map<string, { handler: Handler; reach: AllowedCallers }>();
   /** The number of running calls on all connections. */
   running = 0;
@@ -75,6 +84,20 @@ export class RpcServer {
    */
   handle(method: string, handler: Handler, reach: AllowedCallers = "clients"): void {
     this.methods.set(method, { handler, reach });
+  }
+
+  /** Lets the requests of a method have up to `limits.largeFrameBytes`. */
+  acceptLargeRequests(method: string): void {
+    this.largeMethods.add(method);
+  }
+
+  acceptsLargeRequests(method: string): boolean {
+    return this.largeMethods.has(method) || this.neighbour?.largeMethods.has(method) === true;
+  }
+
+  /** Whether any method accepts large requests. Only such a server sends large responses. */
+  get hasLargeRequests(): boolean {
+    return this.largeMethods.size + (this.neighbour?.largeMethods.size ?? 0) > 0;
   }
 
   /** The explanation for a caller of an unknown method, such as `it is a broker`. */
@@ -115,7 +138,16 @@ export class RpcSession {
   }
 
   /** Handles the request frame `[1, id, method, deadlineMs, params]`. Throws `malformed`. */
-  request(frame: readonly Packable[]): void {
+  request(frame: readonly Packable[], large?: LargeRequest): void {
+    let handling: Promise<void> | void = undefined;
+    try {
+      handling = this.start(frame, large);
+    } finally {
+      if (large !== undefined) void Promise.resolve(handling).finally(large.onHandled);
+    }
+  }
+
+  private start(frame: readonly Packable[], large?: LargeRequest): Promise<void> | void {
     checkFrame(frame, 5);
     const id = asCount(frame[1]);
     const method = asText(frame[2]);
@@ -124,11 +156,14 @@ export class RpcSession {
     if (this.calls.size >= limits.connectionCalls) {
       return this.respond(id, refusal("overloaded", method, "too many calls on one connection"));
     }
+    if (large !== undefined && !this.server.acceptsLargeRequests(method)) {
+      return this.respond(id, large.refusal);
+    }
     const { clock } = this.server.options;
     const deadlineAt = clock.monotonicMs() + deadlineMs;
     const { caller, login, connection } = this;
     const call = new RunningCall(method, caller, login, connection, clock, deadlineAt);
-    this.run(id, frame[4], call);
+    return this.run(id, frame[4], call);
   }
 
   /** Handles the cancel frame `[3, id]`. It has no effect if the call has finished. */
@@ -148,7 +183,7 @@ export class RpcSession {
     }
   }
 
-  private run(id: number, params: Packable, call: RunningCall): void {
+  private run(id: number, params: Packable, call: RunningCall): Promise<void> | void {
     let response: Packable | Promise<Packable>;
     try {
       response = this.server.handler(call.method, call.principal)(params, call);
@@ -162,7 +197,7 @@ export class RpcSession {
     }
     this.calls.set(id, call);
     this.server.running += 1;
-    response.then(
+    return response.then(
       (result) => {
         if (this.finish(id, call)) this.respond(id, null, result);
       },
@@ -212,6 +247,11 @@ export class RpcSession {
       return this.respond(id, toTrilogError(thrown));
     }
     if (this.connection.closeReason !== null) return;
+    // Two large responses fill the queue even if the caller reads quickly.
+    if (error === null && this.connection.lastFrameBytes > limits.peerFrameBytes) {
+      const message = "Cannot send response: the connection is busy with other large responses";
+      return this.respond(id, new TrilogError("overloaded", message));
+    }
     this.connection.close(closeError("overloaded", "the caller is not reading its responses"));
   }
 }

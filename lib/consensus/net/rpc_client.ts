@@ -14,7 +14,7 @@ import type { Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
@@ -32,6 +32,8 @@ export interface CallOptions {
    * sent.
    */
   readonly checkLevel?: ((level: number) => void) | undefined;
+  /** Whether the method accepts requests of up to `limits.largeFrameBytes` from feature level 3 on. */
+  readonly mayBeLarge?: boolean | undefined;
 }
 
 /** The part of {@link RpcClient} that callers use. Tests substitute their own implementation. */
@@ -112,6 +114,7 @@ interface PendingCall {
   /** The position of its frame in the connection's stream, or -1 if it is not queued yet. */
   position: number;
   readonly checkLevel: CallOptions["checkLevel"];
+  readonly mayBeLarge: boolean;
   resolve(result: Packable): void;
   reject(error: TrilogError): void;
   /** Stops listening to the caller's signal. */
@@ -134,6 +137,7 @@ class RpcLink extends Link {
   private sweepAt = Infinity;
   /** Whether the deadline sweep was late and has been postponed once. */
   private postponed = false;
+  private sweptProgress = 0;
 
   constructor(
     private readonly address: string,
@@ -179,6 +183,7 @@ class RpcLink extends Link {
         calledAt: now,
         position: -1,
         checkLevel: options.checkLevel,
+        mayBeLarge: options.mayBeLarge === true,
         resolve,
         reject,
         removeAbortListener,
@@ -254,7 +259,9 @@ class RpcLink extends Link {
     try {
       call.checkLevel?.(levelOf(this.identity!));
       const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
-      if (connection.send(frame)) call.position = position;
+      const allowsLarge = call.mayBeLarge && levelOf(this.identity!) >= THIRD_LEVEL;
+      const maxBytes = allowsLarge ? limits.largeFrameBytes : undefined;
+      if (connection.send(frame, undefined, maxBytes)) call.position = position;
       else {
         const text = `Cannot call ${this.address}: its send queue is full`;
         this.rejectCall(call, new TrilogError("overloaded", text));
@@ -309,6 +316,10 @@ class RpcLink extends Link {
       return;
     }
     this.postponed = false;
+    if (this.isTransferring()) {
+      this.sweepAt = Infinity;
+      return this.scheduleSweep(now + UNRESPONSIVE_MS);
+    }
     this.sweepAt = Infinity;
     let earliest = Infinity;
     let isUnresponsive = false;
@@ -325,6 +336,17 @@ class RpcLink extends Link {
       this.connection?.abort(unavailable(this.address, "it has stopped responding"));
     }
     if (earliest < Infinity) this.scheduleSweep(earliest);
+  }
+
+  /**
+   * Returns whether a large frame has been in transit and has made progress since the last sweep.
+   * On a slow network, its call and those behind it would otherwise time out in every attempt.
+   */
+  private isTransferring(): boolean {
+    const progress = this.connection?.largeFrameProgress ?? 0;
+    const hasAdvanced = progress > 0 && progress !== this.sweptProgress;
+    this.sweptProgress = progress;
+    return hasAdvanced && this.connection!.hasLargeFrame;
   }
 
   private deadlineError(call: PendingCall): TrilogError {

@@ -16,7 +16,7 @@ import { enterMembership, isJoint, validateTarget } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
 import { needsRound } from "./reads.ts";
 import { continueTransfer, replicate } from "./replication.ts";
-import { EntryKind, type MembershipTarget, type ReplicaId } from "./types.ts";
+import { EntryKind, type Input, type MembershipTarget, type ReplicaId } from "./types.ts";
 
 /**
  * Becomes the leader and appends a no-op entry, because the commit index is up to date only once an
@@ -38,14 +38,20 @@ export function becomeLeader(core: Core): void {
 }
 
 /** Proposes a command of the application. */
-export function propose(core: Core, requestId: number, data: Uint8Array, timeMs: number): void {
+export function propose(
+  core: Core,
+  { requestId, data, timeMs, preceding }: Extract<Input, { kind: "propose" }>,
+): void {
   const leadership = core.leadership;
   if (leadership === null) return core.reject(requestId, "not_leader");
   if (leadership.transfer !== null) return core.reject(requestId, "transferring");
   const pendingBytes = leadership.uncommittedBytes;
-  if (pendingBytes > 0 && pendingBytes + data.length > core.options.maxUncommittedBytes) {
+  const addedBytes = preceding?.reduce((sum, { length }) => sum + length, data.length) ??
+    data.length;
+  if (pendingBytes > 0 && pendingBytes + addedBytes > core.options.maxUncommittedBytes) {
     return core.reject(requestId, "overloaded");
   }
+  preceding?.forEach((one) => appendEntry(core, leadership, EntryKind.command, timeMs, one));
   const id = appendEntry(core, leadership, EntryKind.command, timeMs, data);
   core.out.outcomes.push({ kind: "accepted", requestId, id });
 }

@@ -91,7 +91,7 @@ export class Raft {
       case "message":
         return onMessage(core, input.message);
       case "propose":
-        return propose(core, input.requestId, input.data, input.timeMs);
+        return propose(core, input);
       case "change_members":
         return changeMembers(core, input.requestId, input.next, input.timeMs);
       case "read":

@@ -313,6 +313,8 @@ export type Input =
     readonly requestId: number;
     readonly data: Uint8Array;
     readonly timeMs: number;
+    /** Commands that are appended directly before `data`, or rejected together with it. */
+    readonly preceding?: readonly Uint8Array[];
   }
   | {
     readonly kind: "change_members";

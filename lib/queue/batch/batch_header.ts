@@ -108,13 +108,22 @@ export interface BatchHeader {
  * `validateBatch`). Throws `invalid_batch`.
  */
 export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
+  return readHeader(bytes, at, bytes.length - at);
+}
+
+/** Like {@link readBatchHeader}, for a copy of the header without the records. */
+export function readDetachedHeader(header: Uint8Array): BatchHeader {
+  return readHeader(header, 0, Infinity);
+}
+
+function readHeader(bytes: Uint8Array, at: number, availableBytes: number): BatchHeader {
   if (bytes.length - at < BATCH_HEADER_BYTES) throw invalidBatch("it is shorter than its header");
   const view = viewOf(bytes);
   const sizeBytes = view.getInt32(at + field.length) + BATCH_PREFIX_BYTES;
-  if (sizeBytes < BATCH_HEADER_BYTES || sizeBytes > bytes.length - at) {
+  if (sizeBytes < BATCH_HEADER_BYTES || sizeBytes > availableBytes) {
     throw invalidBatch("its length field does not match its bytes");
   }
-  if (sizeBytes > limits.batchBytes) throw invalidBatch("it is larger than the limit");
+  if (sizeBytes > limits.largeBatchBytes) throw invalidBatch("it is larger than the limit");
   const magic = view.getInt8(at + field.magic);
   if (magic !== BATCH_MAGIC) throw invalidBatch(`format version ${magic} is not known here`);
   const attributes = view.getInt16(at + field.attributes);

@@ -16,6 +16,7 @@ import {
 import type { RecordHeader } from "./batch_writer.ts";
 import { type Compression, decompress } from "./compression.ts";
 import { crc32c } from "../../base/crc32c.ts";
+import { LARGEST_LIMITS, type SizeLimits, STANDARD_LIMITS } from "./size_limits.ts";
 import {
   CorruptBatchError,
   invalidBatch,
@@ -51,31 +52,38 @@ const NO_HEADERS: readonly RecordHeader[] = [];
 /**
  * Fully validates one produced batch that must fill `bytes` exactly, including its header,
  * checksum, record fields, count and offsets. Returns its header with the true maximum timestamp of
- * the records, because some clients write a different one.
+ * the records, because some clients write a different one. Throws `message_too_large` for a large
+ * batch, which `large_validation.ts` validates.
  */
 export function validateBatch(bytes: Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes);
   requireContiguous(header);
-  if (header.sizeBytes !== bytes.length) throw invalidBatch("bytes follow it");
-  if (crc32c(bytes, CRC_START) !== header.crc) throw new CorruptBatchError();
+  requireIntact(bytes, header, STANDARD_LIMITS);
   if (Math.abs(header.maxTimestampMs) > limits.timestampMs) throw new TimestampOutOfRange();
-  const reader = openRecords(bytes, header);
+  const reader = openRecords(bytes, header, STANDARD_LIMITS);
   let maxTimestampMs = -Infinity;
   for (let delta = 0; delta < header.count; delta += 1) {
-    maxTimestampMs = Math.max(maxTimestampMs, checkRecord(reader, header, delta, delta));
+    const timestampMs = checkRecord(reader, header, delta, delta, STANDARD_LIMITS);
+    maxTimestampMs = Math.max(maxTimestampMs, timestampMs);
   }
   if (reader.at !== reader.end) throw invalidBatch("bytes follow its last record");
   return maxTimestampMs === header.maxTimestampMs ? header : { ...header, maxTimestampMs };
 }
 
-/** Validates a stored batch, from which compaction may have removed records. */
-export function validateStored(bytes: Uint8Array): BatchHeader {
-  const header = readBatchHeader(bytes);
+/** Throws unless a batch fills `bytes` exactly, is within the limit, and has a correct checksum. */
+export function requireIntact(bytes: Uint8Array, header: BatchHeader, max: SizeLimits): void {
   if (header.sizeBytes !== bytes.length) throw invalidBatch("bytes follow it");
+  if (bytes.length > max.batchBytes) throw tooLarge("it is larger than the limit");
   if (crc32c(bytes, CRC_START) !== header.crc) throw new CorruptBatchError();
+}
+
+/** Validates a stored batch, from which compaction may have removed records. */
+export function validateStored(bytes: Uint8Array, max: SizeLimits = STANDARD_LIMITS): BatchHeader {
+  const header = readBatchHeader(bytes);
+  requireIntact(bytes, header, max);
   if (header.isTransactional) throw invalidBatch("it belongs to a transaction");
   // Each record is validated as it is read.
-  const records = recordsAsStored(bytes);
+  const records = recordsIn(openRecords(bytes, header, max), header, storedHeaders, max);
   while (records.next().done !== true);
   return header;
 }
@@ -108,10 +116,11 @@ export type StoredRecord = RecordWith<Uint8Array>;
 export function* storedRecordsOf(
   header: BatchHeader,
   records: Uint8Array,
+  max: SizeLimits,
 ): Generator<StoredRecord, void, undefined> {
   checkCount(header.count, records.length);
   const reader = new VarintReader(records, 0, records.length);
-  yield* recordsIn(reader, header, storedHeaders);
+  yield* recordsIn(reader, header, storedHeaders, max);
   if (reader.at !== reader.end) throw invalidBatch("bytes follow its last record");
 }
 
@@ -121,10 +130,13 @@ export function endOffsetOf(batch: Uint8Array): number {
   return baseOffset + offsets;
 }
 
-/** Returns an upper bound on the uncompressed size of a batch's records. */
+/**
+ * Returns an estimate of the work of decoding a batch, as the uncompressed size of its records. For
+ * a compressed batch within the standard limits, it is an upper bound.
+ */
 export function maxRecordBytes(batch: Uint8Array): number {
   const { compression, sizeBytes } = readBatchHeader(batch);
-  return compression === "none" ? sizeBytes : limits.batchBytes;
+  return compression === "none" ? sizeBytes : Math.max(sizeBytes, limits.batchBytes);
 }
 
 /**
@@ -152,7 +164,11 @@ export function* batchesIn(bytes: Uint8Array): Generator<Uint8Array, void, undef
 }
 
 /** Returns a reader over the records, decompressing them if necessary. */
-function openRecords(batch: Uint8Array, header: BatchHeader): VarintReader {
+function openRecords(
+  batch: Uint8Array,
+  header: BatchHeader,
+  max: SizeLimits = LARGEST_LIMITS,
+): VarintReader {
   const stored = header.sizeBytes - BATCH_HEADER_BYTES;
   if (header.compression === "none") {
     checkCount(header.count, stored);
@@ -162,7 +178,7 @@ function openRecords(batch: Uint8Array, header: BatchHeader): VarintReader {
   const records = decompress(
     header.compression,
     compressed,
-    limits.batchBytes - BATCH_HEADER_BYTES,
+    max.batchBytes - BATCH_HEADER_BYTES,
   );
   checkCount(header.count, records.length);
   return new VarintReader(records, 0, records.length);
@@ -185,6 +201,7 @@ function checkRecord(
   header: BatchHeader,
   minDelta: number,
   maxDelta: number,
+  max: SizeLimits,
 ): number {
   const length = reader.varint();
   const start = reader.at;
@@ -202,7 +219,7 @@ function checkRecord(
   if (reader.at - start !== length) throw invalidBatch("a record's length and parts disagree");
   const headerBytes = headers === 0 ? 0 : reader.at - headersAt;
   const recordBytes = keyBytes + valueBytes + headerBytes;
-  if (valueBytes > limits.messageBytes || recordBytes > limits.recordBytes) {
+  if (valueBytes > max.valueBytes || recordBytes > max.recordBytes) {
     throw tooLarge("a message is larger than the limit");
   }
   return timestampMs;
@@ -230,10 +247,11 @@ function* recordsIn<H>(
   reader: VarintReader,
   header: BatchHeader,
   headersOf: (reader: VarintReader, end: number) => H,
+  max: SizeLimits = LARGEST_LIMITS,
 ): Generator<RecordWith<H>, void, undefined> {
   let minDelta = 0;
   for (let read = 0; read < header.count; read += 1) {
-    const record = readRecord(reader, header, minDelta, headersOf);
+    const record = readRecord(reader, header, minDelta, headersOf, max);
     minDelta = record.offset - header.baseOffset + 1;
     yield record;
   }
@@ -244,9 +262,10 @@ function readRecord<H>(
   header: BatchHeader,
   minDelta: number,
   headersOf: (reader: VarintReader, end: number) => H,
+  max: SizeLimits,
 ): RecordWith<H> {
   const start = reader.at;
-  checkRecord(reader, header, minDelta, header.offsets - 1);
+  checkRecord(reader, header, minDelta, header.offsets - 1, max);
   const end = reader.at;
   reader.at = start;
   reader.varint();

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from "./batch_header.ts";
 import { compress, type Compression } from "./compression.ts";
+import { isLargeMessage, LARGEST_LIMITS, type SizeLimits, whyTooLarge } from "./size_limits.ts";
 import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
 /** A named value that accompanies a message's key and value. */
@@ -50,6 +51,7 @@ export class BatchBuilder {
   private baseTimestampMs = 0;
   private maxTimestampMs = 0;
   private finished = false;
+  private exceedsEntry = false;
 
   /**
    * `initialBytes` is the initial buffer size, which doubles as needed. `fixedBaseTimestampMs` is the
@@ -73,16 +75,25 @@ export class BatchBuilder {
     return this.end;
   }
 
-  /** Whether one more message of this size fits within the batch size limit. */
+  /** Whether the batch, or one of its messages, exceeds the standard limits (see `size_limits.ts`). */
+  get isLarge(): boolean {
+    return this.exceedsEntry;
+  }
+
+  /**
+   * Whether one more message of this size can be added without making the batch large. A large
+   * message gets a batch of its own, so that its refusal does not affect other messages.
+   */
   hasCapacityFor(messageBytes: number): boolean {
-    return this.end + messageBytes + RECORD_OVERHEAD_BYTES <= limits.batchBytes;
+    return !this.exceedsEntry && messageBytes <= limits.messageBytes &&
+      this.end + messageBytes + RECORD_OVERHEAD_BYTES <= limits.batchBytes;
   }
 
   /**
    * Adds a copy of a message. `timestampMs` is an integer number of milliseconds since 1970.
    * `headers` may be given in encoded form, which is empty if there are none. `delta` is the offset
    * delta, and defaults to the next one. Throws `message_too_large` without adding anything if
-   * {@link checkMessage} fails or the batch is full, which `hasCapacityFor` predicts.
+   * {@link checkMessage} fails or the batch would exceed the size of a large batch.
    */
   add(
     key: Uint8Array | null,
@@ -105,8 +116,11 @@ export class BatchBuilder {
     const timestampDelta = timestampMs - this.baseTimestampMs;
     const bodyBytes = 1 + varlongSize(timestampDelta) + varintSize(delta) +
       sizeOf(key) + sizeOf(value) + (packed === null ? 1 : packed.length);
-    checkMessage(value, (key?.length ?? 0) + (value?.length ?? 0) + (packed?.length ?? 0));
+    const recordBytes = (key?.length ?? 0) + (value?.length ?? 0) + (packed?.length ?? 0);
+    const isLarge = recordBytes > limits.messageBytes && isLargeMessage(value, recordBytes);
+    if (isLarge) checkMessage(value, recordBytes);
     this.reserve(bodyBytes);
+    if (isLarge) this.exceedsEntry = true;
     const bytes = this.bytes;
     let at = writeVarint(bytes, this.end, bodyBytes);
     bytes[at++] = 0;
@@ -157,9 +171,10 @@ export class BatchBuilder {
   /** Grows the buffer for a record with a body of `bodyBytes`. Throws if the batch is full. */
   private reserve(bodyBytes: number): void {
     const needed = this.end + bodyBytes + varintSize(bodyBytes);
-    if (needed > limits.batchBytes) {
+    if (needed > limits.largeBatchBytes) {
       throw new TrilogError("message_too_large", "Cannot add message: the batch is full");
     }
+    if (needed > limits.batchBytes) this.exceedsEntry = true;
     if (needed <= this.bytes.length) return;
     const grown = new Uint8Array(Math.max(needed, this.bytes.length * 2));
     grown.set(this.bytes.subarray(0, this.end));
@@ -168,23 +183,16 @@ export class BatchBuilder {
 }
 
 /**
- * Throws `message_too_large` if a message exceeds the limits. `recordBytes` is the total size of
- * its key, value and headers.
+ * Throws `message_too_large` if a message exceeds `sizeLimits`, which by default are the highest
+ * that a topic can have. `recordBytes` is the total size of its key, value and headers.
  */
-export function checkMessage(value: Uint8Array | null, recordBytes: number): void {
-  const valueBytes = value?.length ?? 0;
-  const { messageBytes: maxValueBytes, recordBytes: maxRecordBytes } = limits;
-  const refuse = (reason: string) =>
-    new TrilogError("message_too_large", `Cannot send message: ${reason}`);
-  if (valueBytes > maxValueBytes) {
-    throw refuse(`its value has ${valueBytes} bytes, and the limit is ${maxValueBytes}`);
-  }
-  if (recordBytes > maxRecordBytes) {
-    throw refuse(
-      `its key, value and headers have ${recordBytes} bytes together, and the limit is ` +
-        `${maxRecordBytes}`,
-    );
-  }
+export function checkMessage(
+  value: Uint8Array | null,
+  recordBytes: number,
+  sizeLimits: SizeLimits = LARGEST_LIMITS,
+): void {
+  const reason = whyTooLarge(value?.length ?? 0, recordBytes, sizeLimits);
+  if (reason !== null) throw new TrilogError("message_too_large", `Cannot send message: ${reason}`);
 }
 
 /** Returns the encoded size of the headers, or 0 if there are none. */

@@ -79,7 +79,7 @@ export function decompress(
   }
 }
 
-/** The number of bytes that are decompressed in one turn of the event loop. */
+/** The number of bytes that are compressed or decompressed in one turn of the event loop. */
 const PART_BYTES = 128 * 1024;
 
 /**
@@ -113,6 +113,29 @@ export async function decompressInParts(
   }
   if (stream.bytesWritten === bytes.length) return concatBytes(parts);
   throw invalidBatch(BYTES_FOLLOW);
+}
+
+/** Like {@link compress}, but awaits `yieldNow` after each chunk if the codec is gzip or zstd. */
+export async function compressInParts(
+  compression: Compression,
+  bytes: Uint8Array,
+  yieldNow: () => Promise<void>,
+): Promise<Uint8Array> {
+  if (compression !== "gzip" && compression !== "zstd") return compress(compression, bytes);
+  if (compression === "zstd") requireZstd();
+  const options = { chunkSize: maxZstdBytes(bytes.length) };
+  const stream = compression === "gzip" ? zlib.createGzip() : zlib.createZstdCompress(options);
+  const parts: Uint8Array[] = [];
+  stream.on("data", (part: Uint8Array) => parts.push(part));
+  const ended = new Promise((resolve, reject) => stream.on("end", resolve).on("error", reject));
+  for (let at = 0; at < bytes.length; at += PART_BYTES) {
+    const chunk = bytes.subarray(at, at + PART_BYTES);
+    await Promise.race([ended, new Promise((resolve) => stream.write(chunk, resolve))]);
+    await yieldNow();
+  }
+  stream.end();
+  await ended;
+  return concatBytes(parts);
 }
 
 /**

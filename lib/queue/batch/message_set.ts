@@ -38,7 +38,8 @@ export function isMessageSet(records: Uint8Array): boolean {
 /**
  * Converts `set` to a record batch with the compression of its first message. Messages without a
  * timestamp get `timeMs`. Throws `invalid_batch` if the set is corrupt, empty or truncated, and
- * `message_too_large` if it does not fit into one batch.
+ * `message_too_large` if it does not fit into a large batch. A compressed set must fit into
+ * one log entry when it is decompressed, because it is converted in one turn of the event loop.
  */
 export function batchOfMessageSet(set: Uint8Array, timeMs: number): Uint8Array {
   const builder = new BatchBuilder(set.length);

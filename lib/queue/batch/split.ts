@@ -1,7 +1,8 @@
 /**
  * This module splits compressed batches whose uncompressed records exceed the size limit of a
  * stored batch. Kafka clients that limit a batch by its compressed size send such batches. After
- * the split, reading them needs no more memory than reading any other batch.
+ * the split, reading them needs no more memory than reading any other batch. It is used only below
+ * feature level 3, which cannot store large batches.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -10,6 +11,7 @@ import { BATCH_HEADER_BYTES, NO_PRODUCER, readBatchHeader } from "./batch_header
 import { storedRecordsOf } from "./batch_reader.ts";
 import { BatchBuilder } from "./batch_writer.ts";
 import { decompressInParts } from "./compression.ts";
+import { STANDARD_LIMITS } from "./size_limits.ts";
 
 /**
  * The uncompressed size of one resulting batch, which is compressed in one turn of the event loop.
@@ -48,7 +50,7 @@ export async function splitBatch(
   let builder = new BatchBuilder();
   // The batch is copied, because the builder's buffer is sized for the uncompressed records.
   const finish = () => parts.push(builder.finish({ compression }).slice());
-  for (const { key, value, timestampMs, headers } of storedRecordsOf(header, records)) {
+  for (const { key, value, timestampMs, headers } of storedRecordsOf(header, records, STANDARD_LIMITS)) {
     const messageBytes = (key?.length ?? 0) + (value?.length ?? 0) + headers.length;
     if (builder.count > 0 && builder.sizeBytes + messageBytes > PART_BYTES) {
       finish();

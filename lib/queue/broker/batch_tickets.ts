@@ -14,6 +14,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import { recordsAsStored } from "../batch/batch_reader.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import { storedBatch } from "./stored_batches.ts";
 
 /** The ticket state that the broker keeps for the connection of a Kafka client. */
 export interface BatchTicket {
@@ -77,15 +78,16 @@ export function requireTrueDuplicate(
  * ignored, because kafkajs assigns new ones when it retries.
  */
 function hasSameMessages(
-  { machine, replica }: Partition,
+  partition: Partition,
   offset: number,
   batch: Uint8Array,
 ): boolean {
+  const { machine, replica } = partition;
   const location = machine.locate(offset);
   if (location?.baseOffset !== offset) return false;
   const [entry] = replica.readCommitted(location.index, 1);
   if (entry?.index !== location.index) return false;
-  const stored = [...recordsAsStored(entry.data)];
+  const stored = [...recordsAsStored(storedBatch(partition, entry))];
   return [...recordsAsStored(batch)].every(({ key, value, headers }, at) =>
     isSame(key, stored[at].key) && isSame(value, stored[at].value) &&
     isSame(headers, stored[at].headers)

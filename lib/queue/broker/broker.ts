@@ -65,11 +65,13 @@ import { BrokerMetrics } from "./broker_metrics.ts";
 import { consumerPosition, deleteConsumer, dequeue } from "../registrations/broker_service.ts";
 import { fetchForClient } from "../compat/broker/contiguous_batches.ts";
 import { FetchService } from "./fetching.ts";
+import { responsePathOf } from "./response_path.ts";
 import { FinishedMessages } from "./finished_messages.ts";
 import { offsetMethods } from "../coordinator/service/offset_service.ts";
 import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
 import { Hosting } from "./hosting.ts";
 import { JobIds } from "./job_ids.ts";
+import { newValidationMutex } from "./large_batches.ts";
 import { LatestAssignments } from "./latest_assignments.ts";
 import { type Heartbeat, ManagerLink } from "./manager_link.ts";
 import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
@@ -160,6 +162,7 @@ export class Broker {
       syncs,
       host,
       identity: directory,
+      validations: newValidationMutex(),
       clusterLevel: () => this.knownLevel(),
       coordinators: {
         prepare: () => this.committedOffsets.prepare(),
@@ -338,7 +341,7 @@ export class Broker {
     });
     this.handle(fetchMethod, "consume", async (partition, request, call) => {
       const response = await this.metrics.recordFetch(
-        fetchForClient(call, this.fetching, partition, request),
+        fetchForClient(call, this.fetching, partition, request, responsePathOf(call, this.clock)),
       );
       recordFetch(partition.trace, request, response, call);
       return response;

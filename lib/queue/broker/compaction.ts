@@ -31,8 +31,8 @@ import type { Random } from "../../base/prng.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { KeyMap } from "../batch/key_map.ts";
-import { type CommandOf, encodeCommand } from "../partition/commands.ts";
-import { LiveBatches, type MergedBatch, mergeSpanMs } from "../partition/live_batches.ts";
+import { encodeCommand } from "../partition/commands.ts";
+import { LiveBatches, mergeSpanMs } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import { isPinned } from "./backup_pins.ts";
 import { CompactionReader } from "./compaction_reader.ts";
@@ -42,7 +42,7 @@ import {
   deleteHorizon,
   type RoundPlan,
 } from "./compaction_schedule.ts";
-import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+import type { ServedPartition } from "./served_partition.ts";
 
 /** The first feature level that supports compaction. */
 export const COMPACTION_LEVEL = 2;
@@ -224,10 +224,10 @@ class CompactionPass {
     const live = new LiveBatches((record) => this.isLive(record, deletedTo), spanMs);
     for await (const source of this.reader.sources(first.baseOffset, to)) {
       const completed = live.add(source);
-      if (completed !== null) await this.appendCompacted(completed, null);
+      if (completed !== null) await this.reader.place(completed, null);
     }
     const last = live.finish();
-    if (last !== null) await this.appendCompacted(last, { deletedTo, dropped: live.dropped });
+    if (last !== null) await this.reader.place(last, { deletedTo, dropped: live.dropped });
     return live.dropped;
   }
 
@@ -254,14 +254,5 @@ class CompactionPass {
   private isLive({ key, value, offset }: StoredRecord, deletedTo: number): boolean {
     if (key === null || offset < this.partition.machine.startOffset) return false;
     return (value !== null || offset >= deletedTo) && this.keys.get(key) <= offset;
-  }
-
-  private async appendCompacted(
-    compacted: MergedBatch,
-    ended: CommandOf<"place">["ended"],
-  ): Promise<void> {
-    this.reader.requireTerm();
-    // The `place` command replaces the source batches with the compacted batch.
-    await proposeBoundsCommand(this.partition, { kind: "place", ...compacted, ended });
   }
 }

@@ -1,15 +1,17 @@
 /**
- * This module reads a partition's batches in offset order for compaction. It yields to the event
- * loop between reads.
+ * This module reads a partition's batches in offset order for compaction, and appends the compacted
+ * batches. It yields to the event loop between reads.
  */
 
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
-import { decodeCommand, isBatch } from "../partition/commands.ts";
-import type { SourceBatch } from "../partition/live_batches.ts";
+import { compressLarge } from "../batch/large_compression.ts";
+import type { CommandOf } from "../partition/commands.ts";
+import type { MergedBatch, SourceBatch } from "../partition/live_batches.ts";
+import { largeHeaderIn } from "../partition/pieces.ts";
 import { batchWithOffset, entriesFromOffset, isAborted, notOnDiskError } from "./fetching.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import { proposeBatchCommand, type ServedPartition } from "./served_partition.ts";
 
 /** The number of log bytes to read in one event-loop turn. */
 const READ_BYTES = 1024 * 1024;
@@ -36,11 +38,32 @@ export class CompactionReader {
         if (baseOffset >= to) return;
         next = baseOffset + count;
         // The batch is copied, because a view would keep the whole read buffer in memory.
-        const batch = batchWithOffset(entry, baseOffset).slice();
+        const isLarge = largeHeaderIn(entry.data) !== null;
+        const stored = batchWithOffset(partition, entry, baseOffset);
+        const batch = isLarge ? stored : stored.slice();
         const wasAborted = isAborted(partition.machine, batch);
-        yield { batch, newestMs: newestAppendTimeMs(entry), wasAborted };
+        const newestMs = newestAppendTimeMs(partition, entry, baseOffset);
+        if (isLarge) await yieldToEventLoop(this.clock);
+        yield { batch, newestMs, wasAborted };
+        // Decoding a large batch uses up a turn of the event loop.
+        if (isLarge) break;
       }
     }
+  }
+
+  /** Replaces the source batches of a compacted batch with it. */
+  async place(
+    { batch, newestMs, largeCompression }: MergedBatch,
+    ended: CommandOf<"place">["ended"],
+  ): Promise<void> {
+    const isLarge = largeCompression !== undefined;
+    const yieldNow = () => yieldToEventLoop(this.clock);
+    if (isLarge) batch = await compressLarge(batch, largeCompression, yieldNow);
+    const propose = () => {
+      this.requireTerm();
+      return proposeBatchCommand(this.partition, { kind: "place", batch, newestMs, ended }, isLarge);
+    };
+    await (isLarge ? this.partition.largeBatches.inTurn(propose) : propose());
   }
 
   /**
@@ -58,10 +81,10 @@ export class CompactionReader {
 }
 
 /**
- * Returns the original log append time of the newest message in an entry. A `place` command holds a
- * compacted batch, whose messages are older than the entry.
+ * Returns the original log append time of the newest message in an entry. The messages of a
+ * compacted batch are older than its entry.
  */
-function newestAppendTimeMs({ data, timeMs }: Entry): number {
-  const command = isBatch(data) ? null : decodeCommand(data);
-  return command?.kind === "place" ? command.newestMs : timeMs;
+function newestAppendTimeMs({ machine }: ServedPartition, entry: Entry, baseOffset: number): number {
+  const compacted = machine.compactedBatches.at(baseOffset);
+  return compacted?.index === entry.index ? compacted.newestMs : entry.timeMs;
 }

@@ -5,11 +5,13 @@
  * client can cover several partitions.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { ByteReservations } from "../../base/byte_reservations.ts";
+import { type Clock, sleep, TIME_SLICE_MS, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
 import {
+  type BatchHeader,
   clearTransactional,
   emptyBatch,
   isTransactional,
@@ -17,12 +19,13 @@ import {
   readBatchHeader,
 } from "../batch/batch_header.ts";
 import { endOffsetOf, maxRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
-import { batchIn } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import type { Location } from "../partition/offset_index.ts";
+import { largeHeaderIn } from "../partition/pieces.ts";
 import type { FetchRequest, FetchResponse } from "../protocol/mod.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import { storedBatch } from "./stored_batches.ts";
 
 /** The maximum number of fetches that may wait in one broker. Further ones are refused. */
 const MAX_WAITING = 16_384;
@@ -33,6 +36,16 @@ const MAX_WAIT_MS = 60_000;
  * exceeds this by one batch.
  */
 const MAX_RESPONSE_BYTES = limits.peerFrameBytes / 2;
+/** The total size of the responses that exceed `MAX_RESPONSE_BYTES` and are being sent. */
+const LARGE_RESPONSES_BYTES = 2 * limits.largeBatchBytes;
+
+/** The connection on which a response is sent. */
+export interface ResponsePath {
+  /** Resolves when the connection has room for a large response. */
+  ready(): Promise<void>;
+  /** Resolves when the response of the running request has been sent, or the connection has ended. */
+  sent(): Promise<void>;
+}
 
 interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
   /** Returns the signal that cancels the wait. It is called only if the fetch has to wait. */
@@ -42,22 +55,27 @@ interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxW
    * partition whose leader is not yet allowed to serve reads.
    */
   readonly afterWait?: () => Promise<unknown> | null;
+  /** If this is given, large responses wait for each other, which bounds their memory. */
+  readonly path?: ResponsePath | undefined;
 }
 
 export class FetchService {
   /** The number of fetches that are waiting for messages. */
   waiting = 0;
   private readonly budget: TurnBudget;
+  private readonly largeResponses: ByteReservations;
 
   constructor(private readonly clock: Clock, private readonly maxWaiting: number = MAX_WAITING) {
     this.budget = new TurnBudget(clock);
+    this.largeResponses = new ByteReservations(clock, LARGE_RESPONSES_BYTES);
   }
 
   async fetch(
     partition: ServedPartition,
     request: FetchRequest,
     signal: () => AbortSignal,
-  ): Promise<FetchResponse> {
+    path?: ResponsePath,
+  ): Promise<FetchResponse & { readonly isLarge: boolean }> {
     const { replica, machine } = partition;
     const needsBarrier = needsReadBarrier(partition, request.offset);
     if (needsBarrier || request.isolation === "linearizable") {
@@ -67,18 +85,16 @@ export class FetchService {
     // The replica may have lost and regained the leadership during a wait.
     const afterWait = () =>
       needsReadBarrier(partition, request.offset) ? replica.readBarrier() : null;
-    await this.readUntilEnough([reader], {
-      ...request,
-      maxBytes: reader.maxBytes,
-      signal,
-      afterWait,
-    });
+    const fetchLimits = { ...request, maxBytes: reader.maxBytes, signal, afterWait, path };
+    await this.readUntilEnough([reader], fetchLimits);
     if (reader.failure !== null) throw reader.failure;
     // More messages may have arrived since the last read. They must be included, because a client
     // takes an empty response to mean that the partition has no further messages.
     if (reader.bytes === 0) {
       reader.readAvailable();
       this.budget.charge(reader.bytes);
+      if (reader.deferredBytes > 0) await this.readDeferred(reader, fetchLimits);
+      if (reader.failure !== null) throw reader.failure;
     }
     if (reader.bytes === 0 && reader.hasMore && machine.locate(request.offset) !== null) {
       throw notOnDiskError(partition, "fetch from", request.offset);
@@ -90,7 +106,8 @@ export class FetchService {
     const endOffset = Math.max(reader.end, request.offset);
     // The transactional flag is cleared, because clients of the first releases do not support it
     // and newer clients do not need it.
-    return { batches: reader.batches.map(clearTransactional), startOffset, endOffset };
+    const batches = reader.batches.map(clearTransactional);
+    return { batches, startOffset, endOffset, isLarge: reader.hasLargeBatch };
   }
 
   /**
@@ -100,6 +117,7 @@ export class FetchService {
     const { clock, budget } = this;
     const endMs = clock.monotonicMs() + Math.min(fetchLimits.maxWaitMs, MAX_WAIT_MS);
     let isWaiting = false;
+    if (fetchLimits.path !== undefined) readers.forEach((reader) => reader.defersLargeBatch = true);
     try {
       for (;;) {
         // One new message may wake thousands of fetches, so the work per event-loop turn is
@@ -110,7 +128,8 @@ export class FetchService {
           Math.min(fetchLimits.minBytes, fetchLimits.maxBytes);
         const hasFailed = readers.some(({ failure }) => failure !== null);
         const leftMs = endMs - clock.monotonicMs();
-        if (isEnough || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) break;
+        const isComplete = readers.some((reader) => reader.isComplete);
+        if (isEnough || isComplete || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) break;
         if (!isWaiting) this.registerWaiter(readers);
         isWaiting = true;
         await waitForMore(clock, readers, leftMs, fetchLimits.signal());
@@ -122,6 +141,32 @@ export class FetchService {
     const discarded = readers.filter(({ hasDiscardedBatches }) => hasDiscardedBatches);
     for (const reader of discarded) reader.attempt(() => reader.restart());
     if (discarded.length > 0) this.readAvailable(readers, fetchLimits);
+    const first = readers.find(({ bytes, deferredBytes }) => bytes + deferredBytes > 0);
+    if (first?.deferredBytes) await this.readDeferred(first, fetchLimits);
+  }
+
+  /** Reads a batch that exceeds the size of a response, once there is memory for it. */
+  private async readDeferred(reader: BatchReader, fetchLimits: FetchLimits): Promise<void> {
+    const path = fetchLimits.path!;
+    await path.ready();
+    const release = await this.largeResponses.reserve(reader.deferredBytes, fetchLimits.signal());
+    try {
+      do {
+        await yieldToEventLoop(this.clock);
+        await path.ready();
+        await this.waitForBudget(fetchLimits);
+      } while (this.budget.isExhausted);
+      reader.defersLargeBatch = false;
+      reader.attempt(() => {
+        reader.partition.requireLeader("fetch from");
+        reader.restart();
+        if (reader.partition.replica.divergence.mayExposeState) reader.readAvailable();
+      });
+      // Reading and encoding the batch use up this turn of the event loop.
+      this.budget.charge(reader.bytes, TIME_SLICE_MS);
+    } finally {
+      void path.sent().then(release);
+    }
   }
 
   /** Reads the batches that are available now. Returns the total bytes found in all partitions. */
@@ -134,6 +179,8 @@ export class FetchService {
           reader.readAvailable();
         }
         bytes += reader.bytes;
+        // Only the first batch of a response may exceed its size limit.
+        if (bytes === 0 && reader.deferredBytes > 0) maxBytes = 0;
       });
     }
     this.budget.charge(bytes);
@@ -215,6 +262,18 @@ export class BatchReader {
   hasDiscardedBatches = false;
   /** The error that ended the fetch from this partition, or null if there was none. */
   failure: unknown = null;
+  /**
+   * Whether a large batch is returned without other batches. That bounds the memory of callers that
+   * decompress all of them.
+   */
+  isolatesLargeBatch = true;
+  hasLargeBatch = false;
+  /** Whether the reader stops at a batch that exceeds the size of a response, instead of reading it. */
+  defersLargeBatch = false;
+  /** The size of the first batch if the reader has stopped at it, and 0 otherwise. */
+  deferredBytes = 0;
+  /** Whether the reader has met a large batch, so that waiting cannot enlarge its result. */
+  isComplete = false;
 
   constructor(
     readonly partition: ServedPartition,
@@ -251,7 +310,8 @@ export class BatchReader {
   restart(): void {
     this.requireInRange();
     this.hasDiscardedBatches = false;
-    this.batches.length = this.bytes = 0;
+    this.hasLargeBatch = this.isComplete = false;
+    this.batches.length = this.bytes = this.deferredBytes = 0;
     this.nextOffset = this.offset;
   }
 
@@ -288,7 +348,7 @@ export class BatchReader {
    */
   readAvailable(): void {
     const { machine } = this.partition;
-    while (this.hasMore && (this.bytes < this.maxBytes || this.bytes === 0)) {
+    while (!this.isComplete && this.hasMore && (this.bytes < this.maxBytes || this.bytes === 0)) {
       const location = machine.locate(this.nextOffset);
       if (location === null) return;
       const remainingBytes = Math.max(0, this.maxBytes - this.bytes);
@@ -317,19 +377,50 @@ export class BatchReader {
   private addBatches(entries: readonly Entry[]): boolean {
     const located = [...entriesFromOffset(this.partition, entries, this.nextOffset)];
     const locatedBytes = located.reduce((sum, [{ data }]) => sum + data.length, 0);
-    for (const [entry, { baseOffset, count }] of located) {
+    for (const [entry, location] of located) {
+      const { baseOffset, count } = location;
+      const largeHeader = largeHeaderIn(entry.data);
+      if (largeHeader !== null) return this.hasMore && this.addLarge(entry, location, largeHeader);
       const full = this.bytes > 0 && this.bytes + entry.data.length > this.maxBytes;
       if (full || !this.hasMore) return false;
-      const view = batchWithOffset(entry, baseOffset);
+      const view = batchWithOffset(this.partition, entry, baseOffset);
       // A view keeps the whole read buffer in memory. In a compacted log most of that buffer may be
       // obsolete, so the batch is copied then.
       const batch = view.buffer.byteLength > 2 * locatedBytes ? view.slice() : view;
       const read = this.isolation === "all" ? batch : withoutAborted(this.partition, batch);
-      this.batches.push(read);
-      this.bytes += read.length;
-      this.nextOffset = baseOffset + count;
+      this.add(read, baseOffset + count);
     }
     return true;
+  }
+
+  /** Adds the batch whose first piece is in `entry`. Returns false if no further batch fits. */
+  private addLarge(entry: Entry, { baseOffset, count }: Location, header: BatchHeader): boolean {
+    const { partition } = this;
+    const isOmitted = this.isolation === "committed" && header.isTransactional &&
+      partition.machine.transactions.isAborted({ ...header, baseOffset });
+    if (isOmitted) {
+      this.add(emptyBatch(baseOffset, baseOffset + count, entry.term), baseOffset + count);
+      // The piece has used up the size limit of this read, although the result is small.
+      return false;
+    }
+    const fits = !this.isolatesLargeBatch && this.bytes + header.sizeBytes <= this.maxBytes;
+    this.isComplete = !fits;
+    if (this.bytes > 0 && !fits) return false;
+    if (this.defersLargeBatch && header.sizeBytes > MAX_RESPONSE_BYTES) {
+      this.deferredBytes = header.sizeBytes;
+      return false;
+    }
+    // Callers that decode the batch may have to decompress this many bytes.
+    partition.budget.charge(limits.largeBatchBytes);
+    this.add(batchWithOffset(partition, entry, baseOffset), baseOffset + count);
+    this.hasLargeBatch = true;
+    return fits;
+  }
+
+  private add(batch: Uint8Array, nextOffset: number): void {
+    this.batches.push(batch);
+    this.bytes += batch.length;
+    this.nextOffset = nextOffset;
   }
 }
 
@@ -369,8 +460,12 @@ export function* entriesFromOffset(
  * Returns an entry's batch with its base offset and leader epoch filled in. This modifies the
  * entry, so the caller must own its buffer.
  */
-export function batchWithOffset(entry: Entry, baseOffset: number): Uint8Array {
-  const batch = batchIn(entry.data);
+export function batchWithOffset(
+  partition: ServedPartition,
+  entry: Entry,
+  baseOffset: number,
+): Uint8Array {
+  const batch = storedBatch(partition, entry);
   patchBaseOffset(batch, baseOffset, entry.term);
   return batch;
 }

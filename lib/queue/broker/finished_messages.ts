@@ -11,6 +11,7 @@ import { BackgroundTasks } from "../../base/background_tasks.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
+import { MAX_BATCH_ENTRIES } from "../partition/pieces.ts";
 import { isPinned } from "./backup_pins.ts";
 import type { CommittedOffsets } from "./committed_offsets.ts";
 import { type FinishedRangeSource, OpenJobCompaction } from "./open_job_compaction.ts";
@@ -78,9 +79,12 @@ interface Deletion {
 
 /** Returns the deletion of the segments that end at or before the offset `finished`, or null. */
 function segmentDeletion(partition: ServedPartition, finished: number): Deletion | null {
-  const { machine } = partition;
+  const { machine, replica } = partition;
+  // A segment may start within a large batch, which has no offsets until its last entry is applied.
+  const isApplied = (first: number) =>
+    replica.appliedIndex >= Math.min(first + MAX_BATCH_ENTRIES, replica.raft.lastIndex);
   const index = trimCandidates(partition).findLast((first) =>
-    machine.offsetFrom(first) <= finished
+    isApplied(first) && machine.offsetFrom(first) <= finished
   );
   if (index === undefined) return null;
   return { before: machine.offsetFrom(index), command: { kind: "trim", index } };

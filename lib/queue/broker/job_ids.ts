@@ -7,6 +7,7 @@ import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
+import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
 import {
   type CommandOf,
   encodeCommand,
@@ -14,6 +15,7 @@ import {
   type ProduceResult,
 } from "../partition/commands.ts";
 import { requireIdHash } from "../partition/id_table.ts";
+import { entriesOfLarge } from "../partition/pieces.ts";
 import {
   type appendTickMethod,
   type appendUniqueMethod,
@@ -25,7 +27,7 @@ import {
 } from "../protocol/mod.ts";
 import { requireClusterLevel } from "../replica/cluster_level.ts";
 import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
-import { checkBatch } from "./producing.ts";
+import { checkBatch, checkUnlessLarge } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 
 /**
@@ -50,17 +52,24 @@ export class JobIds {
   async append(
     partition: ServedPartition,
     { batch, idHash, dueAtMs, uniqueForMs }: RequestOf<typeof appendUniqueMethod>,
-    call: Pick<Call, "caller" | "from">,
+    call: Pick<Call, "caller" | "from" | "signal">,
   ): Promise<ResponseOf<typeof appendUniqueMethod>> {
-    const header = checkBatch(partition, batch);
+    const header = checkUnlessLarge(partition, batch);
     requireIdHash(idHash);
     validDelayMs("the lifetime of the job id", uniqueForMs);
     await this.requireLevel(partition);
     const { machine, replica, trace } = partition;
-    trace.recordSender(header.producerId, call.caller.name, call.from);
+    trace.recordSender(producerOf(batch), call.caller.name, call.from);
     const command = { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs } as const;
-    machine.requireCapacityForId(header, idHash, replica.logTimeMs());
-    const { baseOffset, duplicate } = await propose(partition, command);
+    const append = async (validated: BatchHeader) => {
+      machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
+      if (header !== null) return await propose(partition, command);
+      const { response } = await replica.proposeTogether(entriesOfLarge(command));
+      return produceResponse.decode(response);
+    };
+    const { baseOffset, duplicate } = header === null
+      ? await partition.largeBatches.admit(batch, "trilog", call.signal, append)
+      : await append(header);
     return { offset: baseOffset, duplicate };
   }
 

@@ -253,8 +253,7 @@ class Round {
   private async append(merged: MergedBatch | null): Promise<void> {
     if (merged === null) return;
     if (this.clock.monotonicMs() > this.trustedUntilMs) await this.requireStillFinished();
-    this.reader.requireTerm();
-    await proposeBoundsCommand(this.partition, { kind: "place", ...merged, ended: null });
+    await this.reader.place(merged, null);
   }
 
   /** Throws if a group needs a message again that this round regards as finished. */

@@ -7,7 +7,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { emptyBatch, readBatchHeader } from "../batch/batch_header.ts";
+import { type BatchHeader, emptyBatch, readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, validateStored } from "../batch/batch_reader.ts";
 import type { CommandOf } from "../partition/commands.ts";
 import {
@@ -23,9 +23,20 @@ import {
 import { BatchReader, isAborted, notOnDiskError } from "./fetching.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { CommittedOffsets } from "./committed_offsets.ts";
-import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+import { isTooLarge } from "./large_batches.ts";
+import { proposeBatchCommand, proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 import { requireLevel } from "./feature_level.ts";
 import { migrateForBackup } from "../compat/broker/offset_migration.ts";
+
+/** Validates a batch from a backup. Returns null for a large batch, which is validated later. */
+function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
+  try {
+    return validateStored(batch);
+  } catch (thrown) {
+    if (isTooLarge(thrown) && partition.largeBatches.areSupported) return null;
+    throw thrown;
+  }
+}
 
 export class PartitionBackups {
   constructor(
@@ -103,7 +114,14 @@ export class PartitionBackups {
     const commands: CommandOf<"restore_at">[] = [];
     let end = after;
     for (const batch of batches) {
-      const { baseOffset, offsets } = validateStored(batch);
+      const header = validateUnlessLarge(partition, batch);
+      const { baseOffset, offsets } = header ?? readBatchHeader(batch);
+      if (header === null && baseOffset >= partition.machine.backups.restoredTo) {
+        await this.proposeAll(partition, commands.splice(0));
+        const command = { kind: "restore_at", after: end, offset: baseOffset, batch } as const;
+        const propose = () => proposeBatchCommand(partition, command, true);
+        await partition.largeBatches.admit(batch, "backup", null, propose);
+      }
       const isStored = baseOffset < partition.machine.backups.restoredTo;
       if (!isStored) commands.push({ kind: "restore_at", after: end, offset: baseOffset, batch });
       end = baseOffset + offsets;
@@ -111,10 +129,17 @@ export class PartitionBackups {
     if (endOffset > end) {
       commands.push({ kind: "restore_at", after: end, offset: endOffset, batch: null });
     }
+    await this.proposeAll(partition, commands);
+    return { endOffset: partition.machine.restoredEnd() };
+  }
+
+  private async proposeAll(
+    partition: ServedPartition,
+    commands: readonly CommandOf<"restore_at">[],
+  ): Promise<void> {
     if (commands.length === 0) await partition.replica.readBarrier();
     else await requireLevel(partition, THIRD_LEVEL, this.committedOffsets, "use");
     await Promise.all(commands.map((command) => proposeBoundsCommand(partition, command)));
-    return { endOffset: partition.machine.restoredEnd() };
   }
 
   private async pin(

@@ -9,6 +9,7 @@ import {
   type BatchHeader,
   correctMaxTimestamp,
   NO_PRODUCER,
+  producerOf,
   readBatchHeader,
 } from "../batch/batch_header.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
@@ -17,6 +18,9 @@ import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
 import { produceResponse } from "../partition/commands.ts";
 import { type BatchTicket, requireTicket, requireTrueDuplicate } from "./batch_tickets.ts";
+import { isTooLarge } from "./large_batches.ts";
+import { MissingKeysError } from "./missing_keys.ts";
+import { entriesOfLarge } from "../partition/pieces.ts";
 import {
   type PartitionHandler,
   proposeBoundsCommand,
@@ -30,16 +34,48 @@ import {
 export async function produce(
   partition: ServedPartition,
   request: RequestOf<typeof produceMethod>,
-  call?: Pick<Call, "caller" | "from">,
+  call?: Pick<Call, "caller" | "from" | "signal">,
 ): Promise<ResponseOf<typeof produceMethod>> {
-  const header = checkBatch(partition, request.batch);
+  const header = checkUnlessLarge(partition, request.batch);
   if (call !== undefined) {
-    partition.trace.recordSender(header.producerId, call.caller.name, call.from);
+    const producerId = header?.producerId ?? producerOf(request.batch);
+    partition.trace.recordSender(producerId, call.caller.name, call.from);
   }
-  return await appendChecked(partition, request, header);
+  if (header !== null) return await appendChecked(partition, request, header);
+  const response = await appendLarge(partition, request.batch, "trilog", call?.signal ?? null);
+  return request.acks === "leader" ? { baseOffset: null, timeMs: 0, duplicate: false } : response;
 }
 
-/** Validates a batch and returns its header. Throws if the partition must not accept the batch. */
+/** Like {@link checkBatch}, but returns null for a large batch if the cluster can store those. */
+export function checkUnlessLarge(
+  partition: ServedPartition,
+  batch: Uint8Array,
+): BatchHeader | null {
+  try {
+    return checkBatch(partition, batch);
+  } catch (thrown) {
+    if (isTooLarge(thrown) && partition.largeBatches.areSupported) return null;
+    throw thrown;
+  }
+}
+
+/** Validates and appends a large batch, and resolves when it is committed. */
+export function appendLarge(
+  partition: ServedPartition,
+  batch: Uint8Array,
+  source: "kafka" | "trilog",
+  signal: AbortSignal | null,
+  ticket: BatchTicket | null = null,
+): Promise<ResponseOf<typeof produceMethod>> {
+  const request = { batch, acks: "quorum", isLarge: true } as const;
+  const append = (header: BatchHeader) => appendChecked(partition, request, header, ticket);
+  return partition.largeBatches.admit(batch, source, signal, append);
+}
+
+/**
+ * Validates a batch for a single log entry and returns its header. Throws if the partition must not
+ * accept the batch.
+ */
 export function checkBatch(partition: ServedPartition, batch: Uint8Array): BatchHeader {
   partition.requireLeader("produce to");
   partition.requireOpen("produce to");
@@ -71,21 +107,13 @@ export function requireKeys({ compaction, label }: ServedPartition, batch: Uint8
   if (indexes.length > 0) throw new MissingKeysError(label, indexes);
 }
 
-export class MissingKeysError extends TrilogError {
-  /** `indexes` holds the indexes of the messages without a key within their batch. */
-  constructor(label: string, readonly indexes: readonly number[]) {
-    const reason = "a message has no key, and its topic is compacted by key (cleanup.policy)";
-    super("invalid_batch", `Cannot produce to ${label}: ${reason}`);
-  }
-}
-
 /**
  * Appends a batch that {@link checkBatch} has already validated. It resolves at the same point as
  * {@link produce}.
  */
 export async function appendChecked(
   partition: ServedPartition,
-  request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks">,
+  request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks"> & { readonly isLarge?: true },
   header: BatchHeader,
   ticket: BatchTicket | null = null,
 ): Promise<ResponseOf<typeof produceMethod>> {
@@ -106,7 +134,10 @@ export async function appendChecked(
   }
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);
-  const { response } = await partition.replica.propose(bytes, timeMs);
+  const { replica } = partition;
+  const { response } = request.isLarge
+    ? await replica.proposeTogether(entriesOfLarge({ kind: "batch", batch: bytes }), timeMs)
+    : await replica.propose(bytes, timeMs);
   const result = produceResponse.decode(response);
   if (result.duplicate && header.isTransactional) {
     requireTrueDuplicate(partition, bytes, header, result.baseOffset, ticket);

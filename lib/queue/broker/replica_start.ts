@@ -11,6 +11,7 @@ import { GroupMachine } from "../coordinator/machine.ts";
 import { PartitionMachine } from "../partition/machine.ts";
 import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
+import type { LargeBatchHost } from "./large_batches.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { Coordinators } from "./transaction_participant.ts";
 import { NO_RETENTION_LIMITS } from "../partition/retention_plan.ts";
@@ -33,6 +34,8 @@ export interface ReplicaStartOptions {
    * level that has coordinator partitions.
    */
   readonly clusterLevel?: () => number | null;
+  /** Serializes the validation of large batches. If it is omitted, no partition accepts those. */
+  readonly validations?: LargeBatchHost["validations"];
 }
 
 /**
@@ -107,6 +110,12 @@ function startPartition(
       (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
   if (options.coordinators !== undefined) {
     partition.participant.coordinators = options.coordinators;
+  }
+  const { coordinators, clusterLevel, validations } = options;
+  if (coordinators !== undefined && clusterLevel !== undefined && validations !== undefined) {
+    const raisedLimit = () =>
+      options.assignments.replica(manifest.raftGroupId)?.maxMessageBytes ?? null;
+    partition.largeBatches.host = { clusterLevel, raisedLimit, coordinators, validations };
   }
   replica.onApplied(() => dropTrimmed(partition));
   return partition;

@@ -20,6 +20,7 @@
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import type { TopicSettings } from "../protocol/mod.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Term } from "../../consensus/raft/types.ts";
@@ -42,6 +43,7 @@ import {
 import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+import { batchStartOf } from "./stored_batches.ts";
 
 /** The first feature level at which a partition's start offset can be in the middle of a batch. */
 const EXACT_DELETION_LEVEL = 2;
@@ -98,7 +100,8 @@ export class Retention {
     if (replica.diskFull) return this.freeDiskSpace(partition, plan);
     const { trimTo } = plan;
     const planned = trimTo !== null && isTrimWorthwhile(partition, trimTo) ? trimTo : 0;
-    const index = Math.max(planned, localTrimIndex(partition));
+    const boundary = plan.reason === "size" ? sizeBoundary(partition, planned) : planned;
+    const index = Math.max(boundary, localTrimIndex(partition));
     if (index > 0) {
       logger.info("deleting old messages", {
         partition: partition.label,
@@ -213,6 +216,24 @@ function referenceTimeMs(
  */
 function localTrimIndex({ startOffset, machine, replica }: ServedPartition): number {
   return startOffset > machine.startOffset ? replica.store.firstIndex() : 0;
+}
+
+/**
+ * Returns the index to which the size limit may trim the log instead of the segment start `index`,
+ * or 0 if there is nothing to trim. A trim deletes the whole of a large batch that begins before
+ * it. That could leave less than the limit, or even delete the newest message, so such a batch is
+ * kept.
+ */
+function sizeBoundary(partition: ServedPartition, index: number): number {
+  if (index === 0 || partition.replica.level < THIRD_LEVEL) return index;
+  try {
+    const start = batchStartOf(partition, index);
+    return start === index || start > partition.machine.trimmedTo ? start : 0;
+  } catch (thrown) {
+    // The entry is not applied yet, or it is corrupt and is being repaired.
+    if (thrown instanceof TrilogError && thrown.code === "unavailable") return 0;
+    return index;
+  }
 }
 
 /** Returns whether a trim to this entry would delete enough to be worthwhile. */

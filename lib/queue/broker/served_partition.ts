@@ -21,6 +21,8 @@ import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retent
 import type { ReplicaManifest } from "./replica_manifest.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import { TransactionParticipant } from "./transaction_participant.ts";
+import { LargeBatches } from "./large_batches.ts";
+import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
 import { Trace } from "./tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
 
@@ -64,6 +66,7 @@ export class ServedPartition extends ServedReplica {
   readonly budget: TurnBudget;
   readonly trace: Trace;
   readonly participant: TransactionParticipant;
+  readonly largeBatches: LargeBatches;
 
   constructor(
     identity: PartitionIdentity,
@@ -75,6 +78,7 @@ export class ServedPartition extends ServedReplica {
     this.budget = new TurnBudget(clock, TURN_BYTES);
     this.trace = new Trace(clock);
     this.participant = new TransactionParticipant(this, clock);
+    this.largeBatches = new LargeBatches(this, clock);
     const storedIndex = replica.store.lastIndex();
     let isReplaying = true;
     replica.onApplied((applied) => {
@@ -129,6 +133,17 @@ export async function proposeBoundsCommand(
   command: PartitionCommand,
 ): Promise<BoundsResult> {
   return boundsResponse.decode((await replica.propose(encodeCommand(command))).response);
+}
+
+/** Does the same as {@link proposeBoundsCommand} for a command whose batch may be large. */
+export async function proposeBatchCommand(
+  partition: Pick<ServedPartition, "replica">,
+  command: Extract<BatchProposal, { kind: "place" | "restore_at" }>,
+  isLarge: boolean,
+): Promise<BoundsResult> {
+  if (!isLarge) return await proposeBoundsCommand(partition, command);
+  const { response } = await partition.replica.proposeTogether(entriesOfLarge(command));
+  return boundsResponse.decode(response);
 }
 
 /** A replica on this broker's disk, which may be open or closed. */

@@ -50,7 +50,7 @@ export function describeBroker(
     topicDefaultRow("log.cleanup.policy", "cleanup.policy"),
     topicDefaultRow("log.retention.bytes", "retention.bytes"),
     topicDefaultRow("log.retention.ms", "retention.ms"),
-    ["message.max.bytes", int, String(limits.batchBytes), "The maximum size of a record batch."],
+    ["message.max.bytes", int, String(limits.batchBytes), "The default of max.message.bytes."],
     topicDefaultRow("min.insync.replicas", "min.insync.replicas"),
     ["node.id", int, String(nodeId), "The same as broker.id."],
     ["num.partitions", int, "4", "The number of partitions of an automatically created topic."],

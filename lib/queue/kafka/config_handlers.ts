@@ -80,7 +80,7 @@ export function configHandlers(
       requireTopic(resource);
       requirePermission(context, "admin", name);
       const current = await configs.read(await existingTopic(view, name));
-      const requested = changedConfig(current, changesOf(current));
+      const requested = changedConfig(current, changesOf(current), host.level?.());
       if (validateOnly) return;
       const { managers } = context.peer;
       const request = { requestId: newRequestId(), name, ...requested.settings };

@@ -5,6 +5,9 @@
  * example, a topic that is only compacted has no retention limit), the string is stored too.
  */
 
+import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import { LARGE_MESSAGES, MAX_MESSAGE_BYTES } from "../protocol/message_limit.ts";
 import type { TopicSettings } from "../protocol/metadata.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { legacySettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";
@@ -36,7 +39,11 @@ export interface Setting {
 }
 
 /** Returns the configuration that results from applying `changes`. Throws {@link KafkaRefusal}. */
-export function changedConfig(current: TopicConfig, changes: readonly Setting[]): TopicConfig {
+export function changedConfig(
+  current: TopicConfig,
+  changes: readonly Setting[],
+  level: number = HIGHEST_LEVEL,
+): TopicConfig {
   const configured = explicitSettings(current);
   for (const { name, value } of changes) {
     const setting = settingOf(name);
@@ -50,6 +57,9 @@ export function changedConfig(current: TopicConfig, changes: readonly Setting[])
   }
   const unrelatedOptions = [...current.options].filter(([name]) => settingOf(name) === undefined);
   const options = new Map([...unrelatedOptions, ...configured]);
+  if (changes.some(({ name }) => name === MAX_MESSAGE_BYTES)) {
+    applyMessageLimit(options, current, level);
+  }
   const effectiveLimit = (name: string) =>
     deletesOldMessages(configured) ? parseLimit(configured.get(name)) : 0;
   const settings = {
@@ -60,6 +70,23 @@ export function changedConfig(current: TopicConfig, changes: readonly Setting[])
     if (configured.get(name) === limitToText(settings[field])) options.delete(name);
   }
   return { settings, options };
+}
+
+/** Updates `options` after a client has set or reset the size limit. Throws if it is too high. */
+function applyMessageLimit(options: Map<string, string>, current: TopicConfig, level: number): void {
+  const value = options.get(MAX_MESSAGE_BYTES);
+  const bytes = Number(value ?? 0);
+  if (bytes > limits.largeMessageBytes) {
+    const reason = `${bytes} exceeds the highest limit, which is ${limits.largeMessageBytes}`;
+    throw invalidConfigError(MAX_MESSAGE_BYTES, reason);
+  }
+  if (bytes > limits.batchBytes && level < THIRD_LEVEL) {
+    const reason = `a limit above ${limits.batchBytes} needs feature level ${THIRD_LEVEL}; ` +
+      "`trilog cluster level` lists the servers that must be upgraded first";
+    throw invalidConfigError(MAX_MESSAGE_BYTES, reason);
+  }
+  if (bytes > limits.batchBytes) options.set(LARGE_MESSAGES, "true");
+  else if (value !== current.options.get(MAX_MESSAGE_BYTES)) options.delete(LARGE_MESSAGES);
 }
 
 /**
@@ -110,6 +137,10 @@ function parseLimit(text: string | undefined): number {
 export function effectiveValue(config: TopicConfig, name: string): string {
   const setting = settingOf(name);
   const configured = explicitSettings(config).get(name);
+  if (name === MAX_MESSAGE_BYTES && configured !== undefined) {
+    const isRaised = config.options.get(LARGE_MESSAGES) === "true";
+    return isRaised ? configured : String(Math.min(Number(configured), limits.batchBytes));
+  }
   return configured === undefined
     ? setting?.defaultValue ?? ""
     : setting?.effectiveValue?.(configured) ?? configured;

@@ -14,7 +14,7 @@ import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
 import type { UnreadResponses } from "./fetching.ts";
 import { FrameReader, frameTooLarge } from "./frame_reader.ts";
-import { type StartedRequest, streamLargeProduce } from "./large_produce.ts";
+import { type Reserve, type StartedRequest, streamLargeProduce } from "./large_produce.ts";
 import { apis } from "./messages/mod.ts";
 import { ConnectionTickets, type RequestTickets } from "./tickets.ts";
 
@@ -42,6 +42,8 @@ export interface KafkaConnectionOptions {
   readonly unreadResponses: UnreadResponses;
   /** Reports how much memory the connection uses. See `OtherConnection.hold`. */
   readonly hold: (bytes: number) => void;
+  /** Waits for the memory of a large batch. See `OtherConnection.reserve`. */
+  readonly reserve?: Reserve;
 }
 
 export class KafkaConnection {
@@ -59,6 +61,7 @@ export class KafkaConnection {
   /** The total size of the responses that are complete but wait for earlier responses. */
   private readyBytes = 0;
   private resumeReading: (() => void) | null = null;
+  private onResponseSent: (() => void) | null = null;
   private idleTimer: Timer | null = null;
   /**
    * The time at which the last request was read. The idle timer checks this time periodically,
@@ -68,6 +71,9 @@ export class KafkaConnection {
 
   constructor(private readonly options: KafkaConnectionOptions) {
     this.reader = new FrameReader(options.socket, options.firstBytes, () => this.reportMemoryUse());
+    // A fetch starts only when all earlier responses have been written.
+    const sent = () => new Promise<void>((resolve) => this.onResponseSent = resolve);
+    options.peer.responsePath = { ready: () => Promise.resolve(), sent };
   }
 
   /**
@@ -90,6 +96,7 @@ export class KafkaConnection {
       await Promise.race([this.readRequests(), this.failure.promise]);
     } finally {
       this.idleTimer?.cancel();
+      this.onResponseSent?.();
     }
   }
 
@@ -140,7 +147,7 @@ export class KafkaConnection {
     const startRequest = (request: Uint8Array) => this.produce(request, tickets);
     this.queueProduceResponse(
       limits.kafkaRequestBytes,
-      await streamLargeProduce(this.reader, length, startRequest),
+      await streamLargeProduce(this.reader, length, startRequest, this.options.reserve),
     );
   }
 
@@ -194,6 +201,7 @@ export class KafkaConnection {
       const response = await respond();
       this.tickets.countResponse();
       if (response !== null) await this.write(response);
+      this.onResponseSent?.();
       this.pendingRequests -= 1;
       this.pendingBytes -= bytes;
       this.resumeReading?.();

@@ -20,6 +20,7 @@ import {
   writeResponse,
 } from "./frames.ts";
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
+import type { ResponsePath } from "../broker/fetching.ts";
 import type { TopicPermission } from "./host.ts";
 import type { Login } from "./login.ts";
 import type { ProduceOrder } from "./time_slicing.ts";
@@ -40,6 +41,8 @@ export interface KafkaPeer {
   readonly login: Login;
   /** Keeps the connection's Produce requests in order. */
   readonly order: ProduceOrder;
+  /** Reports when a response has been sent. The connection sets it when it starts. */
+  responsePath?: ResponsePath;
   /**
    * Sends requests to the managers on behalf of the client. The managers check the client's
    * permissions and record its operations in the audit log.

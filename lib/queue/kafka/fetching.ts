@@ -96,6 +96,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
       maxBytes,
       maxWaitMs,
       signal: () => signal,
+      path: context.peer.responsePath,
     });
     return {
       responses: topics.map(({ topic, topicId, partitions }) => {
@@ -139,7 +140,10 @@ async function openPartition(
   const confirmation = epochCheck.require(context.peer, partition, currentLeaderEpoch);
   if (confirmation !== null) await confirmation;
   if (needsReadBarrier(partition, fetchOffset)) await partition.replica.readBarrier();
-  return new BatchReader(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), isolation);
+  const readerBytes = Math.min(partitionMaxBytes, maxBytes);
+  const reader = new BatchReader(partition, fetchOffset, readerBytes, isolation);
+  reader.isolatesLargeBatch = false;
+  return reader;
 }
 
 function partitionResponse(

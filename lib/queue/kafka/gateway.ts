@@ -11,7 +11,7 @@ import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
-import type { OtherConnection, OtherProtocol } from "../../consensus/net/other_protocols.ts";
+import { MAX_LENGTH_BYTE, type OtherConnection, type OtherProtocol } from "../../consensus/net/other_protocols.ts";
 import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
 import { principalName } from "../access/access.ts";
 import { delegated, requesterOf } from "../access/delegation.ts";
@@ -119,11 +119,10 @@ export class KafkaGateway implements OtherProtocol {
 
   /**
    * Returns whether a connection uses the Kafka protocol. A Kafka request begins with a four-byte
-   * length whose first byte is zero. The API key follows, which is an int16 below 256, so its first
-   * byte is also zero.
+   * length. The API key follows, which is an int16 below 256, so its first byte is zero.
    */
   accepts(firstBytes: Uint8Array): boolean {
-    return firstBytes[0] === 0 && firstBytes[4] === 0;
+    return firstBytes[0] <= MAX_LENGTH_BYTE && firstBytes[4] === 0;
   }
 
   async serve(connection: OtherConnection): Promise<void> {
@@ -177,7 +176,8 @@ export class KafkaGateway implements OtherProtocol {
     };
     const { dispatcher, unreadResponses } = this;
     const hold = connection.reportBufferedBytes.bind(connection);
-    const options = { socket, firstBytes, clock, dispatcher, peer, unreadResponses, hold };
+    const reserve = (bytes: number) => connection.reserve(bytes);
+    const options = { socket, firstBytes, clock, dispatcher, peer, unreadResponses, hold, reserve };
     await this.whenLevelIsKnown();
     await new KafkaConnection(options).serve();
   }

@@ -1,24 +1,25 @@
 /**
- * This module appends the batches of Kafka clients. A batch whose uncompressed records exceed the
- * size limit of a stored batch is split into several batches. The splitting is spread over many
- * event-loop turns. Meanwhile, later batches from the same connection to the same partition wait,
- * which preserves their order.
+ * This module appends the batches of Kafka clients. A large batch takes many event-loop turns.
+ * Meanwhile, later batches from the same connection to the same partition wait, which preserves
+ * their order. A cluster below feature level 3 cannot store large batches. It splits those that are
+ * large only when they are decompressed.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { type BatchHeader, readBatchHeader } from "../batch/batch_header.ts";
 import { isSplittable, splitBatch } from "../batch/split.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
-import { appendChecked, checkBatch, requireKeys } from "../broker/producing.ts";
+import { isTooLarge } from "../broker/large_batches.ts";
+import { appendChecked, appendLarge, checkUnlessLarge, requireKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { clientDisconnected } from "./time_slicing.ts";
 
 /**
- * The maximum number of waiting batches over all connections. A batch waits either to be split or
- * behind a batch that must be split. Further batches are refused.
+ * The maximum number of large batches, and batches that wait behind them, over all connections.
+ * Further batches are refused.
  */
 const MAX_WAITING_BATCHES = 64;
 
@@ -35,7 +36,7 @@ export class LargeBatches {
 
   /**
    * Appends one batch and resolves when it is committed. A batch that does not have to wait is
-   * proposed before this method returns. `signal` cancels a split when the client no longer waits
+   * proposed before this method returns. `signal` cancels a large batch when the client no longer waits
    * for the response.
    */
   async produce(
@@ -46,15 +47,18 @@ export class LargeBatches {
     ticket: BatchTicket | null = null,
   ): Promise<AppendResult> {
     const { raftGroupId } = partition;
-    const split = () => this.split(partition, batch, signal);
+    const storeLarge = () =>
+      partition.largeBatches.areSupported
+        ? appendLarge(partition, batch, "kafka", signal, ticket)
+        : this.split(partition, batch, signal);
     if (this.queues.get(peer)?.has(raftGroupId) !== true) {
       const header = validateUnsplit(partition, batch);
       if (header !== null) return await append(partition, batch, header, ticket);
-      return await this.enqueue(peer, raftGroupId, split);
+      return await this.enqueue(peer, raftGroupId, storeLarge);
     }
     return await this.enqueue(peer, raftGroupId, () => {
       const header = validateUnsplit(partition, batch);
-      return header === null ? split() : append(partition, batch, header, ticket);
+      return header === null ? storeLarge() : append(partition, batch, header, ticket);
     });
   }
 
@@ -65,7 +69,7 @@ export class LargeBatches {
   ): Promise<AppendResult> {
     if (this.waitingBatchCount >= MAX_WAITING_BATCHES) {
       const reason =
-        `${MAX_WAITING_BATCHES} batches are already waiting for large batches to be decompressed`;
+        `${MAX_WAITING_BATCHES} batches are already waiting for large batches to be stored`;
       throw new TrilogError("overloaded", `Cannot produce: ${reason}`);
     }
     const queues = this.queues.get(peer) ?? new KeyedMutex<string>(MAX_WAITING_BATCHES);
@@ -96,13 +100,13 @@ export class LargeBatches {
 }
 
 /**
- * Validates a batch. Returns its header if it can be stored unchanged, or null if it must be split.
+ * Validates a batch. Returns its header if it fits into one log entry, or null if it is large.
  */
 function validateUnsplit(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
   try {
-    return checkBatch(partition, batch);
+    return checkUnlessLarge(partition, batch);
   } catch (thrown) {
-    if (toTrilogError(thrown).code === "message_too_large" && isSplittable(batch)) return null;
+    if (isTooLarge(thrown) && isSplittable(batch)) return null;
     throw thrown;
   }
 }

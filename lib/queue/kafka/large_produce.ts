@@ -1,10 +1,11 @@
 /**
  * This module streams Produce requests that exceed the size limit of other requests, such as a
  * request with one batch for each of many partitions. Each partition is handled as a separate
- * request while the rest is still arriving, so a large request uses no more memory than a normal
- * one.
+ * request while the rest is still arriving, so a large request needs memory for only one large
+ * batch at a time. That memory is reserved before the batch is read.
  */
 
+import type { Release } from "../../base/byte_reservations.ts";
 import { limits } from "../../base/limits.ts";
 import { kafkaError } from "./error_codes.ts";
 import { type FrameReader, frameTooLarge } from "./frame_reader.ts";
@@ -29,6 +30,9 @@ export interface StartedRequest {
 /** Starts a request, which is passed without its length prefix. */
 type StartRequest = (request: Uint8Array) => Promise<StartedRequest>;
 
+/** Resolves when memory for a large batch is available, or with null if the connection has ended. */
+export type Reserve = (bytes: number) => Promise<Release | null>;
+
 /**
  * The responses for the partitions of one topic. Each is null if the client expects no response.
  */
@@ -44,10 +48,11 @@ export async function streamLargeProduce(
   reader: FrameReader,
   length: number,
   start: StartRequest,
+  reserve?: Reserve,
 ): Promise<StartedRequest> {
   const body = new StreamedBody(reader, length);
   const fields = await readFields(body, length);
-  const partitionRequests = new PartitionRequests(fields, start);
+  const partitionRequests = new PartitionRequests(fields, start, reserve);
   const topics: Topic[] = [];
   for (let topicsLeft = await body.count(); topicsLeft > 0; topicsLeft -= 1) {
     const topic = { ...await readTopic(body, fields.header.version), pendingResponses: [] };
@@ -103,7 +108,7 @@ class PartitionRequests {
   private inFlight: Promise<unknown>[] = [];
   private inFlightBytes = 0;
 
-  constructor(private readonly fields: Fields, private readonly startRequest: StartRequest) {}
+  constructor(private readonly fields: Fields, private readonly startRequest: StartRequest, private readonly reserve?: Reserve) {}
 
   /**
    * Reads the next partition and starts to append its batch. Waits if too many bytes are in flight.
@@ -111,17 +116,21 @@ class PartitionRequests {
   async start({ pendingResponses, ...topic }: Topic, body: StreamedBody): Promise<void> {
     const index = await body.int32();
     const bytes = await body.arrayOrBytesLength();
-    if (bytes > limits.batchBytes) {
+    if (bytes > limits.largeMessageBytes) {
       await body.skip(bytes);
       await body.skipTaggedFields();
-      const refused = { index, errorCode: kafkaError.messageTooLarge, baseOffset: -1 };
+      const errorMessage = `Cannot produce: the batch has ${bytes} bytes, and max.message.bytes ` +
+        `cannot exceed ${limits.largeMessageBytes}`;
+      const refused = { index, errorCode: kafkaError.messageTooLarge, errorMessage, baseOffset: -1 };
       pendingResponses.push(Promise.resolve(refused));
       return;
     }
-    const records = bytes === -1 ? null : await body.take(bytes);
-    await body.skipTaggedFields();
-    const { response } = await this.startRequest(this.requestOf(topic, index, records));
-    const partitionResponse = response.then((frame) => this.decodeResponse(frame));
+    const release = bytes > limits.batchBytes ? await this.reserve?.(bytes) : null;
+    const { response } = await this.readAndStart(topic, index, bytes, body).catch((thrown) => {
+      release?.();
+      throw thrown;
+    });
+    const partitionResponse = response.finally(release).then((frame) => this.decodeResponse(frame));
     pendingResponses.push(partitionResponse);
     this.inFlight.push(partitionResponse);
     this.inFlightBytes += bytes;
@@ -131,6 +140,17 @@ class PartitionRequests {
     await Promise.all(this.inFlight);
     this.inFlight = [];
     this.inFlightBytes = 0;
+  }
+
+  private async readAndStart(
+    topic: TopicRef,
+    index: number,
+    bytes: number,
+    body: StreamedBody,
+  ): Promise<StartedRequest> {
+    const records = bytes === -1 ? null : await body.take(bytes);
+    await body.skipTaggedFields();
+    return await this.startRequest(this.requestOf(topic, index, records));
   }
 
   private requestOf(topic: TopicRef, index: number, records: Uint8Array | null): Uint8Array {

@@ -1,7 +1,7 @@
 /**
  * This module handles Produce. Batches are appended unchanged, with two exceptions. The message
- * sets of old clients are converted to batches, and large compressed batches are split
- * (`large_batches.ts`).
+ * sets of old clients are converted to batches, and below feature level 3 large compressed batches
+ * are split (`large_batches.ts`).
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -9,7 +9,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
-import { MissingKeysError } from "../broker/producing.ts";
+import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";

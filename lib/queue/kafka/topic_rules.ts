@@ -3,6 +3,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
 import { CRC_START, readBatchHeader, shiftTimestamps } from "../batch/batch_header.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { CorruptBatchError, TimestampOutOfRange } from "../batch/varint.ts";
@@ -21,7 +22,8 @@ export function applyTopicSettings(
 ): number {
   const limitOf = (name: string) => Number(configs.cachedValue(topic, name) ?? Infinity);
   const maxBytes = limitOf("max.message.bytes");
-  if (batch.length > maxBytes) {
+  // The partition applies higher limits itself, because the cache may lag behind a raise.
+  if (batch.length > maxBytes && maxBytes < limits.batchBytes) {
     const reason = `the batch has ${batch.length} bytes, and max.message.bytes is ${maxBytes}`;
     throw new TrilogError("message_too_large", `Cannot produce to ${topic}: ${reason}`);
   }

@@ -86,12 +86,6 @@ const DURABILITY_DOC =
 const NO_THROTTLING_DOC = "Replication is not throttled. " + NO_EFFECT_DOC;
 const LEGACY_DOC = "Only earlier versions of Kafka have this setting. " + NO_EFFECT_DOC;
 
-/**
- * Returns the effective batch size limit. A topic's setting cannot raise the limit above the
- * broker's limit.
- */
-const effectiveBatchLimit = (value: string) => String(Math.min(Number(value), limits.batchBytes));
-
 export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "cleanup.policy": list(
     "delete",
@@ -132,17 +126,14 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   ),
   "max.decompressed.message.bytes": fixed(
     int(1),
-    String(limits.recordBytes),
+    String(limits.largeRecordBytes),
     "The maximum uncompressed size of a message, including its key and headers.",
   ),
-  "max.message.bytes": {
-    ...int(0)(
-      String(limits.batchBytes),
-      "The maximum compressed size of a batch from a Kafka client. No batch may be larger " +
-        `than ${limits.batchBytes} bytes.`,
-    ),
-    effectiveValue: effectiveBatchLimit,
-  },
+  "max.message.bytes": int(0)(
+    String(limits.batchBytes),
+    "The maximum size of a batch from a Kafka client, after compression. It can be raised to " +
+      `${limits.largeMessageBytes}.`,
+  ),
   "message.timestamp.after.max.ms": long(0)(
     FOREVER,
     "A message from a Kafka client is refused if its timestamp is more than this far in " +

@@ -12,6 +12,7 @@ import type {
   TopicMetadata,
 } from "../protocol/mod.ts";
 import { isUntilDone } from "../protocol/topic_options.ts";
+import { raisedLimitOf } from "../protocol/message_limit.ts";
 import { compactionOf } from "../protocol/compaction.ts";
 import type { Leader } from "./heartbeats.ts";
 import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
@@ -91,6 +92,7 @@ function assignedReplicasOf(
 ): Assignments["replicas"][number][] {
   const untilDone = isUntilDone(topicOptions.get(topic.name) ?? []);
   const compaction = compactionOf(topicOptions.get(topic.name) ?? []);
+  const maxMessageBytes = raisedLimitOf(topicOptions.get(topic.name) ?? []);
   return topic.partitions.flatMap((partition, number) => {
     if (!partition.placed.includes(replicaId)) return [];
     const { raftGroupId, epoch, replicas, initialMembers, retired } = partition;
@@ -118,6 +120,7 @@ function assignedReplicasOf(
       untilDone,
       compaction,
       isRestoring: restoredTopics.get(topic.name)?.isOpen === false,
+      maxMessageBytes,
     }];
   });
 }

@@ -198,6 +198,16 @@ const definitions = {
     THIRD_LEVEL,
   ),
   /**
+   * Holds part of a large batch, and changes nothing. The pieces of a batch are
+   * numbered from 0. See `pieces.ts`.
+   */
+  piece: defineCommand(130, { number: t.whole, bytes: t.binary }, THIRD_LEVEL),
+  /**
+   * Applies the large batch whose pieces are in the preceding `pieces` entries. `entry` is the
+   * batch or the command that contains it, with the batch cut off after its header.
+   */
+  large_batch: defineCommand(131, { pieces: t.whole, entry: t.binary }, THIRD_LEVEL),
+  /**
    * Replaces consecutive batches with one compacted batch, which contains their surviving messages
    * at the original offsets. See `compacted_batches.ts`.
    */

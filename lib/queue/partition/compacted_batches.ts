@@ -17,7 +17,7 @@ import { binarySearch } from "../../base/binary_search.ts";
 import * as t from "../../base/codec.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { readBatchHeader } from "../batch/batch_header.ts";
+import type { BatchHeader } from "../batch/batch_header.ts";
 
 const compacted = t.record({
   /**
@@ -43,11 +43,11 @@ export type CompactedBatch = t.Decoded<typeof compacted>;
  * filled in.
  */
 export function compactedBatchOf(
-  batch: Uint8Array,
+  header: BatchHeader,
   index: number,
   newestMs: number,
 ): CompactedBatch {
-  const { baseOffset: from, offsets, sizeBytes, maxTimestampMs } = readBatchHeader(batch);
+  const { baseOffset: from, offsets, sizeBytes, maxTimestampMs } = header;
   const latestMs = Math.max(0, maxTimestampMs);
   return { from, to: from + offsets, index, sizeBytes, maxTimestampMs: latestMs, newestMs };
 }

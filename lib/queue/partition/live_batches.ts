@@ -44,7 +44,13 @@ export interface SourceBatch {
   readonly isObsolete?: boolean;
 }
 
-export type MergedBatch = Pick<CommandOf<"place">, "batch" | "newestMs">;
+export interface MergedBatch extends Pick<CommandOf<"place">, "batch" | "newestMs"> {
+  /**
+   * This is set for a large batch. The batch is uncompressed then, and the caller must apply this
+   * codec, because that takes many turns of the event loop.
+   */
+  readonly largeCompression?: Compression;
+}
 
 /** A compacted batch that is being built. */
 interface PendingBatch {
@@ -109,9 +115,10 @@ export class LiveBatches {
     if (pending === null) return null;
     const { from, to, builder, compression, newestMs } = pending;
     if (builder.count === 0) return { batch: emptyBatch(from, to, 0), newestMs };
-    const batch = builder.finish({ compression, offsets: to - from });
+    const { isLarge } = builder;
+    const batch = builder.finish({ compression: isLarge ? "none" : compression, offsets: to - from });
     patchBaseOffset(batch, from, 0);
-    return { batch, newestMs };
+    return isLarge ? { batch, newestMs, largeCompression: compression } : { batch, newestMs };
   }
 
   /** Returns whether the messages can be merged into the batch that is being built. */

@@ -14,6 +14,7 @@ import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,
   NO_PRODUCER,
   readBatchHeader,
+  readDetachedHeader,
   requireContiguous,
   requireNoTransaction,
 } from "../batch/batch_header.ts";
@@ -70,6 +71,20 @@ const MAX_FIELDS = 11;
 const FIELDS_BEFORE_SUMMARIES = 7;
 /** The maximum number of expired job ids that one `stamp` command removes. */
 const IDS_PER_STAMP = 20_000;
+
+/**
+ * The context of an entry that contains a batch. For a large batch, `index` is that of its first
+ * piece, and the entry contains only the batch's header.
+ */
+interface BatchContext extends ApplyContext {
+  readonly isLarge?: true;
+}
+
+type SingleEntryCommand = Exclude<PartitionCommand, { kind: "piece" | "large_batch" }>;
+
+function headerOf(batch: Uint8Array, { isLarge }: BatchContext): BatchHeader {
+  return isLarge ? readDetachedHeader(batch) : readBatchHeader(batch);
+}
 
 export class PartitionMachine implements StateMachine {
   private index = new OffsetIndex();
@@ -153,7 +168,7 @@ export class PartitionMachine implements StateMachine {
   get compactedBatches():
     & Pick<
       CompactedBatches,
-      "isEmpty" | "end" | "firstDirtyOffset" | "last" | "deleteHorizonRound" | "sizeBytes"
+      "isEmpty" | "end" | "firstDirtyOffset" | "last" | "deleteHorizonRound" | "sizeBytes" | "at"
     >
     & Iterable<CompactedBatch> {
     return this.index.compactedBatches;
@@ -273,11 +288,16 @@ export class PartitionMachine implements StateMachine {
   apply(command: Uint8Array, context: ApplyContext): Packable {
     this.recordAppendTime(context);
     this.senders = tablesForEntry(this.senders, context);
-    return catchRefusal(() =>
-      isBatch(command)
-        ? produceResponse.encode(this.append(command, context))
-        : this.run(decodeCommand(command, levelOf(context)), context)
-    );
+    return catchRefusal(() => this.applyEntry(command, context));
+  }
+
+  private applyEntry(data: Uint8Array, context: BatchContext): Packable {
+    if (isBatch(data)) return produceResponse.encode(this.append(data, context));
+    const command = decodeCommand(data, levelOf(context));
+    if (command.kind === "piece") return null;
+    if (command.kind !== "large_batch") return this.run(command, context);
+    const index = context.index - command.pieces;
+    return this.applyEntry(command.entry, { ...context, index, isLarge: true });
   }
 
   /**
@@ -402,10 +422,10 @@ export class PartitionMachine implements StateMachine {
   }
 
   /** Assigns offsets to a batch. The leader validated its records before it proposed the batch. */
-  private append(batch: Uint8Array, context: ApplyContext): ProduceResult {
-    const header = readBatchHeader(batch);
+  private append(batch: Uint8Array, context: BatchContext): ProduceResult {
+    const header = headerOf(batch, context);
     requireContiguous(header);
-    if (header.sizeBytes !== batch.length) {
+    if (header.sizeBytes !== batch.length && !context.isLarge) {
       // The entry contains extra bytes after the end of the batch.
       throw new TrilogError("invalid_batch", "Cannot append batch: bytes follow it");
     }
@@ -431,7 +451,7 @@ export class PartitionMachine implements StateMachine {
     const { batch, idHash, dueAtMs, uniqueForMs } = command;
     const { timeMs } = context;
     // A retry is recognised first, because its id may have expired or been forgotten meanwhile.
-    const original = this.originalOf(readBatchHeader(batch), timeMs);
+    const original = this.originalOf(headerOf(batch, context), timeMs);
     if (original !== null) return { ...original, duplicate: false };
     const existing = this.ids.find(idHash, timeMs);
     if (existing !== null) return { baseOffset: existing.offset, timeMs, duplicate: true };
@@ -456,7 +476,7 @@ export class PartitionMachine implements StateMachine {
     return result;
   }
 
-  private run(command: PartitionCommand, context: ApplyContext): Packable {
+  private run(command: SingleEntryCommand, context: ApplyContext): Packable {
     if (command.kind === "append_unique") {
       return produceResponse.encode(this.appendUnique(command, context));
     }
@@ -475,7 +495,7 @@ export class PartitionMachine implements StateMachine {
   }
 
   private change(
-    command: Exclude<PartitionCommand, OffsetCommand | { kind: "summary" | `append_${string}` }>,
+    command: Exclude<SingleEntryCommand, OffsetCommand | { kind: "summary" | `append_${string}` }>,
     context: ApplyContext,
   ): void {
     switch (command.kind) {
@@ -551,7 +571,7 @@ export class PartitionMachine implements StateMachine {
   }
 
   private restoreBatch(batch: Uint8Array, context: ApplyContext): void {
-    const compactedBatch = compactedBatchOf(batch, context.index, context.timeMs);
+    const compactedBatch = compactedBatchOf(headerOf(batch, context), context.index, context.timeMs);
     if (compactedBatch.to > MAX_ADVANCE_OFFSET || !this.index.restore(compactedBatch)) {
       // The batch overlaps existing offsets, or producers have written to the partition.
       const reason = `it ends at ${this.endOffset}, and others have written to it`;
@@ -575,7 +595,7 @@ export class PartitionMachine implements StateMachine {
     { after, offset, batch }: CommandOf<"restore_at">,
     context: ApplyContext,
   ): void {
-    const header = batch === null ? null : readBatchHeader(batch);
+    const header = batch === null ? null : headerOf(batch, context);
     const end = offset + (header?.offsets ?? 0);
     if (end <= this.restoredEnd()) return;
     if (after !== this.endOffset || offset < after || end > MAX_ADVANCE_OFFSET) {
@@ -597,7 +617,7 @@ export class PartitionMachine implements StateMachine {
     context: ApplyContext,
   ): void {
     const { index, timeMs } = context;
-    const compactedBatch = compactedBatchOf(batch, index, newestMs);
+    const compactedBatch = compactedBatchOf(headerOf(batch, context), index, newestMs);
     const { from, to } = compactedBatch;
     if (!this.index.replaceWithCompacted(compactedBatch)) {
       // The offset range no longer starts and ends at batch boundaries.

@@ -19,7 +19,7 @@ export interface Calls {
     address: string,
     method: string,
     params: Packable,
-    options: { readonly deadlineMs: number; readonly checkLevel?: LevelCheck },
+    options: { readonly deadlineMs: number; readonly checkLevel?: LevelCheck; readonly mayBeLarge?: true | undefined },
   ): Promise<Packable>;
 }
 
@@ -59,11 +59,11 @@ export function callEncoded<Request>(
   request: Request,
   deadlineMs: number,
 ): Promise<Packable> {
-  const { name, request: codec } = method;
+  const { name, request: codec, mayBeLarge } = method;
   const check = levelCheckFor(method, request);
   let serverLevel = Infinity;
   const checkLevel = (level: number) => check(serverLevel = level);
-  const call = caller.call(address, name, codec.encode(request), { deadlineMs, checkLevel });
+  const call = caller.call(address, name, codec.encode(request), { deadlineMs, checkLevel, mayBeLarge });
   if (!method.mayOmitLaterFields) return call;
   return call.catch((thrown) => {
     const isRefusedHere = isUnsupportedVersion(thrown) && !toTrilogError(thrown).answered;
@@ -97,6 +97,7 @@ export interface Handlers<Call> {
     handler: (params: Packable, call: Call) => Packable | Promise<Packable>,
     allowedCallers?: AllowedCallers,
   ): void;
+  acceptLargeRequests?(name: string): void;
 }
 
 /** Returns the caller's feature level, or undefined if it is unknown. */
@@ -148,4 +149,5 @@ export function serve<Request, Reply, Call>(
     });
   };
   rpc.handle(method.name, handler, allowedCallers);
+  if (method.mayBeLarge) rpc.acceptLargeRequests?.(method.name);
 }

@@ -111,6 +111,8 @@ const assignedReplica = t.record({
    * compaction.
    */
   isRestoring: t.since(THIRD_LEVEL, t.flag, false),
+  /** The topic's limit on the size of messages if it has been raised, and 0 otherwise. */
+  maxMessageBytes: t.since(THIRD_LEVEL, t.whole, 0),
 });
 /**
  * The desired state of a partition on one broker. The broker hosts a replica if it is listed in

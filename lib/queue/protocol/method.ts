@@ -33,6 +33,8 @@ export interface Method<Request, Result> {
    * older server gets the request without them, instead of none at all.
    */
   readonly mayOmitLaterFields?: true;
+  /** Marks a method whose request may contain a large batch, and so exceed the usual frame size. */
+  readonly mayBeLarge?: true;
 }
 
 /** The feature level that introduced a method. Requests are not sent to servers below it. */
@@ -68,6 +70,9 @@ export function method<Request extends Schema, Result extends Schema>(
 
 /** Declares a method that changes nothing. */
 export const readMethod: typeof method = (...schema) => ({ ...method(...schema), isRead: true });
+
+/** Declares a method that is marked as {@link Method.mayBeLarge}. */
+export const batchMethod: typeof method = (...schema) => ({ ...method(...schema), mayBeLarge: true });
 
 /** Marks a method as {@link Method.mayOmitLaterFields}. */
 export function omittingLaterFields<Request, Result>(

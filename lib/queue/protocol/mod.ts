@@ -28,6 +28,7 @@ export * from "./sqs.ts";
 export * from "./status.ts";
 export * from "./store.ts";
 export * from "./compaction.ts";
+export * from "./message_limit.ts";
 export * from "./topic_options.ts";
 export * from "./transactional_ids.ts";
 export * from "./transactions.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import { batchMethod, method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 
 /**
  * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of
@@ -12,7 +12,7 @@ import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } 
  */
 export type Acks = "quorum" | "leader";
 
-export const produceMethod = method("broker.produce", {
+export const produceMethod = batchMethod("broker.produce", {
   ...partitionFields,
   /** One record batch in the stored format. */
   batch: t.binary,

@@ -1,0 +1,162 @@
+/**
+ * This module admits large batches to a partition (see `../batch/size_limits.ts`). It applies the
+ * topic's limit, validates a batch without blocking the process, and lets only one large batch at a
+ * time be uncommitted, so that small batches always find room in the leader's log.
+ */
+
+import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import { type BatchHeader, correctMaxTimestamp, readBatchHeader } from "../batch/batch_header.ts";
+import { recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
+import { validateLarge } from "../batch/large_validation.ts";
+import { type SizeLimits, sizeLimitsOf, whyTooLarge } from "../batch/size_limits.ts";
+import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
+import { MissingKeysError } from "./missing_keys.ts";
+import type { ServedPartition } from "./served_partition.ts";
+
+/** The number of batches that may wait for their turn. Further ones are refused as `overloaded`. */
+const MAX_WAITING = 64;
+/** A limit that was raised just before a batch was sent reaches the broker within this time. */
+const ASSIGNMENT_DELAY_MS = 200;
+
+/** What a partition needs from its broker to accept large batches. */
+export interface LargeBatchHost {
+  /** Returns the cluster's feature level, or null while it is unknown. */
+  clusterLevel(): number | null;
+  /** Returns the topic's limit if it was raised, 0 if it was not, and null while that is unknown. */
+  raisedLimit(): number | null;
+  readonly coordinators: CoordinatorPreparation;
+  /** Lets the broker validate one batch at a time, because that holds its records in memory. */
+  readonly validations: KeyedMutex<"validate">;
+}
+
+export function newValidationMutex(): LargeBatchHost["validations"] {
+  return new KeyedMutex(MAX_WAITING);
+}
+
+/**
+ * The source of a batch, which determines its limit. Kafka limits the size of a batch as it is
+ * sent. trilog's own clients are limited by the size of each message, unless they compress it. A
+ * backup may contain anything that a partition has stored.
+ */
+export type BatchSource = "kafka" | "trilog" | "backup";
+
+/** Returns whether the validation for a single log entry has failed because a batch is large. */
+export function isTooLarge(thrown: unknown): boolean {
+  return toTrilogError(thrown).code === "message_too_large";
+}
+
+export class LargeBatches {
+  /** The broker, or null if the partition accepts no large batches. */
+  host: LargeBatchHost | null = null;
+  private readonly appends = new KeyedMutex<"append">(MAX_WAITING);
+
+  constructor(private readonly partition: ServedPartition, private readonly clock: Clock) {}
+
+  /** Whether the cluster's feature level allows large batches. */
+  get areSupported(): boolean {
+    const { host, partition: { replica } } = this;
+    return host !== null && Math.max(replica.level, host.clusterLevel() ?? 0) >= THIRD_LEVEL;
+  }
+
+  /**
+   * Validates a large batch, and then calls `append`, which must propose it and resolve when it is
+   * committed. `signal` stops the work when the sender no longer waits.
+   */
+  async admit<Result>(
+    batch: Uint8Array,
+    source: BatchSource,
+    signal: AbortSignal | null,
+    append: (header: BatchHeader) => Promise<Result>,
+  ): Promise<Result> {
+    const { partition, clock } = this;
+    const { validations, coordinators } = this.host!;
+    if (source !== "backup") await this.requireWithinLimit(batch, source);
+    const yieldNow = async () => {
+      await yieldToEventLoop(clock);
+      if (!signal?.aborted) return;
+      const reason = "the sender no longer waits for the response";
+      throw new TrilogError("cancelled", `Cannot produce to ${partition.label}: ${reason}`);
+    };
+    return await this.inTurn(async () => {
+      const header = await validations.run("validate", () => this.validate(batch, source, yieldNow));
+      await requireLevel(partition, THIRD_LEVEL, coordinators, "store a large batch in");
+      await yieldNow();
+      partition.requireLeader("produce to");
+      return await append(header);
+    });
+  }
+
+  /** Runs `append` when the partition's earlier large batches have been committed or refused. */
+  inTurn<Result>(append: () => Promise<Result>): Promise<Result> {
+    return this.appends.run("append", append);
+  }
+
+  private async requireWithinLimit(batch: Uint8Array, source: BatchSource): Promise<void> {
+    if (this.whyOverLimit(batch, source) === null) return;
+    await sleep(this.clock, ASSIGNMENT_DELAY_MS);
+    const reason = this.whyOverLimit(batch, source);
+    if (reason !== null) throw overLimitError(this.partition, reason);
+  }
+
+  private whyOverLimit(batch: Uint8Array, source: BatchSource): string | null {
+    const raisedLimit = this.host!.raisedLimit();
+    if (raisedLimit === null) {
+      const reason = "its leader has not received the topic's settings from the managers yet";
+      throw new TrilogError("unavailable", `Cannot produce to ${this.partition.label}: ${reason}`);
+    }
+    if (source === "kafka") {
+      const maxBytes = raisedLimit || limits.batchBytes;
+      if (batch.length <= maxBytes) return null;
+      return `the batch has ${batch.length} bytes, and max.message.bytes is ${maxBytes}`;
+    }
+    const max = sizeLimitsOf(raisedLimit || limits.messageBytes);
+    const mayFit = batch.length <= limits.largeBatchBytes;
+    if (mayFit && readBatchHeader(batch).compression === "none") {
+      const reason = whyMessageTooLarge(batch, max);
+      if (reason !== null) return reason;
+    }
+    if (batch.length <= max.batchBytes) return null;
+    return `the batch has ${batch.length} bytes, and the limit is ${max.batchBytes}`;
+  }
+
+  private async validate(
+    batch: Uint8Array,
+    source: BatchSource,
+    yieldNow: () => Promise<void>,
+  ): Promise<BatchHeader> {
+    const { partition } = this;
+    const isStored = source === "backup";
+    const needsKeys = !isStored && partition.compaction() !== null;
+    const keyless: number[] = [];
+    const inspect = ({ key }: StoredRecord, position: number) => {
+      if (needsKeys && key === null) keyless.push(position);
+    };
+    const header = await validateLarge(batch, { isStored, inspect, yieldNow });
+    if (keyless.length > 0) throw new MissingKeysError(partition.label, keyless);
+    // Searches by timestamp rely on a correct maximum timestamp in the header.
+    if (readBatchHeader(batch).maxTimestampMs !== header.maxTimestampMs) {
+      correctMaxTimestamp(batch, header.maxTimestampMs);
+    }
+    return header;
+  }
+}
+
+/** Checks the first message of a batch. trilog's clients send a large message in a batch of its own. */
+function whyMessageTooLarge(batch: Uint8Array, max: SizeLimits): string | null {
+  const first = recordsAsStored(batch).next().value;
+  if (first === undefined) return null;
+  const valueBytes = first.value?.length ?? 0;
+  return whyTooLarge(valueBytes, valueBytes + (first.key?.length ?? 0) + first.headers.length, max);
+}
+
+function overLimitError({ label, topic }: ServedPartition, reason: string): TrilogError {
+  const remedy = `\`trilog topic alter ${topic} --max-message-bytes SIZE\` raises the limit`;
+  return new TrilogError(
+    "message_too_large",
+    `Cannot send message to ${label}: ${reason}; ${remedy} up to 16 MiB`,
+  );
+}

@@ -1,0 +1,35 @@
+/**
+ * PURE. This module defines the topic options that raise the size limit of messages. Earlier
+ * releases accepted any value for Kafka's setting but never applied a high one. The value therefore
+ * raises the limit only together with a second option, which is set with it from feature level 3
+ * on. An upgrade thus does not admit messages that older clients cannot read.
+ */
+
+import { limits } from "../../base/limits.ts";
+import type { TopicOption } from "./topic_options.ts";
+
+export const MAX_MESSAGE_BYTES = "max.message.bytes";
+/** If this option is `true`, {@link MAX_MESSAGE_BYTES} may exceed the standard limits. */
+export const LARGE_MESSAGES = "trilog.large.messages";
+
+/** Returns a topic's limit if it has been raised, and 0 otherwise. */
+export function raisedLimitOf(options: readonly TopicOption[]): number {
+  const valueOf = (wanted: string) => options.find(({ name }) => name === wanted)?.value;
+  const bytes = valueOf(LARGE_MESSAGES) === "true" ? Number(valueOf(MAX_MESSAGE_BYTES)) : 0;
+  const isRaised = Number.isSafeInteger(bytes) && bytes > limits.messageBytes;
+  return isRaised ? Math.min(bytes, limits.largeMessageBytes) : 0;
+}
+
+/** Returns the size of the largest value that trilog's own clients may send to a topic. */
+export function messageLimitOf(options: readonly TopicOption[]): number {
+  return raisedLimitOf(options) || limits.messageBytes;
+}
+
+/** Returns the changes that give a topic a limit. A null value removes an option. */
+export function messageLimitChanges(bytes: number): { name: string; value: string | null }[] {
+  const isRaised = bytes > limits.messageBytes;
+  return [
+    { name: MAX_MESSAGE_BYTES, value: isRaised ? String(bytes) : null },
+    { name: LARGE_MESSAGES, value: isRaised ? "true" : null },
+  ];
+}
