@@ -242,6 +242,8 @@ export const limits = {
 
   /** The size of one HTTP request body. It fits the largest message plus JSON escapes. */
   httpBodyBytes: 2 * MIB,
+  /** The size of the body of an HTTP request that sends messages. It fits 16 MiB in base64. */
+  httpMessagesBodyBytes: 24 * MIB,
   /** The size of an SQS request body. Some SDKs escape a character such as `<` as six bytes. */
   sqsBodyBytes: 6 * MIB + 256 * KIB,
   /** The total size of the bodies of all HTTP requests that are being received or handled. */

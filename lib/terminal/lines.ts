@@ -27,23 +27,25 @@ interface LineBatch {
 /**
  * Yields non-empty batches of lines, one batch per chunk read. The lines are views into the chunks.
  * If a line is longer than `maxBytes`, it yields the preceding lines and then throws
- * `message_too_large`. Memory use is bounded regardless of the length of a line.
+ * `message_too_large`. Memory use is bounded regardless of the length of a line. If `maxBytes` is a
+ * function, it is called for each chunk.
  */
 export async function* readLineBatches(
   input: AsyncIterable<Uint8Array>,
-  maxBytes: number = limits.messageBytes,
+  maxBytes: number | (() => number) = limits.messageBytes,
 ): AsyncGenerator<Uint8Array[], void, void> {
+  const limit = typeof maxBytes === "number" ? () => maxBytes : maxBytes;
   let lineNumber = 0;
-  for await (const { lines, tooLong } of splitLines(input, maxBytes)) {
+  for await (const { lines, tooLong } of splitLines(input, limit)) {
     lineNumber += lines.length;
     if (lines.length > 0) yield lines;
-    if (tooLong) throw lineTooLong(lineNumber + 1, maxBytes);
+    if (tooLong) throw lineTooLong(lineNumber + 1, limit());
   }
 }
 
 async function* splitLines(
   input: AsyncIterable<Uint8Array>,
-  maxBytes: number,
+  limit: () => number,
 ): AsyncGenerator<LineBatch, void, void> {
   /** The pieces of the current, unfinished line. */
   let partialLine: Uint8Array[] = [];
@@ -51,6 +53,7 @@ async function* splitLines(
   /** Whether the rest of an overlong line is being skipped. */
   let skipping = false;
   for await (const chunk of input) {
+    const maxBytes = limit();
     let lines: Uint8Array[] = [];
     let offset = 0;
     for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, offset)) {
@@ -109,7 +112,7 @@ export async function* readTextLines(
   { maxBytes = limits.messageBytes, binaryHint = "" }: TextLineOptions = {},
 ): AsyncGenerator<string | TrilogError, void, void> {
   let lineNumber = 0;
-  for await (const { lines, tooLong } of splitLines(textChunks(input), maxBytes)) {
+  for await (const { lines, tooLong } of splitLines(textChunks(input), () => maxBytes)) {
     for (const line of lines) {
       lineNumber += 1;
       const text = lineText(line);

@@ -282,7 +282,7 @@ class BackupReader {
     const header = this.readBytes(PART_HEADER_BYTES) ?? this.truncated();
     const length = viewOf(header).getUint32(0, true);
     const crc = viewOf(header).getUint32(4, true);
-    if (length === 0 || length > limits.peerFrameBytes) damaged("has an impossible length");
+    if (length === 0 || length > limits.largeFrameBytes) damaged("has an impossible length");
     const payload = this.readBytes(length) ??
       (this.hasEndPart() ? damaged("has a wrong length") : this.truncated());
     if (crc32(payload) !== crc) damaged("fails its checksum");

@@ -294,7 +294,7 @@ function whyRejected(step: Step): string | null {
         return `the offsets of ${partitionLabel(step)} are too high`;
       }
       const request = { ...route, ...step.request };
-      return whyOversized(protocol.restoreBatchesMethod, request, limits.clientFrameBytes);
+      return whyOversized(protocol.restoreBatchesMethod, request, limits.largeFrameBytes);
     }
     case "jobs":
       return whyOversized(protocol.restoreJobsMethod, { ...route, ...step.request });

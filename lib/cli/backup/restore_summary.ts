@@ -8,6 +8,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { validateStored } from "../../queue/batch/batch_reader.ts";
+import { LARGEST_LIMITS } from "../../queue/batch/size_limits.ts";
 import { endOfSavedSharePartition, type UserRecord } from "../../queue/protocol/mod.ts";
 import { type BackedUpTopic, type Part, readBackup, throwCorrupt } from "./backup_file.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
@@ -115,7 +116,7 @@ class SummaryReader {
 
   private addBatch(part: PartOf<"batch">): void {
     try {
-      const { baseOffset, offsets, count } = validateStored(part.bytes);
+      const { baseOffset, offsets, count } = validateStored(part.bytes, LARGEST_LIMITS);
       const { start = 0, end = 0 } = this.offsets.get(partitionLabel(part)) ?? {};
       this.offsets.set(partitionLabel(part), { start, end: Math.max(end, baseOffset + offsets) });
       this.messages += count;

@@ -7,10 +7,10 @@ import { unlessAborted } from "../../base/abort.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { limits } from "../../base/limits.ts";
 import { detectUtf16, textChunks } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
 import { compressions } from "../../queue/batch/compression.ts";
+import type { SizeLimits } from "../../queue/batch/size_limits.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../../queue/client/job_ids.ts";
 import { validJobId } from "../../queue/client/job_message.ts";
 import type { Producer } from "../../queue/client/producer.ts";
@@ -19,7 +19,6 @@ import { PRIORITIES, retentionConflict, validDelayMs } from "../../queue/protoco
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
-import { readLineBatches } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
@@ -35,13 +34,9 @@ import {
   separatorOf,
   withSchedule,
 } from "./message_readers.ts";
+import { TopicLimit } from "./topic_limit.ts";
 import { produceUnique, readOnlyMessage } from "./unique_job.ts";
 
-/**
- * The maximum length of a JSON line. It is long enough for the largest message in base64, or as
- * text with some escape sequences.
- */
-const MAX_JSON_LINE_BYTES = 2 * limits.recordBytes;
 /** How long to wait for the messages in flight after a failure. */
 const DRAIN_TIMEOUT_MS = 5_000;
 
@@ -130,7 +125,7 @@ export function produceLines(
     throw new TrilogError("usage", `Cannot use --receipts: ${reason}`);
   }
   const schedule = scheduleOf(flags);
-  const toMessage = withSchedule(
+  const readMessage = withSchedule(
     readerOf(flags, terminal),
     schedule,
     () => clockOf(flags).wallMs(),
@@ -141,7 +136,9 @@ export function produceLines(
       delayOf(schedule, clockOf(flags).wallMs()),
     );
     if (conflict !== null) printError(terminal, `warning: ${conflict}`);
-    const batches = readLineBatches(inputOf(flags, terminal), maxLineBytes(flags));
+    const limit = new TopicLimit(client, args.topic);
+    const batches = limit.lines(inputOf(flags, terminal), (max) => maxLineBytes(flags, max));
+    const toMessage = limit.checking(readMessage);
     if (flags.id !== undefined) {
       const message = await readOnlyMessage(batches, toMessage, signal);
       const { id, uniqueFor: uniqueForMs = DEFAULT_UNIQUE_FOR_MS, timeout: deadlineMs, receipts } =
@@ -181,11 +178,12 @@ export function produceLines(
 
 /**
  * Returns the size limit of a line. A line that also holds a key may be longer than the limit for
- * values, because the size of the value is checked separately.
+ * values, because the size of the value is checked separately. A JSON line may hold the largest
+ * message in base64, or as text with some escape sequences.
  */
-function maxLineBytes({ input, keySeparator }: ProduceFlags): number {
-  if (input === "json") return MAX_JSON_LINE_BYTES;
-  return keySeparator === undefined ? limits.messageBytes : limits.recordBytes;
+function maxLineBytes({ input, keySeparator }: ProduceFlags, max: SizeLimits): number {
+  if (input === "json") return 2 * max.recordBytes;
+  return keySeparator === undefined ? max.valueBytes : max.recordBytes;
 }
 
 /**

@@ -10,7 +10,12 @@ import {
   configureTopicMethod,
   deleteTopicMethod,
   isUntilDone,
+  LARGE_MESSAGES,
+  MAX_MESSAGE_BYTES,
+  messageLimitChanges,
   metadataMethod,
+  raisedLimitOf,
+  requireMessageLimit,
   type ResponseOf,
   SQS_OPTION_PREFIX,
   type TopicMetadata,
@@ -52,6 +57,11 @@ const autoCreate = {
   help: "whether the topic is recreated if a Kafka client uses it after it was deleted",
 } as const;
 
+const maxMessageBytes = {
+  type: "size",
+  help: "size limit of a message, from 1MiB, the default of a new topic, to 16MiB",
+} as const;
+
 export const createFlags = {
   partitions: {
     type: "integer",
@@ -78,6 +88,7 @@ export const createFlags = {
   },
   autoCreate: { ...autoCreate, default: "on" },
   untilDone: { type: "boolean", help: "delete messages once every group has finished them" },
+  maxMessageBytes,
 } as const;
 
 export async function createTopic(
@@ -89,9 +100,10 @@ export async function createTopic(
 ): Promise<void> {
   const { partitions } = flags;
   const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
-  const { compact, untilDone } = flags;
+  const { compact, untilDone, maxMessageBytes = limits.messageBytes } = flags;
+  requireMessageLimit(maxMessageBytes);
   const autoCreate = flags.autoCreate === "on";
-  const options = optionsOfNewTopic({ ...settings, compact, untilDone, autoCreate });
+  const options = optionsOfNewTopic({ ...settings, compact, untilDone, autoCreate, maxMessageBytes });
   await requestTopicCreation(
     callManager,
     name,
@@ -151,6 +163,7 @@ export const alterFlags = {
     choices: ["on", "off"],
     help: "whether to delete messages once every group has finished them",
   },
+  maxMessageBytes,
 } as const;
 
 export async function alterTopic(
@@ -166,10 +179,14 @@ export async function alterTopic(
   const changesSizeOrRetention = partitions !== null || retentionBytes !== null ||
     retentionMs !== null;
   const options: { name: string; value: string | null }[] = [];
-  const { autoCreate, untilDone } = flags;
+  const { autoCreate, untilDone, maxMessageBytes } = flags;
   // A null value removes the option.
   if (autoCreate) options.push({ name: AUTO_CREATE, value: autoCreate === "on" ? null : "false" });
   if (untilDone) options.push({ name: UNTIL_DONE, value: untilDone === "on" ? "true" : null });
+  if (maxMessageBytes !== undefined) {
+    requireMessageLimit(maxMessageBytes);
+    options.push(...messageLimitChanges(maxMessageBytes));
+  }
   if (!changesSizeOrRetention && options.length === 0) {
     throw new TrilogError(
       "usage",
@@ -193,8 +210,9 @@ export async function alterTopic(
   }
   const topic = await readTopic(callManager, "alter", name);
   const size = counted(topic.partitions.length, "partition");
-  const retention = retentionText(topic.settings, await readOptions(callManager, name));
-  await printResult(output, topicObject(topic), `topic ${name} now has ${size}, ${retention}`);
+  const stored = await readOptions(callManager, name);
+  const summary = `topic ${name} now has ${size}, ${retentionText(topic.settings, stored)}`;
+  await printResult(output, topicObject(topic), [summary, ...limitLines(stored)]);
 }
 
 export async function deleteTopic(
@@ -230,9 +248,10 @@ async function readOptions(
 
 function optionLines(options: readonly TopicOption[]): string[] {
   const kafkaOptions = options.filter(({ name }) =>
-    name !== AUTO_CREATE && name !== UNTIL_DONE && !name.startsWith(SQS_OPTION_PREFIX)
+    ![AUTO_CREATE, UNTIL_DONE, LARGE_MESSAGES].includes(name) && !name.startsWith(SQS_OPTION_PREFIX)
   );
   return [
+    ...limitLines(options),
     ...(options.some(({ name }) => name.startsWith(SQS_OPTION_PREFIX))
       ? ["an SQS queue, whose attributes are shown by aws sqs get-queue-attributes"]
       : []),
@@ -243,6 +262,13 @@ function optionLines(options: readonly TopicOption[]): string[] {
       ? ["once deleted, it is not recreated when a Kafka client uses it"]
       : []),
   ];
+}
+
+function limitLines(options: readonly TopicOption[]): string[] {
+  const raisedLimit = raisedLimitOf(options);
+  if (raisedLimit > 0) return [`messages may have up to ${formatSize(raisedLimit)}`];
+  const isIgnored = options.some(({ name, value }) => name === MAX_MESSAGE_BYTES && Number(value) > limits.batchBytes);
+  return isIgnored ? [`${MAX_MESSAGE_BYTES} was set before the upgrade and takes effect when it is set again`] : [];
 }
 
 type Row = PartitionRow & {

@@ -267,8 +267,15 @@ class RpcLink extends Link {
         this.rejectCall(call, new TrilogError("overloaded", text));
       }
     } catch (thrown) {
-      this.rejectCall(call, toTrilogError(thrown));
+      const error = toTrilogError(thrown);
+      const isLargeMessage = call.mayBeLarge && error.code === "frame_too_large";
+      this.rejectCall(call, isLargeMessage ? this.messageTooLarge(connection) : error);
     }
+  }
+
+  private messageTooLarge({ lastFrameBytes }: Connection): TrilogError {
+    const reason = `the request has ${lastFrameBytes} bytes, which exceeds the server's limit`;
+    return new TrilogError("message_too_large", `Cannot send message to ${this.address}: ${reason}`);
   }
 
   private rejectCall(call: PendingCall, error: TrilogError): void {

@@ -12,7 +12,7 @@ import type { Principal } from "../../consensus/net/credentials.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import { serve } from "../protocol/calls.ts";
 import { type Requester, requesterFields } from "../protocol/coordinators.ts";
-import { type Method, method } from "../protocol/method.ts";
+import { batchMethod, type Method, method } from "../protocol/method.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -39,7 +39,7 @@ export const delegatedMethod = method("manager.delegated", delegatedRequest, t.p
  * level. A broker that implements it checks the client's permissions even while an upgrade is in
  * progress.
  */
-export const brokerDelegatedMethod = method("broker.delegated", delegatedRequest, t.packed);
+export const brokerDelegatedMethod = batchMethod("broker.delegated", delegatedRequest, t.packed);
 
 /** Returns a wrapper that sends each request to the managers on behalf of `principal`. */
 export function delegated(

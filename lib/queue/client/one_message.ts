@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { BatchBuilder, type RecordHeader } from "../batch/batch_writer.ts";
+import type { Compression } from "../batch/compression.ts";
 import type { PartitionPin, PartitionRequests } from "./access.ts";
 import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../protocol/mod.ts";
@@ -13,11 +14,16 @@ export interface OneMessage {
   readonly key?: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
+  /**
+   * The codec of the batch from which the message is copied. A large message may fit into a topic
+   * only when it is compressed, so its copy is compressed too.
+   */
+  readonly compression?: Compression;
 }
 
 /** Returns the batch of a request that consists of one message. See {@link sendOneMessage}. */
 export function singleMessageBatch(
-  { key = null, value, headers = [] }: OneMessage,
+  { key = null, value, headers = [], compression = "none" }: OneMessage,
   timestampMs: number,
   identity: number,
 ): Uint8Array {
@@ -28,6 +34,8 @@ export function singleMessageBatch(
     producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
     producerEpoch: 0,
     baseSequence: 0,
+    // Servers send such copies, and gzip would block them for longer than an election timeout.
+    compression: builder.isLarge && compression !== "none" ? "zstd" : "none",
   });
 }
 

@@ -26,8 +26,8 @@ export interface OutgoingMessage {
    */
   readonly key?: BytesOrText | null;
   /**
-   * The value, of at most 1 MiB. Text is sent as UTF-8. By convention, null marks a deletion (a
-   * tombstone).
+   * The value, of at most 1 MiB unless the topic has a higher `maxMessageBytes`. Text is sent as
+   * UTF-8. By convention, null marks a deletion (a tombstone).
    */
   readonly value: BytesOrText | null;
   /**

@@ -44,6 +44,8 @@ interface Batch {
   /** One callback per message. */
   readonly callbacks: readonly DeliveryCallback[];
   readonly bufferedBytes: number;
+  /** Whether the batch holds a large message. No other batch is in flight together with it. */
+  readonly isLarge: boolean;
   /** The monotonic time at which the batch fails unless it has been acknowledged. */
   readonly deadlineMs: number;
   /** The monotonic time of the first attempt, or null before that. */
@@ -74,6 +76,8 @@ interface Flush {
  * connections.
  */
 const ATTEMPT_TIMEOUT_MS = 3_000;
+/** A large batch may have to wait at the broker for the large batches of other producers. */
+const LARGE_ATTEMPT_TIMEOUT_MS = 20_000;
 /**
  * A batch that has reached this fraction of `batchBytes` may be sent while another one is in
  * flight.
@@ -265,7 +269,7 @@ export class PartitionAccumulator {
     const builder = this.builder;
     assert(builder !== null, "there is a batch to close");
     const bufferedBytes = builder.sizeBytes;
-    this.nextBufferBytes = Math.ceil(bufferedBytes * BUFFER_HEADROOM);
+    this.nextBufferBytes = builder.isLarge ? undefined : Math.ceil(bufferedBytes * BUFFER_HEADROOM);
     const numbered = { producerId: this.producerId, baseSequence: this.nextSequence };
     const bytes = builder.finish({
       ...(this.usesSequenceNumbers ? { producerEpoch: 0, ...numbered } : {}),
@@ -277,6 +281,7 @@ export class PartitionAccumulator {
       bytes,
       callbacks: this.callbacks,
       bufferedBytes,
+      isLarge: builder.isLarge,
       deadlineMs: this.acceptedAtMs + this.settings.deliveryMs,
       firstSentMs: null,
       mayBeStored: false,
@@ -297,6 +302,8 @@ export class PartitionAccumulator {
       // The partition remembers only a few batches, and must still detect a duplicate of the oldest
       // one in flight.
       if (batch.ordinal >= this.queue[0].ordinal + limits.producerInflight) return;
+      // A broker needs many turns to validate a large batch, so a later one could overtake it.
+      if (this.sentCount > 0 && (batch.isLarge || this.queue[0].isLarge)) return;
       this.sentCount += 1;
       if (batch.response !== null) continue;
       this.renumber(batch);
@@ -342,7 +349,7 @@ export class PartitionAccumulator {
     const remainingMs = this.timeLeftMs(batch);
     const request = { batch: batch.bytes, acks: this.settings.acks };
     try {
-      const attemptMs = Math.min(remainingMs, ATTEMPT_TIMEOUT_MS);
+      const attemptMs = Math.min(remainingMs, batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS);
       return await this.client.askLeader(route, produceMethod, request, attemptMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);

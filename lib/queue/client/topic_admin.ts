@@ -11,8 +11,11 @@ import {
   createTopicMethod,
   deleteTopicMethod,
   isUntilDone,
+  messageLimitChanges,
+  messageLimitOf,
   metadataMethod,
   type Method,
+  requireMessageLimit,
   type TopicOption,
   topicOptionsMethod,
   UNTIL_DONE,
@@ -32,6 +35,8 @@ export interface AlterTopicOptions {
   readonly retentionBytes?: number;
   /** Whether a Kafka client that uses the topic recreates it after a deletion. Defaults to true. */
   readonly autoCreate?: boolean;
+  /** The size limit of a message's value, from 1 MiB, which is the default, to 16 MiB. */
+  readonly maxMessageBytes?: number;
 }
 
 /** The options of `client.createTopic`. */
@@ -59,7 +64,7 @@ export interface TopicAdminAccess {
 
 /** The timeout allows for a new leader, and for the brokers of a new cluster to register. */
 const ADMIN_TIMEOUT_MS = 15_000;
-const ALTERABLE = ["partitions", "untilDone", "retentionMs", "retentionBytes", "autoCreate"];
+const ALTERABLE = ["partitions", "untilDone", "retentionMs", "retentionBytes", "autoCreate", "maxMessageBytes"];
 
 /** Returns the stored options for the settings of a new topic other than retention. */
 export function optionsOfNewTopic(settings: CreateTopicOptions): TopicOption[] {
@@ -69,6 +74,8 @@ export function optionsOfNewTopic(settings: CreateTopicOptions): TopicOption[] {
     ...(compact ? [{ name: "cleanup.policy", value: policy }] : []),
     ...(autoCreate === false ? [{ name: AUTO_CREATE, value: "false" }] : []),
     ...(untilDone ? [{ name: UNTIL_DONE, value: "true" }] : []),
+    ...messageLimitChanges(settings.maxMessageBytes ?? 0)
+      .flatMap(({ name, value }) => value === null ? [] : [{ name, value }]),
   ];
 }
 
@@ -100,13 +107,14 @@ export class TopicAdmin {
       const request = { ...this.about(name), partitions, retentionBytes, retentionMs };
       await this.change(alterTopicMethod, request);
     }
-    const { autoCreate, untilDone } = given;
+    const { autoCreate, untilDone, maxMessageBytes } = given;
     // A null value removes the option.
     const options = [
       ...autoCreate === undefined
         ? []
         : [{ name: AUTO_CREATE, value: autoCreate ? null : "false" }],
       ...untilDone === undefined ? [] : [{ name: UNTIL_DONE, value: untilDone ? "true" : null }],
+      ...maxMessageBytes === undefined ? [] : messageLimitChanges(maxMessageBytes),
     ];
     if (options.length > 0) {
       const unchanged = { retentionBytes: null, retentionMs: null };
@@ -149,6 +157,7 @@ export class TopicAdmin {
         untilDone: isUntilDone(options),
         retentionMs,
         retentionBytes,
+        maxMessageBytes: messageLimitOf(options),
         compact: compactionOf(options) !== null,
         autoCreate: !options.some(({ name, value }) => name === AUTO_CREATE && value === "false"),
       };
@@ -172,6 +181,9 @@ function validate(name: string, options: CreateTopicOptions): void {
   if (options.partitions !== undefined) integerOption("partitions", options.partitions, 1);
   for (const key of ["retentionMs", "retentionBytes"] as const) {
     if (options[key] !== undefined) integerOption(key, options[key], 0);
+  }
+  if (options.maxMessageBytes !== undefined) {
+    requireMessageLimit(integerOption("maxMessageBytes", options.maxMessageBytes, 0));
   }
   for (const key of ["untilDone", "autoCreate", "compact", "ifNotExists"] as const) {
     if (options[key] !== undefined) flagOption(key, options[key]);

@@ -11,6 +11,7 @@ import type { Duplex } from "node:stream";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { ByteReservations } from "../../base/byte_reservations.ts";
 import { limits } from "../../base/limits.ts";
 import { formatAddress } from "../../consensus/net/address.ts";
 import type { Certificate } from "../../consensus/net/tls.ts";
@@ -41,6 +42,14 @@ const CHUNK_OVERHEAD_BYTES = 200;
 const MAX_HANDSHAKES = 256;
 
 const DEFAULT_BODY_RULES: BodyRules = { maxBytes: limits.httpBodyBytes, refuse: failure };
+const MESSAGES_BODY_RULES: BodyRules = { maxBytes: limits.httpMessagesBodyBytes, refuse: failure };
+/** The paths of the routes that send messages, which may be large. */
+const MESSAGES_PATH = /^\/(topics\/[^/]+\/messages|producer\/produce)\/?$/;
+/**
+ * Larger bodies and responses wait for each other. Otherwise a few of them would exhaust the memory
+ * of all requests, and would cause each other's failure.
+ */
+const LARGE_BYTES = 8 * 1024 * 1024;
 
 /** The address to listen on. */
 interface ListenAddress {
@@ -278,8 +287,14 @@ export class HttpServer {
       return this.bodiesBytes <= limits.httpBodiesBytes;
     };
     const head = headOf(request);
-    const rules = this.options.bodyRules?.(head) ?? DEFAULT_BODY_RULES;
-    const body = bodyOf(request, rules.maxBytes, reserve);
+    const rules = this.options.bodyRules?.(head) ??
+      (MESSAGES_PATH.test(head.path) ? MESSAGES_BODY_RULES : DEFAULT_BODY_RULES);
+    const declaredBytes = Number(request.headers["content-length"] ?? 0);
+    const turn = declaredBytes > LARGE_BYTES && declaredBytes <= rules.maxBytes
+      ? this.largeBodies.reserve(declaredBytes, disconnected.signal)
+      : null;
+    const readBody = () => bodyOf(request, rules.maxBytes, reserve);
+    const body = turn === null ? readBody() : turn.then(readBody);
     // A rejection is reported when this request is answered. Until then the promise needs a
     // handler.
     body.catch(() => {});
@@ -290,6 +305,10 @@ export class HttpServer {
           isServerStopping: () => this.closing,
         });
         const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
+        if (isSingleResponse && answer.body.length > LARGE_BYTES) {
+          const release = await this.largeResponses.reserve(1, disconnected.signal);
+          void ended.then(release);
+        }
         if (isSingleResponse) this.send(response, answer);
         else await this.stream(response, answer, answer.parts!, disconnected);
       } catch (thrown) {
@@ -310,6 +329,7 @@ export class HttpServer {
     // as the callback for a disconnect.
     await this.connections.respondInOrder(request.socket, answer, end);
     this.bodiesBytes -= reservedBytes;
+    void turn?.then((release) => release?.());
   }
 
   /**
@@ -418,6 +438,7 @@ function bodyOf(
     const tooLarge = () =>
       fail(`its body exceeds the limit of ${maxBytes} bytes`, "message_too_large");
     if (Number(request.headers["content-length"] ?? 0) > maxBytes) return tooLarge();
+    if (request.destroyed) return fail("the connection has closed", "cancelled");
     request.on("data", (chunk: Uint8Array) => {
       size += chunk.length;
       if (size > maxBytes) return tooLarge();

@@ -47,12 +47,13 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
 }
 
 function optionsOf(settings: Settings): AlterTopicOptions {
-  const { number_of_partitions, until_done, retention_seconds, retention_bytes } = settings;
+  const { number_of_partitions, until_done, retention_seconds, retention_bytes, max_message_bytes } = settings;
   return {
     ...number_of_partitions !== undefined && { partitions: number_of_partitions },
     ...until_done !== undefined && { untilDone: until_done },
     ...retention_seconds !== undefined && { retentionMs: millisecondsOf(retention_seconds) },
     ...retention_bytes !== undefined && { retentionBytes: retention_bytes },
+    ...max_message_bytes !== undefined && { maxMessageBytes: max_message_bytes },
   };
 }
 
@@ -63,6 +64,7 @@ function fieldsOf(topic: TopicDetails): ValuesOf<typeof topicDetails> {
     until_done: topic.untilDone,
     retention_seconds: topic.retentionMs / 1_000,
     retention_bytes: topic.retentionBytes,
+    max_message_bytes: topic.maxMessageBytes,
     compact: topic.compact,
   };
 }

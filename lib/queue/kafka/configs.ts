@@ -7,7 +7,7 @@
 
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { LARGE_MESSAGES, MAX_MESSAGE_BYTES } from "../protocol/message_limit.ts";
+import { LARGE_MESSAGES, MAX_MESSAGE_BYTES } from "../protocol/mod.ts";
 import type { TopicSettings } from "../protocol/metadata.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { legacySettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";

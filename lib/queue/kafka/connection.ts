@@ -62,6 +62,7 @@ export class KafkaConnection {
   private readyBytes = 0;
   private resumeReading: (() => void) | null = null;
   private onResponseSent: (() => void) | null = null;
+  private isClosed = false;
   private idleTimer: Timer | null = null;
   /**
    * The time at which the last request was read. The idle timer checks this time periodically,
@@ -72,7 +73,7 @@ export class KafkaConnection {
   constructor(private readonly options: KafkaConnectionOptions) {
     this.reader = new FrameReader(options.socket, options.firstBytes, () => this.reportMemoryUse());
     // A fetch starts only when all earlier responses have been written.
-    const sent = () => new Promise<void>((resolve) => this.onResponseSent = resolve);
+    const sent = () => new Promise<void>((resolve) => this.isClosed ? resolve() : this.onResponseSent = resolve);
     options.peer.responsePath = { ready: () => Promise.resolve(), sent };
   }
 
@@ -96,6 +97,7 @@ export class KafkaConnection {
       await Promise.race([this.readRequests(), this.failure.promise]);
     } finally {
       this.idleTimer?.cancel();
+      this.isClosed = true;
       this.onResponseSent?.();
     }
   }

@@ -9,7 +9,7 @@
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { changed, method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
+import { batchMethod, changed, method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
 import { savedSharePartition, workSettings } from "./work.ts";
@@ -165,7 +165,7 @@ export const backupFetchMethod = readMethod(
  * Writes batches at their own offsets into a partition of a closed topic. Batches that are stored
  * already have no effect, and the response says where to resume.
  */
-export const restoreBatchesMethod = method(
+export const restoreBatchesMethod = batchMethod(
   "broker.restore_batches",
   {
     ...partitionFields,

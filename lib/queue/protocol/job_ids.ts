@@ -5,7 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { method, partitionFields, readMethod } from "./method.ts";
+import { batchMethod, method, partitionFields, readMethod } from "./method.ts";
 
 /**
  * The header that shows a job's id to workers. It is only a label: a message that is produced in
@@ -27,7 +27,7 @@ const appended = t.record({
  * id that it uses only for this request (see `FIRST_SINGLE_BATCH_PRODUCER_ID`). A retry of the
  * request then gets the original response instead of being reported as a duplicate.
  */
-export const appendUniqueMethod = method(
+export const appendUniqueMethod = batchMethod(
   "broker.append_unique",
   {
     ...partitionFields,

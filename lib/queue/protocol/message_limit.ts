@@ -5,12 +5,11 @@
  * on. An upgrade thus does not admit messages that older clients cannot read.
  */
 
+import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { TopicOption } from "./topic_options.ts";
+import { LARGE_MESSAGES, type TopicOption } from "./topic_options.ts";
 
 export const MAX_MESSAGE_BYTES = "max.message.bytes";
-/** If this option is `true`, {@link MAX_MESSAGE_BYTES} may exceed the standard limits. */
-export const LARGE_MESSAGES = "trilog.large.messages";
 
 /** Returns a topic's limit if it has been raised, and 0 otherwise. */
 export function raisedLimitOf(options: readonly TopicOption[]): number {
@@ -23,6 +22,14 @@ export function raisedLimitOf(options: readonly TopicOption[]): number {
 /** Returns the size of the largest value that trilog's own clients may send to a topic. */
 export function messageLimitOf(options: readonly TopicOption[]): number {
   return raisedLimitOf(options) || limits.messageBytes;
+}
+
+/** Throws `invalid_argument` unless a topic can have this limit. */
+export function requireMessageLimit(bytes: number): void {
+  const { messageBytes: min, largeMessageBytes: max } = limits;
+  if (bytes >= min && bytes <= max) return;
+  const reason = `it must be from ${min} (1 MiB) to ${max} (16 MiB and 64 KiB)`;
+  throw new TrilogError("invalid_argument", `Cannot set the size limit of messages to ${bytes} bytes: ${reason}`);
 }
 
 /** Returns the changes that give a topic a limit. A null value removes an option. */

@@ -6,10 +6,29 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { consistency, createTopicMethod } from "./metadata.ts";
 import { changed, commandMethod, readMethod } from "./method.ts";
 
-const option = t.record({ name: t.token, value: t.text });
+/** If this option is `true`, a high `max.message.bytes` takes effect. See `message_limit.ts`. */
+export const LARGE_MESSAGES = "trilog.large.messages";
+
+/**
+ * Wraps the codec of an option. A request that raises the size limit is then refused below feature
+ * level 3, like one that has a field of that level.
+ */
+function levelChecked<T extends { name: string; value: string | null }>(codec: t.Codec<T>): t.Codec<T> {
+  return {
+    ...codec,
+    encode(option, level = Infinity, onOmitted) {
+      const raisesLimit = option.name === LARGE_MESSAGES && option.value !== null;
+      if (raisesLimit && level < THIRD_LEVEL) onOmitted?.("messages above 1 MiB");
+      return codec.encode(option, level, onOmitted);
+    },
+  };
+}
+
+const option = levelChecked(t.record({ name: t.token, value: t.text }));
 export type TopicOption = t.Decoded<typeof option>;
 
 /** The options of a topic, sorted by name. */
@@ -68,7 +87,7 @@ export const configureTopicMethod = commandMethod(
      * The options to change. A null value removes an option. Options that are not listed stay
      * unchanged.
      */
-    options: t.list(t.record({ name: t.token, value: t.nullable(t.text) })),
+    options: t.list(levelChecked(t.record({ name: t.token, value: t.nullable(t.text) }))),
   },
   changed,
   { since: 2, act: "set topic options other than retention" },

@@ -1,7 +1,6 @@
 /** This module implements the HTTP routes of producers. */
 
 import { utf8 } from "../../base/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/lru.ts";
 import { sendOneMessage } from "../client/one_message.ts";
@@ -35,11 +34,6 @@ export function producerHandlers(queue: Queue, registrations: Registrations) {
       const value = utf8(parameters.text("message"));
       const requestedPartition = parameters.optionalWhole("partition");
       const requestId = parameters.requestId();
-      if (value.length > limits.messageBytes) {
-        const reason =
-          `it has ${value.length} bytes, and the limit is ${limits.messageBytes} bytes`;
-        throw new TrilogError("message_too_large", `Cannot produce message: ${reason}`);
-      }
       return await registrations.use(exchange, "producer", async (producer) => {
         // This server's own retries are always deduplicated. The client's retries are deduplicated
         // only if they have a request id.

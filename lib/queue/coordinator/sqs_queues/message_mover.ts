@@ -134,7 +134,7 @@ export class MessageMover {
   /** Sends a message as a new one. Returns the reason if that is never going to succeed. */
   private async send(
     { id, destination, origins }: MoveTask,
-    { sharePartition, record: { key, value, offset, headers: original } }: Loan,
+    { sharePartition, record: { key, value, offset, headers: original, compression } }: Loan,
   ): Promise<MoveTask["failure"]> {
     const { queue } = this.context;
     const origin = deadLetterSourceOf(original);
@@ -147,7 +147,8 @@ export class MessageMover {
     try {
       const { length } = (await queue.topic(topic)).partitions;
       const partition = key === null ? offset % length : partitionOfKey(key.slice(), length);
-      await sendOneMessage(queue, topic, partition, { key, value, headers }, identity, REQUEST_MS);
+      const message = { key, value, headers, compression };
+      await sendOneMessage(queue, topic, partition, message, identity, REQUEST_MS);
       return null;
     } catch (thrown) {
       if (isTopicDeletedError(thrown)) return "no_such_queue";

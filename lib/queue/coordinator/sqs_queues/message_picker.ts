@@ -12,7 +12,7 @@ import { hasExpired } from "../work_groups/job_headers.ts";
 import type { JobQueue, PartitionJobs } from "../work_groups/partition_jobs.ts";
 import type { Rotation } from "../work_groups/rotation.ts";
 import { isFull, type Round } from "../work_groups/round.ts";
-import { contentBytes } from "../work_groups/message_cache.ts";
+import { contentBytes, needsOwnResponse } from "../work_groups/message_cache.ts";
 
 /**
  * A message that a round lends. It may be delivered only if the partition's table of jobs shows it
@@ -110,6 +110,7 @@ export class MessagePicker {
     const at = this.queues.findIndex(({ number }, at) => number === turn && heads[at] !== null);
     const record = heads[at];
     if (record === null || record === "loading") return null;
+    if (this.bytes > 0 && needsOwnResponse(record)) return null;
     rotation.advance(available, turn);
     const queue = this.queues[at];
     queue.due.shift();
@@ -127,6 +128,7 @@ export class MessagePicker {
       // earlier message of its group. Such a message counts as visible.
       const isVisible = (sharePartition.table.at(offset)?.mark ?? 0) <= nowMs;
       if (record === null || !isVisible || this.bytes >= ENOUGH_BYTES) return;
+      if (needsOwnResponse(record)) return;
       if (this.reasonToDiscard(sharePartition, record, options) !== null) return;
       changes.add(sharePartition.number, "unblock", offset, offset + 1);
       run.push(this.lend(sharePartition, record, options));

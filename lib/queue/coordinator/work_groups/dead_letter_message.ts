@@ -8,6 +8,7 @@ import { limits } from "../../../base/limits.ts";
 import { mixOf } from "../../../base/mix.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
+import { sizeLimitsOf } from "../../batch/size_limits.ts";
 import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../protocol/jobs.ts";
 import { SQS_GROUP_PREFIX } from "../../protocol/sqs.ts";
 import { ORIGIN_HEADER, originHeaderOf, originOf } from "../../protocol/sqs_origin.ts";
@@ -56,12 +57,14 @@ export function deadLetterOf(
     (sum, { key, value }) => sum + utf8(key).length + (value?.length ?? 0) + HEADER_OVERHEAD_BYTES,
     (key?.length ?? 0) + (value?.length ?? 0),
   );
-  const fitting = encodedErrors(errors, limits.recordBytes - usedBytes);
+  const { recordBytes } = sizeLimitsOf(Math.max(limits.messageBytes, value?.length ?? 0));
+  const fitting = encodedErrors(errors, recordBytes - usedBytes);
   if (fitting !== null) headers.push({ key: DEAD_ERRORS_HEADER, value: fitting });
   const names = [raftGroupId, group].flatMap((name) => [...utf8(name)]);
   // A job that is retried and dies again gets a second letter.
   const hash = mixOf(...names, offset, ...diedAtMs === null ? [] : [diedAtMs]);
-  return { message: { key, value, headers }, identity: hash * 2 ** 20 + offset % 2 ** 20 };
+  const message = { key, value, headers, compression: record.compression };
+  return { message, identity: hash * 2 ** 20 + offset % 2 ** 20 };
 }
 
 /** Returns the most recent errors that fit into `maxBytes` as JSON, or null if none does. */

@@ -11,6 +11,7 @@
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import { classesOfQueues, QUEUE_COUNT } from "./job_states.ts";
+import { needsOwnResponse } from "./message_cache.ts";
 import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
 import type { Rotation } from "./rotation.ts";
 import { hasRoom, type JobRequest, type Round } from "./round.ts";
@@ -67,7 +68,9 @@ export class JobPicker {
       const record = this.heads[number];
       const isSuspect = (SUSPECT_QUEUES >>> number & 1) === 1;
       // The queue keeps its turn for the next request.
-      if (record === null || (isSuspect && jobs.length > 0)) return;
+      if (record === null) return;
+      const isAlone = isSuspect || needsOwnResponse(record);
+      if (isAlone && jobs.length > 0) return;
       rotation.advance(queues, number);
       const queue = this.candidates[number].at(-1)!;
       const { sharePartition } = queue.owner;
@@ -79,6 +82,7 @@ export class JobPicker {
       queue.due.shift();
       if (isSuspect) return;
       this.findHead(number);
+      if (isAlone) return;
     }
   }
 

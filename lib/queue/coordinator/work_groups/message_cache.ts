@@ -4,6 +4,7 @@
  */
 
 import { binarySearch } from "../../../base/binary_search.ts";
+import { limits } from "../../../base/limits.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import { endOf, type FetchedRecords } from "./ready_jobs.ts";
 
@@ -43,6 +44,11 @@ export function contentBytes(records: readonly BatchRecord[]): number {
     for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
   }
   return bytes;
+}
+
+/** Returns whether a message must be the only one in its response, so that the response fits into a frame. */
+export function needsOwnResponse(record: BatchRecord): boolean {
+  return contentBytes([record]) > limits.recordBytes;
 }
 
 export class MessageCache {

@@ -11,11 +11,14 @@ const PARTITIONS = "The number of partitions, which can only be increased.";
 const UNTIL_DONE = "Whether messages are deleted once every group has finished them.";
 const RETENTION_TIME = "How long messages are kept. 0 means no limit.";
 const RETENTION_SIZE = "The maximum size of each partition. 0 means no limit.";
+const MESSAGE_SIZE = "The size limit of a message's body. The default is 1 MiB.";
+const messageSize = integer(limits.messageBytes, limits.largeMessageBytes);
 
 const settings = {
   until_done: optional(flag, UNTIL_DONE),
   retention_seconds: optional(seconds(), RETENTION_TIME),
   retention_bytes: optional(whole, RETENTION_SIZE),
+  max_message_bytes: optional(messageSize, MESSAGE_SIZE),
 };
 
 export const topicDetails = {
@@ -24,6 +27,7 @@ export const topicDetails = {
   until_done: required(flag, UNTIL_DONE),
   retention_seconds: required(seconds(), RETENTION_TIME),
   retention_bytes: required(whole, RETENTION_SIZE),
+  max_message_bytes: required(whole, MESSAGE_SIZE),
   compact: required(flag, "Whether the topic keeps only the latest message for each key."),
 };
 
