@@ -1,11 +1,11 @@
 /** This module describes log entries as text, for `trilog inspect` and the Raft view. */
 
 import { displayText } from "../base/bytes.ts";
-import { NO_PRODUCER, readBatchHeader } from "../queue/batch/batch_header.ts";
+import { NO_PRODUCER, readBatchHeader, readDetachedHeader } from "../queue/batch/batch_header.ts";
 import { bankApp } from "../apps/bank/application.ts";
 import { readCommand } from "../queue/metadata/machine.ts";
 import { decodeCommand as decodeCoordinatorCommand } from "../queue/coordinator/commands.ts";
-import { decodeCommand, isBatch } from "../queue/partition/commands.ts";
+import { batchIn, decodeCommand, isBatch } from "../queue/partition/commands.ts";
 import { kvApp } from "../apps/kv/application.ts";
 import { decodeMembership } from "../consensus/raft/membership.ts";
 import { EntryKind } from "../consensus/raft/types.ts";
@@ -83,7 +83,16 @@ function describePartitionCommand(bytes: Uint8Array, baseOffset: number | null):
 }
 
 function describeOffsetCommand(bytes: Uint8Array): string {
-  const { kind, ...fields } = decodeCommand(bytes);
+  const command = decodeCommand(bytes);
+  if (command.kind === "piece") {
+    return `piece ${command.number + 1} of a large batch, ${command.bytes.length} bytes`;
+  }
+  if (command.kind === "large_batch") {
+    const { count, sizeBytes } = readDetachedHeader(batchIn(command.entry));
+    const messages = count === 1 ? "1 message" : `${count} messages`;
+    return `end of a large batch: ${messages}, ${sizeBytes} bytes in the ${command.pieces} preceding entries`;
+  }
+  const { kind, ...fields } = command;
   return withFields(kind, fields);
 }
 

@@ -6,7 +6,12 @@
 
 import { limits } from "../../base/limits.ts";
 import { checkMessage } from "../../queue/batch/batch_writer.ts";
-import { LARGEST_LIMITS, type SizeLimits, sizeLimitsOf, STANDARD_LIMITS } from "../../queue/batch/size_limits.ts";
+import {
+  LARGEST_LIMITS,
+  type SizeLimits,
+  sizeLimitsOf,
+  STANDARD_LIMITS,
+} from "../../queue/batch/size_limits.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { encodeMessage } from "../../queue/client/outgoing.ts";
 import { messageLimitOf } from "../../queue/protocol/mod.ts";
@@ -28,7 +33,10 @@ export class TopicLimit {
     input: AsyncIterable<Uint8Array>,
     lineBytes: (sizeLimits: SizeLimits) => number,
   ): AsyncGenerator<Uint8Array[], void, void> {
-    return readLineBatches(this.watching(input), () => lineBytes(this.sizeLimits ?? STANDARD_LIMITS));
+    return readLineBatches(
+      this.watching(input),
+      () => lineBytes(this.sizeLimits ?? STANDARD_LIMITS),
+    );
   }
 
   /** Returns a reader that throws `message_too_large` for a message that exceeds the limit. */
@@ -43,7 +51,9 @@ export class TopicLimit {
   }
 
   /** Passes the input on, and requests the limit before a long line reaches the default. */
-  private async *watching(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+  private async *watching(
+    input: AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array, void, void> {
     let lineBytes = 0;
     for await (const chunk of input) {
       if (lineBytes + chunk.length >= LONG_LINE_BYTES) this.sizeLimits ??= await this.request();

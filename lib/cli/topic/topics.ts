@@ -103,7 +103,13 @@ export async function createTopic(
   const { compact, untilDone, maxMessageBytes = limits.messageBytes } = flags;
   requireMessageLimit(maxMessageBytes);
   const autoCreate = flags.autoCreate === "on";
-  const options = optionsOfNewTopic({ ...settings, compact, untilDone, autoCreate, maxMessageBytes });
+  const options = optionsOfNewTopic({
+    ...settings,
+    compact,
+    untilDone,
+    autoCreate,
+    maxMessageBytes,
+  });
   await requestTopicCreation(
     callManager,
     name,
@@ -267,8 +273,12 @@ function optionLines(options: readonly TopicOption[]): string[] {
 function limitLines(options: readonly TopicOption[]): string[] {
   const raisedLimit = raisedLimitOf(options);
   if (raisedLimit > 0) return [`messages may have up to ${formatSize(raisedLimit)}`];
-  const isIgnored = options.some(({ name, value }) => name === MAX_MESSAGE_BYTES && Number(value) > limits.batchBytes);
-  return isIgnored ? [`${MAX_MESSAGE_BYTES} was set before the upgrade and takes effect when it is set again`] : [];
+  const isIgnored = options.some(({ name, value }) =>
+    name === MAX_MESSAGE_BYTES && Number(value) > limits.batchBytes
+  );
+  return isIgnored
+    ? [`${MAX_MESSAGE_BYTES} was set before the upgrade and takes effect when it is set again`]
+    : [];
 }
 
 type Row = PartitionRow & {

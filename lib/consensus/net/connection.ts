@@ -165,7 +165,11 @@ export class Connection {
    * would exceed `queueBytes`. Throws `frame_too_large` if the frame exceeds `maxFrameBytes`, which
    * defaults to the connection's limit.
    */
-  send(frame: Packable, queueBytes: number = limits.connectionQueueBytes, maxFrameBytes?: number): boolean {
+  send(
+    frame: Packable,
+    queueBytes: number = limits.connectionQueueBytes,
+    maxFrameBytes?: number,
+  ): boolean {
     if (this.closeReason !== null) return false;
     const availableBytes = queueBytes - this.writingBytes;
     if (this.encoder.bytes >= availableBytes) return false;
@@ -341,7 +345,9 @@ export class Connection {
       counters.writes += 1;
       const count = await socket.write(bytes.subarray(bytes.length - this.writingBytes));
       counters.bytesOut += count;
-      if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) this.largeFrameProgress += count;
+      if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
+        this.largeFrameProgress += count;
+      }
       this.writingBytes -= count;
       if (this.waiters.size > 0) this.wakeWaiters();
     }

@@ -50,7 +50,11 @@ export class FrameEncoder {
    * the buffer would then exceed `maxBufferedBytes`. Throws `frame_too_large` if the frame exceeds the
    * limit.
    */
-  append(value: Packable, maxBufferedBytes: number = Infinity, maxFrameBytes: number = this.maxFrameBytes): number {
+  append(
+    value: Packable,
+    maxBufferedBytes: number = Infinity,
+    maxFrameBytes: number = this.maxFrameBytes,
+  ): number {
     const payload = packShared(value);
     this.lastPayloadBytes = payload.length;
     if (payload.length > maxFrameBytes) throw frameTooLarge(payload.length, maxFrameBytes);

@@ -275,7 +275,10 @@ class RpcLink extends Link {
 
   private messageTooLarge({ lastFrameBytes }: Connection): TrilogError {
     const reason = `the request has ${lastFrameBytes} bytes, which exceeds the server's limit`;
-    return new TrilogError("message_too_large", `Cannot send message to ${this.address}: ${reason}`);
+    return new TrilogError(
+      "message_too_large",
+      `Cannot send message to ${this.address}: ${reason}`,
+    );
   }
 
   private rejectCall(call: PendingCall, error: TrilogError): void {

@@ -116,7 +116,7 @@ export type StoredRecord = RecordWith<Uint8Array>;
 export function* storedRecordsOf(
   header: BatchHeader,
   records: Uint8Array,
-  max: SizeLimits,
+  max: SizeLimits = STANDARD_LIMITS,
 ): Generator<StoredRecord, void, undefined> {
   checkCount(header.count, records.length);
   const reader = new VarintReader(records, 0, records.length);

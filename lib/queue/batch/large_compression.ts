@@ -3,8 +3,13 @@
  * longer than an election timeout, so the work is spread over many turns of the event loop.
  */
 
-import { BATCH_HEADER_BYTES, patchBaseOffset, readBatchHeader, writeBatchHeader } from "./batch_header.ts";
-import { type Compression, compressInParts } from "./compression.ts";
+import {
+  BATCH_HEADER_BYTES,
+  patchBaseOffset,
+  readBatchHeader,
+  writeBatchHeader,
+} from "./batch_header.ts";
+import { compressInParts, type Compression } from "./compression.ts";
 
 /**
  * Returns a compressed copy of an uncompressed batch, or the batch itself if compression does not

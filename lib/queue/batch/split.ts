@@ -50,7 +50,9 @@ export async function splitBatch(
   let builder = new BatchBuilder();
   // The batch is copied, because the builder's buffer is sized for the uncompressed records.
   const finish = () => parts.push(builder.finish({ compression }).slice());
-  for (const { key, value, timestampMs, headers } of storedRecordsOf(header, records, STANDARD_LIMITS)) {
+  for (
+    const { key, value, timestampMs, headers } of storedRecordsOf(header, records, STANDARD_LIMITS)
+  ) {
     const messageBytes = (key?.length ?? 0) + (value?.length ?? 0) + headers.length;
     if (builder.count > 0 && builder.sizeBytes + messageBytes > PART_BYTES) {
       finish();

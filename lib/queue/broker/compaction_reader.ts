@@ -61,7 +61,11 @@ export class CompactionReader {
     if (isLarge) batch = await compressLarge(batch, largeCompression, yieldNow);
     const propose = () => {
       this.requireTerm();
-      return proposeBatchCommand(this.partition, { kind: "place", batch, newestMs, ended }, isLarge);
+      return proposeBatchCommand(
+        this.partition,
+        { kind: "place", batch, newestMs, ended },
+        isLarge,
+      );
     };
     await (isLarge ? this.partition.largeBatches.inTurn(propose) : propose());
   }
@@ -84,7 +88,11 @@ export class CompactionReader {
  * Returns the original log append time of the newest message in an entry. The messages of a
  * compacted batch are older than its entry.
  */
-function newestAppendTimeMs({ machine }: ServedPartition, entry: Entry, baseOffset: number): number {
+function newestAppendTimeMs(
+  { machine }: ServedPartition,
+  entry: Entry,
+  baseOffset: number,
+): number {
   const compacted = machine.compactedBatches.at(baseOffset);
   return compacted?.index === entry.index ? compacted.newestMs : entry.timeMs;
 }

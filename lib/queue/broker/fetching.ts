@@ -129,7 +129,9 @@ export class FetchService {
         const hasFailed = readers.some(({ failure }) => failure !== null);
         const leftMs = endMs - clock.monotonicMs();
         const isComplete = readers.some((reader) => reader.isComplete);
-        if (isEnough || isComplete || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) break;
+        if (isEnough || isComplete || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) {
+          break;
+        }
         if (!isWaiting) this.registerWaiter(readers);
         isWaiting = true;
         await waitForMore(clock, readers, leftMs, fetchLimits.signal());

@@ -82,7 +82,10 @@ export class LargeBatches {
       throw new TrilogError("cancelled", `Cannot produce to ${partition.label}: ${reason}`);
     };
     return await this.inTurn(async () => {
-      const header = await validations.run("validate", () => this.validate(batch, source, yieldNow));
+      const header = await validations.run(
+        "validate",
+        () => this.validate(batch, source, yieldNow),
+      );
       await requireLevel(partition, THIRD_LEVEL, coordinators, "store a large batch in");
       await yieldNow();
       partition.requireLeader("produce to");

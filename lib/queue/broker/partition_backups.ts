@@ -24,7 +24,11 @@ import { BatchReader, isAborted, notOnDiskError } from "./fetching.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { CommittedOffsets } from "./committed_offsets.ts";
 import { isTooLarge } from "./large_batches.ts";
-import { proposeBatchCommand, proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
+import {
+  proposeBatchCommand,
+  proposeBoundsCommand,
+  type ServedPartition,
+} from "./served_partition.ts";
 import { requireLevel } from "./feature_level.ts";
 import { migrateForBackup } from "../compat/broker/offset_migration.ts";
 

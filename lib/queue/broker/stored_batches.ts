@@ -37,5 +37,8 @@ export function batchStartOf(partition: Partition, index: number): number {
 function entryAt({ replica, label }: Partition, index: number): Entry {
   const [entry] = replica.readCommitted(index, 1);
   if (entry?.index === index) return entry;
-  throw new TrilogError("unavailable", `Cannot read ${label}: entry ${index} is not on this disk yet`);
+  throw new TrilogError(
+    "unavailable",
+    `Cannot read ${label}: entry ${index} is not on this disk yet`,
+  );
 }

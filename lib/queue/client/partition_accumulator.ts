@@ -349,7 +349,10 @@ export class PartitionAccumulator {
     const remainingMs = this.timeLeftMs(batch);
     const request = { batch: batch.bytes, acks: this.settings.acks };
     try {
-      const attemptMs = Math.min(remainingMs, batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS);
+      const attemptMs = Math.min(
+        remainingMs,
+        batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS,
+      );
       return await this.client.askLeader(route, produceMethod, request, attemptMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);

@@ -64,7 +64,14 @@ export interface TopicAdminAccess {
 
 /** The timeout allows for a new leader, and for the brokers of a new cluster to register. */
 const ADMIN_TIMEOUT_MS = 15_000;
-const ALTERABLE = ["partitions", "untilDone", "retentionMs", "retentionBytes", "autoCreate", "maxMessageBytes"];
+const ALTERABLE = [
+  "partitions",
+  "untilDone",
+  "retentionMs",
+  "retentionBytes",
+  "autoCreate",
+  "maxMessageBytes",
+];
 
 /** Returns the stored options for the settings of a new topic other than retention. */
 export function optionsOfNewTopic(settings: CreateTopicOptions): TopicOption[] {

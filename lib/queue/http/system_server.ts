@@ -101,6 +101,9 @@ export class HttpServer {
   /** The controllers that end the streaming responses. */
   private readonly streams = new Set<AbortController>();
 
+  private readonly largeBodies: ByteReservations;
+  private readonly largeResponses: ByteReservations;
+
   private certificate: Certificate | null;
   private server: Server;
   /** The port that was first bound. The server binds it again if it loses the listener. */
@@ -120,6 +123,9 @@ export class HttpServer {
       ? 0
       : Math.min(MAX_HANDSHAKES, Math.ceil(maxConnections / 4));
     this.connections = new Connections(maxConnections - this.maxHandshakes);
+    this.largeBodies = new ByteReservations(options.clock, 2 * limits.httpMessagesBodyBytes);
+    // Only one large response is sent at a time.
+    this.largeResponses = new ByteReservations(options.clock, 0);
     this.server = this.newServer();
   }
 
@@ -352,13 +358,17 @@ export class HttpServer {
     try {
       for await (const part of parts) {
         if (response.destroyed || socket === null) break;
+        const isLarge = part.length > LARGE_BYTES;
+        const release = isLarge ? await this.largeResponses.reserve(1, disconnected.signal) : null;
+        if (isLarge && release === null) break;
         const bytes = utf8(part);
-        this.connections.sending(socket, bytes.length, this.options.clock.monotonicMs());
+        this.recordSending(socket, bytes);
         await new Promise<void>((resolve) => {
           settle = resolve;
           response.write(bytes, () => resolve());
         });
         this.connections.sent(socket);
+        release?.();
       }
     } finally {
       this.streams.delete(disconnected);
@@ -366,14 +376,18 @@ export class HttpServer {
     response.end();
   }
 
+  private recordSending(socket: Socket, { length }: Uint8Array): void {
+    // Escapes can make one large message exceed the limit for all unread responses.
+    const countedBytes = Math.min(length, limits.httpMessagesBodyBytes);
+    this.connections.sending(socket, countedBytes, this.options.clock.monotonicMs());
+  }
+
   private send(response: ServerResponse, { status, headers, body }: HttpResponse): void {
     if (response.destroyed) return;
     if (this.closing) response.shouldKeepAlive = false;
     const bytes = utf8(body);
     const { socket } = response;
-    if (socket !== null) {
-      this.connections.sending(socket, bytes.length, this.options.clock.monotonicMs());
-    }
+    if (socket !== null) this.recordSending(socket, bytes);
     response.writeHead(status, {
       ...headers,
       "content-length": bytes.length,

@@ -47,7 +47,13 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
 }
 
 function optionsOf(settings: Settings): AlterTopicOptions {
-  const { number_of_partitions, until_done, retention_seconds, retention_bytes, max_message_bytes } = settings;
+  const {
+    number_of_partitions,
+    until_done,
+    retention_seconds,
+    retention_bytes,
+    max_message_bytes,
+  } = settings;
   return {
     ...number_of_partitions !== undefined && { partitions: number_of_partitions },
     ...until_done !== undefined && { untilDone: until_done },

@@ -73,7 +73,11 @@ export function changedConfig(
 }
 
 /** Updates `options` after a client has set or reset the size limit. Throws if it is too high. */
-function applyMessageLimit(options: Map<string, string>, current: TopicConfig, level: number): void {
+function applyMessageLimit(
+  options: Map<string, string>,
+  current: TopicConfig,
+  level: number,
+): void {
   const value = options.get(MAX_MESSAGE_BYTES);
   const bytes = Number(value ?? 0);
   if (bytes > limits.largeMessageBytes) {

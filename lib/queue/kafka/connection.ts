@@ -73,7 +73,8 @@ export class KafkaConnection {
   constructor(private readonly options: KafkaConnectionOptions) {
     this.reader = new FrameReader(options.socket, options.firstBytes, () => this.reportMemoryUse());
     // A fetch starts only when all earlier responses have been written.
-    const sent = () => new Promise<void>((resolve) => this.isClosed ? resolve() : this.onResponseSent = resolve);
+    const sent = () =>
+      new Promise<void>((resolve) => this.isClosed ? resolve() : this.onResponseSent = resolve);
     options.peer.responsePath = { ready: () => Promise.resolve(), sent };
   }
 

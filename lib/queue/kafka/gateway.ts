@@ -11,7 +11,11 @@ import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
-import { MAX_LENGTH_BYTE, type OtherConnection, type OtherProtocol } from "../../consensus/net/other_protocols.ts";
+import {
+  MAX_LENGTH_BYTE,
+  type OtherConnection,
+  type OtherProtocol,
+} from "../../consensus/net/other_protocols.ts";
 import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
 import { principalName } from "../access/access.ts";
 import { delegated, requesterOf } from "../access/delegation.ts";

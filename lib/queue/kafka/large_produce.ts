@@ -108,7 +108,11 @@ class PartitionRequests {
   private inFlight: Promise<unknown>[] = [];
   private inFlightBytes = 0;
 
-  constructor(private readonly fields: Fields, private readonly startRequest: StartRequest, private readonly reserve?: Reserve) {}
+  constructor(
+    private readonly fields: Fields,
+    private readonly startRequest: StartRequest,
+    private readonly reserve?: Reserve,
+  ) {}
 
   /**
    * Reads the next partition and starts to append its batch. Waits if too many bytes are in flight.
@@ -121,7 +125,12 @@ class PartitionRequests {
       await body.skipTaggedFields();
       const errorMessage = `Cannot produce: the batch has ${bytes} bytes, and max.message.bytes ` +
         `cannot exceed ${limits.largeMessageBytes}`;
-      const refused = { index, errorCode: kafkaError.messageTooLarge, errorMessage, baseOffset: -1 };
+      const refused = {
+        index,
+        errorCode: kafkaError.messageTooLarge,
+        errorMessage,
+        baseOffset: -1,
+      };
       pendingResponses.push(Promise.resolve(refused));
       return;
     }

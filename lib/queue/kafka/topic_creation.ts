@@ -42,12 +42,12 @@ export function defaultTopic(name: string): NewTopic {
 
 /** Creates a topic. As with every change, the managers check the client's permission. */
 export async function createTopic(
-  { newRequestId }: Pick<KafkaHost, "newRequestId">,
+  { newRequestId, level }: Pick<KafkaHost, "newRequestId" | "level">,
   { managers }: KafkaPeer,
   topic: NewTopic,
 ): Promise<void> {
   const requestId = newRequestId();
-  const { partitions, config } = validateTopic(topic);
+  const { partitions, config } = validateTopic(topic, level?.());
   const request = { requestId, name: topic.name, partitions, settings: config.settings };
   const options = [...config.options].map(([name, value]) => ({ name, value }));
   const createWithOptions = () =>
@@ -90,6 +90,7 @@ export async function withOptions(
  */
 function validateTopic(
   { name, numPartitions, replicationFactor, assignments, configs }: NewTopic,
+  level?: number,
 ): { readonly partitions: number; readonly config: TopicConfig } {
   const action = `create topic ${isValidName(name) ? name : ""}`.trimEnd();
   refuseAssignments(action, assignments);
@@ -102,7 +103,7 @@ function validateTopic(
   }
   const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
   requirePartitionCount(action, partitions, 1);
-  return { partitions, config: changedConfig(NO_CONFIG, configs) };
+  return { partitions, config: changedConfig(NO_CONFIG, configs, level) };
 }
 
 /** Returns the description of a new topic for the CreateTopics response. */
@@ -142,7 +143,7 @@ export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler
       if (validateOnly) requirePermission(context, "admin", topic.name);
       try {
         if (!validateOnly) return await createTopic(host, context.peer, topic);
-        validateTopic(topic);
+        validateTopic(topic, host.level?.());
       } catch (thrown) {
         // Programs that create a topic only if it is missing rely on TOPIC_ALREADY_EXISTS, so that
         // error takes precedence.

@@ -116,7 +116,10 @@ export class LiveBatches {
     const { from, to, builder, compression, newestMs } = pending;
     if (builder.count === 0) return { batch: emptyBatch(from, to, 0), newestMs };
     const { isLarge } = builder;
-    const batch = builder.finish({ compression: isLarge ? "none" : compression, offsets: to - from });
+    const batch = builder.finish({
+      compression: isLarge ? "none" : compression,
+      offsets: to - from,
+    });
     patchBaseOffset(batch, from, 0);
     return isLarge ? { batch, newestMs, largeCompression: compression } : { batch, newestMs };
   }

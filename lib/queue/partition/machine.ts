@@ -571,7 +571,11 @@ export class PartitionMachine implements StateMachine {
   }
 
   private restoreBatch(batch: Uint8Array, context: ApplyContext): void {
-    const compactedBatch = compactedBatchOf(headerOf(batch, context), context.index, context.timeMs);
+    const compactedBatch = compactedBatchOf(
+      headerOf(batch, context),
+      context.index,
+      context.timeMs,
+    );
     if (compactedBatch.to > MAX_ADVANCE_OFFSET || !this.index.restore(compactedBatch)) {
       // The batch overlaps existing offsets, or producers have written to the partition.
       const reason = `it ends at ${this.endOffset}, and others have written to it`;

@@ -9,7 +9,14 @@
 
 import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
-import { batchMethod, changed, method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
+import {
+  batchMethod,
+  changed,
+  method,
+  partitionFields,
+  readMethod,
+  type ResponseOf,
+} from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
 import { savedSharePartition, workSettings } from "./work.ts";

@@ -19,7 +19,11 @@ export interface Calls {
     address: string,
     method: string,
     params: Packable,
-    options: { readonly deadlineMs: number; readonly checkLevel?: LevelCheck; readonly mayBeLarge?: true | undefined },
+    options: {
+      readonly deadlineMs: number;
+      readonly checkLevel?: LevelCheck;
+      readonly mayBeLarge?: true | undefined;
+    },
   ): Promise<Packable>;
 }
 
@@ -63,7 +67,11 @@ export function callEncoded<Request>(
   const check = levelCheckFor(method, request);
   let serverLevel = Infinity;
   const checkLevel = (level: number) => check(serverLevel = level);
-  const call = caller.call(address, name, codec.encode(request), { deadlineMs, checkLevel, mayBeLarge });
+  const call = caller.call(address, name, codec.encode(request), {
+    deadlineMs,
+    checkLevel,
+    mayBeLarge,
+  });
   if (!method.mayOmitLaterFields) return call;
   return call.catch((thrown) => {
     const isRefusedHere = isUnsupportedVersion(thrown) && !toTrilogError(thrown).answered;

@@ -29,7 +29,10 @@ export function requireMessageLimit(bytes: number): void {
   const { messageBytes: min, largeMessageBytes: max } = limits;
   if (bytes >= min && bytes <= max) return;
   const reason = `it must be from ${min} (1 MiB) to ${max} (16 MiB and 64 KiB)`;
-  throw new TrilogError("invalid_argument", `Cannot set the size limit of messages to ${bytes} bytes: ${reason}`);
+  throw new TrilogError(
+    "invalid_argument",
+    `Cannot set the size limit of messages to ${bytes} bytes: ${reason}`,
+  );
 }
 
 /** Returns the changes that give a topic a limit. A null value removes an option. */

@@ -72,7 +72,10 @@ export function method<Request extends Schema, Result extends Schema>(
 export const readMethod: typeof method = (...schema) => ({ ...method(...schema), isRead: true });
 
 /** Declares a method that is marked as {@link Method.mayBeLarge}. */
-export const batchMethod: typeof method = (...schema) => ({ ...method(...schema), mayBeLarge: true });
+export const batchMethod: typeof method = (...schema) => ({
+  ...method(...schema),
+  mayBeLarge: true,
+});
 
 /** Marks a method as {@link Method.mayOmitLaterFields}. */
 export function omittingLaterFields<Request, Result>(

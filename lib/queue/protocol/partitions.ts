@@ -4,7 +4,14 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { batchMethod, method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import {
+  batchMethod,
+  method,
+  partitionFields,
+  readMethod,
+  type RequestOf,
+  type ResponseOf,
+} from "./method.ts";
 
 /**
  * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of

@@ -17,7 +17,9 @@ export const LARGE_MESSAGES = "trilog.large.messages";
  * Wraps the codec of an option. A request that raises the size limit is then refused below feature
  * level 3, like one that has a field of that level.
  */
-function levelChecked<T extends { name: string; value: string | null }>(codec: t.Codec<T>): t.Codec<T> {
+function levelChecked<T extends { name: string; value: string | null }>(
+  codec: t.Codec<T>,
+): t.Codec<T> {
   return {
     ...codec,
     encode(option, level = Infinity, onOmitted) {

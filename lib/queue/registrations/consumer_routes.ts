@@ -309,6 +309,8 @@ export function messageFields(value: Uint8Array | null): ValuesOf<typeof deliver
   try {
     return { message: textOf(value) };
   } catch {
-    return { message: displayText(value), message_base64: value.toBase64() };
+    // The text of a large binary value would triple the size of the response.
+    const message = value.length > limits.messageBytes ? "" : displayText(value);
+    return { message, message_base64: value.toBase64() };
   }
 }

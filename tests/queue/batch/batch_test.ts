@@ -241,7 +241,7 @@ Deno.test("a message above the limit is refused and leaves the batch as it was",
   const before = builder.sizeBytes;
   throwsWith(
     "message_too_large",
-    () => builder.add(null, new Uint8Array(limits.messageBytes + 1), 1),
+    () => builder.add(null, new Uint8Array(limits.largeMessageBytes + 1), 1),
   );
   assertEquals([builder.count, builder.sizeBytes], [1, before]);
   assert(builder.hasCapacityFor(limits.messageBytes));

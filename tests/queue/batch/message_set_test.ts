@@ -76,7 +76,7 @@ Deno.test("a set that is corrupt, truncated or too large is refused with the rea
   const packed = message(compress("gzip", one), 1);
   assertEquals(validateBatch(batchOfMessageSet(concatBytes([one, packed]), 5)).count, 2);
   refused(concatBytes([packed, packed]), "several compressed messages");
-  const large = message(new Uint8Array(limits.messageBytes));
+  const large = message(new Uint8Array(limits.largeMessageBytes));
   refused(concatBytes([large, large]), "full", "message_too_large");
 });
 

@@ -265,6 +265,7 @@ export class FakeManagers {
       recovery: null,
       untilDone: false,
       isRestoring: false,
+      maxMessageBytes: 0,
       compaction: null,
       ...assigned,
     });

@@ -179,7 +179,7 @@ Deno.test("flush and stop resolve after a message was refused, with or without o
     for (let count = 0; count < others; count += 1) {
       producer.enqueue("t", { value: "fine" }, () => {});
     }
-    const large = new Uint8Array(limits.messageBytes + 1);
+    const large = new Uint8Array(limits.largeMessageBytes + 1);
     throwsWith("message_too_large", () => producer.enqueue("t", { value: large }, () => {}));
     await partition.settle(producer.flush());
     await assertRejects(() => producer.send("t", { value: large }), TrilogError, "limit");
@@ -203,7 +203,7 @@ Deno.test("the size limit applies to a message's value, and a key and headers fi
   const headers = [{ key: "trace", value: new Uint8Array(16 * 1024) }];
   await partition.settle(producer.send("t", { key: "a key", value, headers }));
   assertEquals(partition.log[0].length, limits.messageBytes);
-  headers[0].value = new Uint8Array(32 * 1024);
+  headers[0].value = new Uint8Array(limits.largeRecordBytes - limits.messageBytes);
   await rejectsWith(
     "message_too_large",
     () => producer.send("t", { key: "a key", value, headers }),

@@ -137,6 +137,7 @@ const samples: readonly Sample[] = [
           recovery: { endOffset: 9 },
           untilDone: true,
           isRestoring: false,
+          maxMessageBytes: 0,
           compaction: {
             dirtyPermille: 500,
             lagMs: 0,

@@ -11,6 +11,7 @@ const DEFAULTS = {
   retentionBytes: 0,
   compact: false,
   autoCreate: true,
+  maxMessageBytes: 1024 * 1024,
 };
 
 Deno.test("a program creates, alters, lists and deletes topics, and sees each change at once", async () => {

@@ -98,7 +98,7 @@ Deno.test("an empty message is accepted, and one that is too large, missing or n
   assertEquals(await api.produce("t", id, ""), "0@0");
   const refused = (message: unknown) =>
     api.refused("POST /producer/produce", { topic: "t", producer_id: id, message });
-  assertEquals(await refused("x".repeat(limits.messageBytes + 1)), [413, "message_too_large"]);
+  assertEquals(await refused("x".repeat(limits.largeMessageBytes + 1)), [413, "message_too_large"]);
   assertEquals(await refused(undefined), [400, "invalid_argument"]);
   assertEquals(await refused({ a: 1 }), [400, "invalid_argument"]);
   assertEquals(await api.produce("t", id, "x".repeat(limits.messageBytes)), "0@1");

@@ -29,7 +29,12 @@ export async function fetchForClient(
   path?: ResponsePath,
 ): Promise<FetchResponse> {
   for (let { offset } = request;;) {
-    const response = await fetching.fetch(partition, { ...request, offset }, () => call.signal, path);
+    const response = await fetching.fetch(
+      partition,
+      { ...request, offset },
+      () => call.signal,
+      path,
+    );
     const level = levelOf(call.caller);
     if (level >= (response.isLarge ? THIRD_LEVEL : GAPS_SINCE)) return response;
     const batches = response.isLarge
@@ -76,9 +81,13 @@ function partOfLarge(label: string, batch: Uint8Array, offset: number): Uint8Arr
     const recordBytes = (key?.length ?? 0) + (value?.length ?? 0) + headers.length;
     if (builder.count > 0 && (at !== next || !builder.hasCapacityFor(recordBytes))) break;
     if (isLargeMessage(value, recordBytes)) {
-      const reason = `the message has ${recordBytes} bytes, and this client reads values of up to ` +
+      const reason =
+        `the message has ${recordBytes} bytes, and this client reads values of up to ` +
         `${limits.messageBytes} bytes. Upgrade the client`;
-      throw new TrilogError("message_too_large", `Cannot fetch ${label} at offset ${at}: ${reason}`);
+      throw new TrilogError(
+        "message_too_large",
+        `Cannot fetch ${label} at offset ${at}: ${reason}`,
+      );
     }
     builder.add(key, value, timestampMs, headers);
     next = at + 1;
