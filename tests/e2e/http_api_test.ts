@@ -81,7 +81,7 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   await produce(413, "message_too_large", { message: "x".repeat(1_100_000) });
   // Only declare the length. A client that is still sending could see the reset before the
   // response.
-  const announced = { "content-length": "3000000" };
+  const announced = { "content-length": "30000000" };
   const huge = await sendRequest(other.http!, "POST /producer/produce", {}, announced);
   assertEquals([huge.http, huge.code], [413, "message_too_large"]);
   await assertRefused(404, "no_such_topic", other, "POST /consumer/register", { topic: "none" });

@@ -73,8 +73,8 @@ export const jobSupplyMutants: readonly Mutant[] = [
   {
     name: "suspect-shares-its-response",
     file: `${CODE}/job_picker.ts`,
-    find: "(isSuspect && jobs.length > 0)",
-    put: "false",
+    find: "(isAlone && jobs.length > 0)",
+    put: "(false)",
     breaks: "A poison job takes other jobs with it again.",
     killers: [`${TESTS}/suspects_test.ts`],
   },

@@ -21,6 +21,7 @@ import { restMutants } from "./rest.ts";
 import { sqsActionMutants } from "./sqs_actions.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
+import { largeBatchMutants } from "./large_batches.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { workerMutants } from "./workers.ts";
@@ -47,6 +48,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...ticketMutants,
+  ...largeBatchMutants,
   ...workerMutants,
   ...queueMutants,
 ];

@@ -15,12 +15,15 @@ import { validateLarge } from "../batch/large_validation.ts";
 import { type SizeLimits, sizeLimitsOf, whyTooLarge } from "../batch/size_limits.ts";
 import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
 import { MissingKeysError } from "./missing_keys.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
 
 /** The number of batches that may wait for their turn. Further ones are refused as `overloaded`. */
 const MAX_WAITING = 64;
 /** A limit that was raised just before a batch was sent reaches the broker within this time. */
 const ASSIGNMENT_DELAY_MS = 200;
+
+/** The parts of a `ServedPartition` that the admission uses. */
+type Partition = ServedReplica & { compaction(): object | null };
 
 /** What a partition needs from its broker to accept large batches. */
 export interface LargeBatchHost {
@@ -54,7 +57,7 @@ export class LargeBatches {
   host: LargeBatchHost | null = null;
   private readonly appends = new KeyedMutex<"append">(MAX_WAITING);
 
-  constructor(private readonly partition: ServedPartition, private readonly clock: Clock) {}
+  constructor(private readonly partition: Partition, private readonly clock: Clock) {}
 
   /** Whether the cluster's feature level allows large batches. */
   get areSupported(): boolean {
@@ -156,7 +159,7 @@ function whyMessageTooLarge(batch: Uint8Array, max: SizeLimits): string | null {
   return whyTooLarge(valueBytes, valueBytes + (first.key?.length ?? 0) + first.headers.length, max);
 }
 
-function overLimitError({ label, topic }: ServedPartition, reason: string): TrilogError {
+function overLimitError({ label, topic }: Partition, reason: string): TrilogError {
   const remedy = `\`trilog topic alter ${topic} --max-message-bytes SIZE\` raises the limit`;
   return new TrilogError(
     "message_too_large",

@@ -202,7 +202,11 @@ Deno.test("an otherwise valid message or batch above its limit is refused", () =
   validateBatch(handmade(handmadeRecord(limits.messageBytes, long)));
   const longer = [2, 2, 0x68, ...varintBytes(pad + 1), ...new Uint8Array(pad + 1)];
   tooLarge(handmadeRecord(limits.messageBytes, longer));
-  refused(handmade(new Uint8Array(limits.batchBytes)), "it is larger than the limit");
+  refused(
+    handmade(new Uint8Array(limits.batchBytes)),
+    "it is larger than the limit",
+    "message_too_large",
+  );
 });
 
 Deno.test("a negative number of headers is refused", () => {
@@ -247,7 +251,7 @@ Deno.test("a message above the limit is refused and leaves the batch as it was",
   assert(builder.hasCapacityFor(limits.messageBytes));
   builder.add(null, new Uint8Array(limits.messageBytes), 1);
   assert(!builder.hasCapacityFor(limits.messageBytes));
-  assertThrows(() => builder.add(null, new Uint8Array(limits.messageBytes), 1), TrilogError);
+  assertThrows(() => builder.add(null, new Uint8Array(limits.largeMessageBytes), 1), TrilogError);
   assertEquals([...recordsOf(builder.finish())].length, 2);
 });
 

@@ -22,13 +22,15 @@ import { Applier, batchOf, kafkaCommit } from "../partition/support.ts";
  * Writes batches of five messages, one per segment, and returns the entries to which the log is
  * trimmed.
  */
-async function trimsWith(finished: () => Promise<number | null>): Promise<number[]> {
+async function trimsWith(finished: () => Promise<number | null>, lastIndex = 4): Promise<number[]> {
   const applier = new Applier();
   const { machine } = applier;
   for (let count = 0; count < 4; count += 1) applier.data(batchOf(5));
   const trims: number[] = [];
   const replica = {
     isLeader: true,
+    appliedIndex: 4,
+    raft: { lastIndex },
     checkpoints: {
       list: () => [1, 2, 3].map((index) => ({ last: { index, term: 1 }, timeMs: 0 })),
     },
@@ -59,6 +61,10 @@ Deno.test("a segment is deleted when all groups have finished it, but the active
   assertEquals(await trimsWith(() => Promise.resolve(4)), []);
   assertEquals(await trimsWith(() => Promise.resolve(12)), [3]);
   assertEquals(await trimsWith(() => Promise.resolve(20)), [4]);
+});
+
+Deno.test("a segment is kept while the next one may start within a batch that is not applied", async () => {
+  assertEquals(await trimsWith(() => Promise.resolve(20), 5), []);
 });
 
 Deno.test("nothing is deleted if there is no group, or if a coordinator does not respond", async () => {

@@ -120,7 +120,7 @@ Deno.test("the limit of the buffer holds however many batches were sent before",
 
 Deno.test("a message that is too large is refused at once and disturbs no other", async () => {
   const { partition, producer } = await prepared();
-  const large = { value: new Uint8Array(1024 * 1024 + 1) };
+  const large = { value: new Uint8Array(limits.largeMessageBytes + 1) };
   throwsWith("message_too_large", () => producer.enqueue("t", large, () => {}));
   producer.enqueue("t", { value: utf8("fine") }, () => {});
   await partition.settle(producer.stop());
