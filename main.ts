@@ -31,6 +31,7 @@ const commands: CommandTable = {
   kv: () => import("./cmd/kv.ts"),
   lab: () => import("./cmd/lab.ts"),
   licences: () => import("./cmd/licences.ts"),
+  lock: () => import("./cmd/lock.ts"),
   manager: () => import("./cmd/manager.ts"),
   mirror: () => import("./cmd/mirror.ts"),
   produce: () => import("./cmd/produce.ts"),

@@ -89,6 +89,10 @@ export const errorCodes = {
   key_too_large: { retryable: false, outcome: "certain" },
   value_too_large: { retryable: false, outcome: "certain" },
   changes_forgotten: { retryable: false, outcome: "certain" },
+  /** Another holder had the lock for as long as the caller was willing to wait. */
+  lock_taken: { retryable: false, outcome: "certain" },
+  /** The holder of a lock must stop, because the lock may soon have another holder or already has. */
+  lock_lost: { retryable: false, outcome: "certain" },
   // queue
   not_enough_brokers: { retryable: true, outcome: "certain" },
   no_such_topic: { retryable: false, outcome: "certain" },

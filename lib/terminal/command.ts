@@ -77,10 +77,11 @@ export type OutputContext = Pick<Context, "json" | "terminal" | "signal">;
  *   messages. The process exits with status 130 (Ctrl-C), 143 (SIGTERM) or 129 (SIGHUP).
  * - `server`: the context's `signal` is aborted, and the process exits with the status that the
  *   command returns.
+ * - `custom`: the command installs its own signal handlers.
  *
- * A second Ctrl-C always ends the process with status 130.
+ * In all other modes, a second Ctrl-C ends the process with status 130.
  */
-export type Interruption = "immediate" | "graceful" | "server";
+export type Interruption = "immediate" | "graceful" | "server" | "custom";
 
 export interface CommandSpec<F extends Flags, P extends Positionals> {
   readonly name: string;

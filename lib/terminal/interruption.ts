@@ -52,6 +52,7 @@ export function watchSignals(interruption: Interruption, source: SignalSource): 
       else controller.abort(STATUSES[signal]);
     });
   if (!source.hasTerminal) source.listen("SIGHUP", () => {});
+  if (interruption === "custom") return controller.signal;
   if (interruption === "immediate") {
     listen("SIGINT", () => true);
     if (source.isFirstProcess) listen("SIGTERM", () => true);

@@ -133,7 +133,8 @@ async function print(terminal: Terminal, text: string): Promise<number> {
   return exitStatus.done;
 }
 
-function reportError(terminal: Terminal, error: TrilogError, json: boolean): void {
+/** Prints an error to stderr, as one JSON object if `json` is true. */
+export function reportError(terminal: Terminal, error: TrilogError, json: boolean): void {
   if (error instanceof OutputClosed) return;
   const { code, message, retryable, leader } = error;
   if (json) {

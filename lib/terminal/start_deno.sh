@@ -25,12 +25,12 @@ run=--allow-run=$TRILOG_EXECUTABLE
 case $TRILOG_EXECUTABLE in
   *,*) run=--allow-run ;;
 esac
-# `work`, `grade` and `chaos --app` run programs that the user supplies.
+# `work`, `lock`, `grade` and `chaos --app` run programs that the user supplies.
 case " $* " in
-  " work "* | " grade "* | " chaos"*" --app"*) run=--allow-run ;;
+  " work "* | " lock "* | " grade "* | " chaos"*" --app"*) run=--allow-run ;;
 esac
-if [ "${1:-}" = work ]; then
-  # `work` also restores the user's environment, and calls the C library to reap orphans.
+if [ "${1:-}" = work ] || [ "${1:-}" = lock ]; then
+  # These also restore the user's environment, and call the C library to reap orphans.
   set -- "--allow-env=$TRILOG_LAUNCHER_VARIABLES" --allow-ffi "$program/main.js" "$@"
 else
   set -- "$program/main.js" "$@"

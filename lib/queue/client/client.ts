@@ -30,7 +30,9 @@ import { JobGroup, listJobGroups } from "./job_group.ts";
 import type { JobGroupSummary } from "./job_types.ts";
 import { StoreRequests } from "./kv.ts";
 import { ClusterStoreBackend } from "./kv_cluster.ts";
-import type { KeyValueStore } from "./kv_types.ts";
+import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
+import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
+import { Locks } from "./locks.ts";
 import { OffsetRequests } from "./offset_requests.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { Managers, retryableIfWrongCluster } from "./managers.ts";
@@ -146,6 +148,7 @@ export class Client {
   private readonly leaders: LeaderWatch;
   private readonly offsetRequests: OffsetRequests;
   private readonly transactions: Transactions;
+  private readonly locks: Locks = new Locks(this);
   /** The producer that batches jobs without an id. It is created on first use. */
   private jobProducer: Producer | null = null;
 
@@ -223,8 +226,33 @@ export class Client {
     return this.partitionErrors.current;
   }
 
-  /** Cancels all requests and closes all connections. */
+  /**
+   * Waits until a lock is free, takes it, and renews it until it is released. A lock is not
+   * reentrant. Rejects with `lock_taken` after `waitMs`, and with `cancelled` if `signal` aborts.
+   */
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return this.locks.acquire(name, options);
+  }
+
+  /** Returns the holder of a lock, or null if the lock is free. */
+  lockHolder(name: string, options: KvRequestOptions = {}): Promise<LockHolder | null> {
+    return this.locks.holder(name, options);
+  }
+
+  /**
+   * Yields the holder of a lock, or null if it is free, at once and after each change. It may skip
+   * holders that were replaced quickly, and it waits while the store is unavailable.
+   */
+  watchLock(
+    name: string,
+    options: WatchLockOptions = {},
+  ): AsyncIterableIterator<LockHolder | null> {
+    return this.locks.watch(name, options);
+  }
+
+  /** Cancels all requests and closes all connections. Locks that are still held expire. */
   close(): void {
+    this.locks.close();
     this.leaders.close();
     this.connections?.close();
   }

@@ -101,7 +101,7 @@ export class StoreCalls {
       const response = decodeResponse(result.response);
       if (response.kind !== "refused" || response.code !== "session_expired") return response;
       if (retry.mayHaveHappened || givenId !== undefined) {
-        throw unknownOutcome(operation, "the store no longer remembers the request");
+        throw unknownOutcome(operation, errorReason(FORGOTTEN), FORGOTTEN);
       }
       // The ticket was already too old when it was first sent, because this client had been idle.
       if (retry.remainingMs <= 0) throw failure(operation.action(), TOO_MANY_WRITES);
@@ -123,6 +123,10 @@ export class StoreCalls {
   }
 }
 
+const FORGOTTEN = new TrilogError(
+  "session_expired",
+  "Cannot repeat a write: the store no longer remembers the request",
+);
 const TOO_MANY_WRITES = new TrilogError("overloaded", "Cannot write: the store is overloaded");
 
 function attempts(retry: Retry, attempt: (timeoutMs: number) => Promise<Packable>) {

@@ -177,6 +177,13 @@ export type {
   KvWatchOptions,
   KvWriteOptions,
 } from "./kv_types.ts";
+export type {
+  Lock,
+  LockHolder,
+  LockOptions,
+  LockReleaseOptions,
+  WatchLockOptions,
+} from "./lock_types.ts";
 export { StoreClient, type StoreClientOptions } from "./store_client.ts";
 export type { Message, MessageBatch } from "./message.ts";
 export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts";

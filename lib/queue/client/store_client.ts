@@ -14,7 +14,9 @@ import { TlsSockets } from "../../consensus/net/tls.ts";
 import { RemoteBackend } from "../../consensus/node/backends.ts";
 import { WATCH_METHOD } from "../protocol/store_format.ts";
 import { StoreRequests } from "./kv.ts";
-import type { KeyValueStore } from "./kv_types.ts";
+import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
+import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
+import { Locks } from "./locks.ts";
 import { addressesOption } from "./options.ts";
 
 /** Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. */
@@ -68,6 +70,7 @@ export class StoreClient {
   /** @internal */
   readonly newRequestId: () => string;
   private readonly connections: RpcClient;
+  private readonly locks: Locks = new Locks(this);
 
   private constructor(options: StoreClientOptions) {
     const nodes = addressesOption("nodes", options.nodes);
@@ -113,8 +116,33 @@ export class StoreClient {
     }
   }
 
-  /** Cancels all requests and closes all connections. */
+  /**
+   * Waits until a lock is free, takes it, and renews it until it is released. A lock is not
+   * reentrant. Rejects with `lock_taken` after `waitMs`, and with `cancelled` if `signal` aborts.
+   */
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return this.locks.acquire(name, options);
+  }
+
+  /** Returns the holder of a lock, or null if the lock is free. */
+  lockHolder(name: string, options: KvRequestOptions = {}): Promise<LockHolder | null> {
+    return this.locks.holder(name, options);
+  }
+
+  /**
+   * Yields the holder of a lock, or null if it is free, at once and after each change. It may skip
+   * holders that were replaced quickly, and it waits while the store is unavailable.
+   */
+  watchLock(
+    name: string,
+    options: WatchLockOptions = {},
+  ): AsyncIterableIterator<LockHolder | null> {
+    return this.locks.watch(name, options);
+  }
+
+  /** Cancels all requests and closes all connections. Locks that are still held expire. */
   close(): void {
+    this.locks.close();
     this.connections.close();
   }
 }
