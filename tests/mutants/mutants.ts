@@ -11,6 +11,7 @@ import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
+import { lockMutants } from "./locks.ts";
 import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
 import { permissionMutants } from "./permissions.ts";
@@ -50,5 +51,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...ticketMutants,
   ...largeBatchMutants,
   ...workerMutants,
+  ...lockMutants,
   ...queueMutants,
 ];

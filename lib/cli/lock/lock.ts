@@ -1,17 +1,20 @@
 /** This module implements `trilog lock`, which runs a command while it holds a lock. */
 
+import { unlessAborted } from "../../base/abort.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/units.ts";
-import type { Client } from "../../queue/client/client.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import type { Lock } from "../../queue/client/lock_types.ts";
 import { MIN_LOCK_TTL_MS } from "../../queue/client/lock_options.ts";
+import { StoreClient } from "../../queue/client/store_client.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { reportError } from "../../terminal/program.ts";
 import { printError } from "../../terminal/terminal.ts";
+import { clientAccess } from "../credentials/caller.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { DenoProcessHost } from "./deno_process_host.ts";
 import {
@@ -45,6 +48,10 @@ export const lockFlags = {
     type: "string",
     help: "text that tells others who holds the lock (default: the host name and process id)",
   },
+  connect: {
+    type: "addresses",
+    help: "use the store of these `trilog kv` nodes instead of the cluster's store",
+  },
   ...queueFlags,
 } as const;
 
@@ -73,7 +80,7 @@ export async function runUnderLock(invocation: LockInvocation): Promise<number> 
 }
 
 /** One run of `trilog lock`. */
-export class LockedCommand {
+class LockedCommand {
   /** Aborts at the first signal that asks this process to end. The reason is the exit status. */
   private readonly termination = new AbortController();
   private group: ProcessGroup | null = null;
@@ -89,7 +96,7 @@ export class LockedCommand {
   async run(): Promise<number> {
     const { signal } = this.termination;
     try {
-      return await withClient(this.invocation.flags, (client) => this.runWith(client), { signal });
+      return await this.connectAndRun();
     } catch (thrown) {
       if (signal.aborted) return signal.reason;
       const error = toTrilogError(thrown);
@@ -99,7 +106,30 @@ export class LockedCommand {
     }
   }
 
-  private async runWith(client: Client): Promise<number> {
+  private async connectAndRun(): Promise<number> {
+    const { flags } = this.invocation;
+    if (flags.connect === undefined) {
+      const { signal } = this.termination;
+      return await withClient(flags, (client) => this.runWith(client), { signal });
+    }
+    const client = StoreClient.unconnected({
+      nodes: flags.connect,
+      ...clientAccess(flags),
+      name: "trilog",
+    });
+    try {
+      // Without this request, a wrong address would cause an endless wait.
+      await unlessAborted(
+        client.kv.revision({ timeoutMs: REQUEST_TIMEOUT_MS }),
+        this.termination.signal,
+      );
+      return await this.runWith(client);
+    } finally {
+      client.close();
+    }
+  }
+
+  private async runWith(client: Client | StoreClient): Promise<number> {
     const { words, terminal, json } = this.invocation;
     const lock = await this.acquire(client);
     const variables = { TRILOG_LOCK_TOKEN: String(lock.token) };
@@ -124,9 +154,11 @@ export class LockedCommand {
     return status;
   }
 
-  private async acquire(client: Client): Promise<Lock> {
+  private async acquire(client: Client | StoreClient): Promise<Lock> {
     const { flags: { wait, hold, ttl, value }, args: { name }, terminal, json } = this.invocation;
-    const outageReportTimer = json ? null : reportOutages(client, terminal);
+    const outageReportTimer = json || client instanceof StoreClient
+      ? null
+      : reportOutages(client, terminal);
     try {
       return await client.lock(name, {
         ttlMs: ttl,

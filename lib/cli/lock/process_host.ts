@@ -1,6 +1,6 @@
 /**
  * This module declares what `trilog lock` needs from the operating system. `deno_process_host.ts`
- * uses real processes and signals, and tests substitute simulated ones.
+ * implements it with the runtime's processes and signals.
  */
 
 /** The signals that ask a process to end, each with the exit status of a process that it ended. */

@@ -7,7 +7,7 @@ import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake.ts";
-import { tokenCredential } from "../../consensus/net/keys.ts";
+import { type Credential, tokenCredential } from "../../consensus/net/keys.ts";
 import { RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
@@ -30,6 +30,12 @@ export interface StoreClientOptions {
    * set, the client connects with TLS.
    */
   readonly tlsCa?: string;
+  /**
+   * The credential to authenticate with, as an alternative to `token`.
+   *
+   * @internal
+   */
+  readonly credential?: Credential;
   /** The name of this client in the nodes' logs. */
   readonly name?: string;
   /** The clock to use. Defaults to the system clock. */
@@ -79,7 +85,7 @@ export class StoreClient {
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;
     this.connections = new RpcClient({
-      policy: clientPolicy(name, tokenCredential(token), this.newRequestId),
+      policy: clientPolicy(name, options.credential ?? tokenCredential(token), this.newRequestId),
       clock: this.clock,
       random: this.random,
       counters: newCounters(),

@@ -116,7 +116,10 @@ Deno.test("a cancelled wait leaves no lock behind", async () => {
   a.connection.responseMs = 300;
   const inFlight = new AbortController();
   clock.after(100, () => inFlight.abort());
-  assertEquals((await errorOf(a.locks.acquire("x", { signal: inFlight.signal }))).code, "cancelled");
+  assertEquals(
+    (await errorOf(a.locks.acquire("x", { signal: inFlight.signal }))).code,
+    "cancelled",
+  );
   assertEquals(await holder(), null);
   const other = await take(b);
   const waiting = new AbortController();
@@ -140,7 +143,9 @@ Deno.test("closing a client ends its waits and tells its holders to stop", async
 });
 
 Deno.test("holdMs keeps the lock taken after a release and after its holder's death", async () => {
-  for (const [holdMs, ending] of [[8_000, "release"], [50_000, "release"], [50_000, "death"]] as const) {
+  for (
+    const [holdMs, ending] of [[8_000, "release"], [50_000, "release"], [50_000, "death"]] as const
+  ) {
     const { clock, a, b, take } = setUp();
     const lock = await take(a, { holdMs });
     await clock.run(6_000);
