@@ -141,9 +141,11 @@ export async function measureIdlePolls(
     const polled = queues.slice(0, polls);
     // The polls use most of the connections that the first server allows for one address.
     const other = servers.addresses.at(-1)!;
-    await Promise.all(
-      polled.map((QueueUrl) => call(other, "SendMessage", { QueueUrl, MessageBody: BODY })),
-    );
+    // The first write to an idle queue starts a segment with blocking syncs. Hundreds at once stall
+    // the servers and cause elections, which is a limit that docs/sqs.md states.
+    for (const QueueUrl of polled) {
+      await call(other, "SendMessage", { QueueUrl, MessageBody: BODY });
+    }
     await eventually("a message from every queue", () => served.size === polled.length || null);
     return { percents, unavailable };
   };
