@@ -5,7 +5,7 @@ import { lockFlags, runUnderLock } from "../lib/cli/lock/lock.ts";
 
 export const command = defineCommand({
   name: "lock",
-  summary: "run a command while holding a lock, so that it runs on one machine at a time",
+  summary: "run a command under a lock, so that it runs on one machine at a time",
   details: [
     "Waits for the lock, runs the command, and releases the lock. The lock is the key",
     "locks/NAME in the cluster's key-value store. The command receives the lock's",
