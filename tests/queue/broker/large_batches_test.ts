@@ -27,11 +27,10 @@ function batchOf(number: number, bytes: number, compression: "none" | "lz4" = "n
   return builder.finish({ producerId: 5, producerEpoch: 0, baseSequence: number, compression });
 }
 
-async function start(count: number, maxMessageBytes: number, retentionBytes = 0) {
+async function start(count: number, maxMessageBytes: number) {
   const cluster = await TestBrokers.start(count);
   cluster.managers.level = 3;
-  const settings = { retentionBytes, retentionMs: 0 };
-  cluster.assign(NAMES.slice(0, count), { maxMessageBytes, settings });
+  cluster.assign(NAMES.slice(0, count), { maxMessageBytes });
   await cluster.waitForLeader("b1");
   return cluster;
 }
@@ -66,12 +65,23 @@ Deno.test("an older client gets an error at a large message", async () => {
   assertEquals(await codeOf(fetched), "message_too_large");
 });
 
-Deno.test("the size limit keeps the newest message although segments start within it", async () => {
-  await using cluster = await start(1, LIMIT, MIB);
-  for (let number = 0; number < 3; number += 1) await cluster.deliver(batchOf(number, LIMIT));
-  await cluster.until("retention runs", () => cluster.partition("b1")!.machine.startOffset > 0);
+Deno.test("the size limit keeps the newest message although a segment starts within it", async () => {
+  await using cluster = await start(3, LIMIT);
+  // A follower that catches up writes one piece at a time, so its segments roll between pieces.
+  const { address } = cluster.get("b2").broker;
+  await cluster.kill("b2");
+  for (let number = 0; number < 2; number += 1) await cluster.deliver(batchOf(number, LIMIT));
+  cluster.start("b2", address);
+  await cluster.level(2, "b2");
+  const initialMembers = cluster.ids(...NAMES);
+  const order = ["b2", "b1", "b3"];
+  cluster.assign(order, { maxMessageBytes: LIMIT, initialMembers });
+  await cluster.waitForLeader("b2");
+  const settings = { retentionBytes: MIB, retentionMs: 0 };
+  cluster.assign(order, { maxMessageBytes: LIMIT, initialMembers, settings });
+  await cluster.until("retention runs", () => cluster.partition("b2")!.machine.startOffset > 0);
   await cluster.run(500);
-  assert(await hasValue(cluster, 2, LIMIT));
+  assert(await hasValue(cluster, 1, LIMIT));
 });
 
 Deno.test("large messages are stored once when leaders die during their replication", async () => {
