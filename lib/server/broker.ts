@@ -12,6 +12,8 @@ import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";
 import { PartitionMachine } from "../queue/partition/machine.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
+import { storeHosting } from "./store_partition.ts";
+import { serveStore } from "./store_service.ts";
 
 /** The timeout for reading the state of the managers' log. */
 const VIEW_TIMEOUT_MS = 3_000;
@@ -33,7 +35,8 @@ export function prepareBroker(
 export type KafkaSettings = Pick<KafkaHost, "autoCreatesTopics" | "logDirectory" | "newRequestId">;
 
 export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
-  const broker = Broker.start(options);
+  const broker = Broker.start({ ...options, keyValueStore: storeHosting(options) });
+  serveStore(broker, options.clock);
   const { mux, peers, host, directory } = broker.process;
   mux.register(
     new KafkaGateway({

@@ -10,6 +10,7 @@ import { kvApp } from "../apps/kv/application.ts";
 import { decodeMembership } from "../consensus/raft/membership.ts";
 import { EntryKind } from "../consensus/raft/types.ts";
 import { describeSessionCommand } from "../consensus/node/sessions.ts";
+import { decodeStoreEntry } from "../apps/kv/partition_machine.ts";
 
 /** The managers' Raft group id. */
 export const MANAGERS_GROUP = "metadata";
@@ -72,6 +73,8 @@ function withFields(name: string, fields: object): string {
 }
 
 function describePartitionCommand(bytes: Uint8Array, baseOffset: number | null): string {
+  const storeCommands = isBatch(bytes) ? null : decodeStoreEntry(bytes);
+  if (storeCommands !== null) return storeCommands.map(kvApp.describeCommand).join("; ");
   if (!isBatch(bytes)) return describeCoordinatorCommand(bytes) ?? describeOffsetCommand(bytes);
   const { count, producerId, producerEpoch, baseSequence, compression } = readBatchHeader(bytes);
   const messages = count === 1 ? "1 message" : `${count} messages`;

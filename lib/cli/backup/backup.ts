@@ -12,7 +12,10 @@ import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   type ClusterMetadata,
   compactionOf,
+  COORDINATOR_TOPIC,
+  metadataMethod,
   restoredTopicsMethod,
+  STORE_PARTITION,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
 import { workSettings } from "../../queue/protocol/work.ts";
@@ -115,6 +118,9 @@ export async function backUp(
     await writeSource(context, source, withData, Math.min(level, maxLevel));
     if (level >= THIRD_LEVEL) {
       await writeSchedules(context, source.metadata.topics, Math.min(level, maxLevel));
+    }
+    if (withData && level >= THIRD_LEVEL && await hasStore(client)) {
+      warn("the backup does not include the keys of the key-value store");
     }
     topics = source.metadata.topics.length;
   } finally {
@@ -240,4 +246,10 @@ function writeGroups(
       warn(`the errors of group ${group} are omitted because they need feature level 3`);
     }
   }
+}
+
+async function hasStore(client: Client): Promise<boolean> {
+  const request = { topics: [COORDINATOR_TOPIC], consistency: "linearizable" } as const;
+  const { topics } = await client.managers.request(metadataMethod, request, REQUEST_MS);
+  return topics[0]?.partitions[STORE_PARTITION] !== undefined;
 }

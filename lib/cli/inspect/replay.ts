@@ -15,8 +15,9 @@ import { readReplicaManifest } from "../../queue/broker/replica_manifest.ts";
 import { GroupMachine } from "../../queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../queue/metadata/machine.ts";
 import { PartitionMachine } from "../../queue/partition/machine.ts";
-import { COORDINATOR_TOPIC } from "../../queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC, isStorePartition } from "../../queue/protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../server/stored_commands.ts";
+import { StorePartitionMachine } from "../../apps/kv/partition_machine.ts";
 
 /**
  * A log index or a time. It selects the state after the last committed entry at or before that
@@ -81,9 +82,13 @@ export function replay(
     const state = `its log begins at entry ${log.firstIndex}, and no earlier snapshot remains`;
     throw new TrilogError("invalid_argument", `Cannot replay ${identity.group}: ${state}`);
   }
-  const isCoordinatorPartition = readReplicaManifest(disk, directory)?.topic === COORDINATOR_TOPIC;
+  const manifest = readReplicaManifest(disk, directory);
+  const isCoordinatorPartition = manifest?.topic === COORDINATOR_TOPIC;
+  const InternalMachine = manifest && isStorePartition(manifest)
+    ? StorePartitionMachine
+    : GroupMachine;
   const Machine = WITH_SESSIONS.get(identity.group) ??
-    (isCoordinatorPartition ? GroupMachine : PartitionMachine);
+    (isCoordinatorPartition ? InternalMachine : PartitionMachine);
   const machine = new Machine();
   const fullMachine = WITH_SESSIONS.has(identity.group) ? new SessionMachine(machine) : machine;
   if (startSnapshot !== undefined) {

@@ -19,6 +19,7 @@ import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/units.ts";
 import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
+import { isStorePartition } from "../../queue/protocol/store.ts";
 
 /**
  * Returns the status as lines of at most `width` columns. `stale` is true if the status comes from
@@ -105,7 +106,7 @@ export function statusObject(
     ...otherFields,
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),
-    homes: rows.filter((row) => !isUserPartition(row)),
+    homes: rows.filter((row) => !isUserPartition(row) && !isStorePartition(row)),
   };
 }
 

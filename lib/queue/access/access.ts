@@ -9,6 +9,8 @@
  * only clients that log in, its own servers, and holders of its token.
  */
 
+import { charactersOf, displayText } from "../../base/bytes.ts";
+import { visible } from "../../base/visible.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   MIN_ITERATIONS,
@@ -16,7 +18,13 @@ import {
   type UserDirectory,
   type UserVerifiers,
 } from "../../consensus/net/credentials.ts";
-import type { Grant, Permission, UserRecord } from "../protocol/users.ts";
+import {
+  type Grant,
+  isKeyGrant,
+  KEY_GRANT_PREFIX,
+  type Permission,
+  type UserRecord,
+} from "../protocol/users.ts";
 import { COORDINATOR_TOPIC } from "../protocol/work.ts";
 
 export type { Permission, Principal };
@@ -98,7 +106,8 @@ export class Access implements UserDirectory {
     if (principal.kind === "peer" || principal.kind === "client") return true;
     if (principal.kind === "anonymous") return !this.required;
     return this.grantsOf(principal.name).some((grant) =>
-      (grant.right === permission || grant.right === "admin") && covers(grant.topics, topic)
+      (grant.right === permission || grant.right === "admin") && !isKeyGrant(grant) &&
+      covers(grant.topics, topic)
     );
   }
 
@@ -125,6 +134,46 @@ export class Access implements UserDirectory {
     const object = isTopic ? `topic ${topic}` : topic === CLUSTER ? "all topics" : topic;
     const isClusterAdmin = permission === "admin" && topic === CLUSTER;
     const operation = isClusterAdmin ? "administer the cluster" : `${verbs[permission]} ${object}`;
+    this.refuse(principal, operation, `the ${permission} permission for ${topic}`);
+  }
+
+  /** Checks a permission for one key of the store. Throws like {@link authorize}. */
+  authorizeKey(principal: Principal, permission: Permission, key: Uint8Array): void {
+    this.authorizeKeys(principal, permission, key, false);
+  }
+
+  /** Checks a permission for all keys that start with `prefix`. Throws like {@link authorize}. */
+  authorizePrefix(principal: Principal, permission: Permission, prefix: Uint8Array): void {
+    this.authorizeKeys(principal, permission, prefix, true);
+  }
+
+  /** Throws like {@link authorize} unless the caller has some permission for some key. */
+  authorizeAnyKey(principal: Principal): void {
+    if (this.allows(principal, "admin", CLUSTER)) return;
+    if (this.userOf(principal)?.grants.some(isKeyGrant)) return;
+    this.refuse(principal, "use the key-value store", "a permission for keys, such as kv:app/*");
+  }
+
+  private authorizeKeys(
+    principal: Principal,
+    permission: Permission,
+    key: Uint8Array,
+    isPrefix: boolean,
+  ): void {
+    if (this.allows(principal, "admin", CLUSTER)) return;
+    const name = KEY_GRANT_PREFIX + charactersOf(key);
+    const isAllowed = this.userOf(principal)?.grants.some(({ right, topics }) =>
+      (right === permission || right === "admin") && isKeyGrant({ topics }) &&
+      (topics.endsWith("*") ? name.startsWith(topics.slice(0, -1)) : !isPrefix && name === topics)
+    );
+    if (isAllowed) return;
+    const keys = visible(displayText(key) + (isPrefix ? "*" : ""));
+    const operation = `${permission === "consume" ? "read" : "write"} ${keys}`;
+    const pattern = KEY_GRANT_PREFIX + keys.slice(1).replace(/"(\.{3})?$/, "$1");
+    this.refuse(principal, operation, `the ${permission} permission for ${pattern}`);
+  }
+
+  private refuse(principal: Principal, operation: string, missing: string): never {
     if (this.users === null) {
       const reason = "this server has not received the list of users yet";
       throw new TrilogError("unavailable", `Cannot ${operation}: ${reason}`);
@@ -135,7 +184,7 @@ export class Access implements UserDirectory {
         `Cannot ${operation}: the cluster requires authentication. Log in as a user`,
       );
     }
-    const reason = `user ${principal.name} lacks the ${permission} permission for ${topic}`;
+    const reason = `user ${principal.name} lacks ${missing}`;
     throw new TrilogError("not_authorized", `Cannot ${operation}: ${reason}`);
   }
 }

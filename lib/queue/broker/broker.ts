@@ -32,6 +32,7 @@ import {
   fetchMethod,
   findIdMethod,
   forgetIdsMethod,
+  isStorePartition,
   type KnownLeader,
   leadersMethod,
   listOffsetsMethod,
@@ -43,6 +44,7 @@ import {
   type RequestOf,
   restoreBatchesMethod,
   restoreMethod,
+  STORE_PARTITION,
   surveyMethod,
   traceMethod,
 } from "../protocol/mod.ts";
@@ -56,7 +58,7 @@ import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import { type ProcessOptions, ServerProcess } from "../../consensus/multiraft/process.ts";
 import { processMetricFamilies } from "../../consensus/multiraft/process_metrics.ts";
-import { Access, type Principal } from "../access/access.ts";
+import { Access, CLUSTER, type Principal } from "../access/access.ts";
 import { serveBrokerDelegated } from "../access/delegation.ts";
 import type { Permission } from "../protocol/users.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
@@ -95,6 +97,7 @@ import { ServedReplica } from "../replica/served_replica.ts";
 import { forwardedOffsets } from "../compat/broker/offset_forwarding.ts";
 import { offsetsForMigration, unmigratedOffsets } from "../compat/broker/offset_migration.ts";
 import { raiseLevel, requireLevel } from "./feature_level.ts";
+import type { StoreHosting } from "./store_hosting.ts";
 
 /** The class `ServedReplica` or one of its subclasses. */
 type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
@@ -313,7 +316,9 @@ export class Broker {
 
   /** Returns whether a caller may read the log entries of a Raft group on this broker. */
   mayReadLog(principal: Principal, group: string): boolean {
-    const topic = this.hosting.byRaftGroup(group)?.manifest.topic;
+    const manifest = this.hosting.byRaftGroup(group)?.manifest;
+    // The store's log names the keys of all users.
+    const topic = manifest && isStorePartition(manifest) ? CLUSTER : manifest?.topic;
     return topic !== undefined && this.access.mayReadLog(principal, topic);
   }
 
@@ -328,6 +333,7 @@ export class Broker {
     await this.process.transferLeaderships(2_000);
     for (const partition of this.hosting.served()) partition.wakeAll();
     await this.process.stop();
+    this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION)?.close();
     this.queue.close();
   }
 
@@ -577,7 +583,7 @@ export class Broker {
    * `unknown_group` if there is none, which means that the caller's metadata or this broker's
    * assignments are out of date.
    */
-  private requireReplica<Served extends ServedReplica>(
+  requireReplica<Served extends ServedReplica>(
     raftGroupId: string,
     epoch: number,
     kind: ReplicaClass<Served>,
@@ -605,7 +611,7 @@ export class Broker {
     if (this.committedOffsets.partitionLevel === this.level) return this.level;
     const partition = this.hosting.byRaftGroup(raftGroup)?.partition ?? null;
     const mayRaiseLevel = partition !== null &&
-      (partition instanceof CoordinatorPartition || partition.replica.level >= COORDINATOR_LEVEL);
+      (!(partition instanceof ServedPartition) || partition.replica.level >= COORDINATOR_LEVEL);
     return mayRaiseLevel ? this.level : this.committedOffsets.partitionLevel;
   }
 
@@ -715,6 +721,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
    * broker fetches them from the managers.
    */
   readonly access?: Access;
+  /** The key-value store, which `lib/server` supplies. */
+  readonly keyValueStore?: StoreHosting | undefined;
   /** The path of the data directory. It is used only as a label in metrics. */
   readonly logDirectory?: string;
   /** The broker's failure domain, or an empty string if it has none. */

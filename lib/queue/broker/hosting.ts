@@ -38,7 +38,7 @@ import {
 import { firstMembership } from "../../consensus/storage/log_copy.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
-import type { HeartbeatBrokerRequest } from "../protocol/mod.ts";
+import { type HeartbeatBrokerRequest, isStorePartition, STORE_FEATURE } from "../protocol/mod.ts";
 import {
   manifestForLostReplica,
   raftGroupName,
@@ -92,6 +92,12 @@ export class Hosting {
 
   constructor(private readonly options: HostingOptions) {
     this.files = new ReplicaFiles(options);
+  }
+
+  /** Returns the entries that begin a new epoch of a partition of the internal topic. */
+  internalRecoveryEntries(partition: PartitionIdentity): Uint8Array[] {
+    const { keyValueStore, clock } = this.options;
+    return isStorePartition(partition) ? [keyValueStore!.recoveryEntry(clock.wallMs())] : [];
   }
 
   /** Returns the replica of a Raft group on this disk, or undefined if there is none. */
@@ -433,6 +439,10 @@ export class Hosting {
       state: "open",
       replica: this.options.identity.replicaId,
     } as const;
+    // An earlier build would open the store as a coordinator partition, so it must refuse this disk.
+    if (isStorePartition(manifest) && isCoordinatorPartition(manifest, this.options)) {
+      this.options.identity.raiseLevel(STORE_FEATURE.since);
+    }
     const number = this.lastNumber += 1;
     return { number, directory: groupDirectory(number), manifest, partition: null };
   }

@@ -33,7 +33,7 @@ export interface ReplicaFilesOptions {
   /** The identity file, which holds this broker's replica id and the list of hosted Raft groups. */
   readonly identity: Pick<
     DataDirectory,
-    "replicaId" | "cluster" | "stored" | "groups" | "setGroups"
+    "replicaId" | "cluster" | "stored" | "groups" | "setGroups" | "raiseLevel"
   >;
   readonly segmentBytes: number;
   readonly logger: Logger;

@@ -9,7 +9,7 @@ import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { GroupMachine } from "../coordinator/machine.ts";
 import { PartitionMachine } from "../partition/machine.ts";
-import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
+import { COORDINATOR_LEVEL, COORDINATOR_TOPIC, isStorePartition } from "../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
 import type { LargeBatchHost } from "./large_batches.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
@@ -20,6 +20,9 @@ import { ServedPartition } from "./served_partition.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
 import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
+import { assert } from "../../base/assert.ts";
+import { StateReader } from "../../consensus/multiraft/state_stream.ts";
+import type { StoreHosting } from "./store_hosting.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
@@ -29,6 +32,8 @@ export interface ReplicaStartOptions {
   readonly assignments: Pick<LatestAssignments, "replica">;
   /** The transaction coordinators. If they are omitted, no partition supports transactions. */
   readonly coordinators?: Coordinators;
+  /** The key-value store. It is required if the store's partition is assigned to this broker. */
+  readonly keyValueStore?: StoreHosting | undefined;
   /**
    * Returns the cluster's feature level, or null while it is unknown. The default is a feature
    * level that has coordinator partitions.
@@ -56,6 +61,8 @@ export function isCoordinatorPartition(
 /** Throws `unsupported_version` if this build cannot restore a stored snapshot. */
 export function requireKnownState(state: Iterable<Uint8Array>): void {
   for (const part of state) {
+    // Only the key-value store writes streams, and it checks their version when it is opened.
+    if (new StateReader([part]).version !== null) return;
     const machine = GroupMachine.isCoordinatorSnapshot(part)
       ? new GroupMachine()
       : new PartitionMachine();
@@ -69,6 +76,13 @@ export function startReplica(
   options: ReplicaStartOptions,
 ): ServedReplica {
   if (!isCoordinatorPartition(manifest, options)) return startPartition(manifest, store, options);
+  if (isStorePartition(manifest)) {
+    assert(options.keyValueStore !== undefined, "the broker can host the key-value store");
+    return options.keyValueStore.start(
+      manifest,
+      (machine) => openReplica(manifest, { machine, store, compaction: "previous" }, options),
+    );
+  }
   const machine = new GroupMachine();
   // A snapshot of the group state replaces the log entries before it.
   const replica = openReplica(manifest, { machine, store, compaction: "previous" }, options);

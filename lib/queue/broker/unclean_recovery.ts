@@ -50,7 +50,9 @@ export async function continueInNewEpoch(
     copyLog(from, to, {
       membership,
       term: Math.max(leaderTerm, from.recovered.hardState.term) + SKIPPED_TERMS,
-      commands: topic === COORDINATOR_TOPIC ? [] : initialCommands(from, offset).map(encodeCommand),
+      commands: topic === COORDINATOR_TOPIC
+        ? hosting.internalRecoveryEntries(assigned)
+        : initialCommands(from, offset).map(encodeCommand),
       yieldNow: () => sleep(clock, 0),
     }));
 }

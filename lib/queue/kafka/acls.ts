@@ -6,7 +6,7 @@
  */
 
 import { listUsersMethod } from "../protocol/mod.ts";
-import { type Grant, grantMethod, type Permission } from "../protocol/users.ts";
+import { type Grant, grantMethod, isKeyGrant, type Permission } from "../protocol/users.ts";
 import { CHANGE_TIMEOUT_MS, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
@@ -65,7 +65,11 @@ async function listAcls(
     throw new KafkaRefusal(kafkaError.securityDisabled, message);
   }
   return users.flatMap(({ name: user, grants }) =>
-    grants.map((grant) => ({ user, grant, entry: entryOf(user, grant) }))
+    grants.filter((grant) => !isKeyGrant(grant)).map((grant) => ({
+      user,
+      grant,
+      entry: entryOf(user, grant),
+    }))
   );
 }
 
@@ -125,6 +129,7 @@ function grantOf(entry: AclEntry): Grant | null {
         "altering topics",
     );
   }
+  if (isKeyGrant({ topics: resourceName })) throw refuse("the resource is not a valid topic name");
   return { right, topics: patternType === Pattern.prefixed ? `${resourceName}*` : resourceName };
 }
 

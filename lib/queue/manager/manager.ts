@@ -11,7 +11,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -280,6 +280,7 @@ export class Manager {
     serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
     serveManagerChanges(context);
     serveRestores(context);
+    serve(rpc, protocol.createStoreMethod, (_, call) => this.createStore(call));
     if (levels !== undefined) serveLevel(context, levels);
     serveDelegated(this.options.rpc);
     serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
@@ -356,6 +357,26 @@ export class Manager {
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
     }
+  }
+
+  /** Adds the store's partition to the internal topic, unless it exists. */
+  private async createStore(call: Call): Promise<Record<string, never>> {
+    const { leadership, options: { access, machine } } = this;
+    await leadership.barrier(call);
+    access?.authorizeAnyKey(call.principal);
+    const { since, act } = protocol.STORE_FEATURE;
+    if (leadership.level < since) throw levelTooLowError(act, "the cluster", leadership.level);
+    await this.createCoordinatorTopic(call);
+    const [name, partitions] = [protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION + 1];
+    if (machine.state.topics.get(name)?.partitions.length !== partitions) {
+      await leadership.run(alterTopic, {
+        name,
+        partitions,
+        retentionBytes: null,
+        retentionMs: null,
+      });
+    }
+    return {};
   }
 
   /**

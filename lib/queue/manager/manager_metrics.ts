@@ -6,7 +6,7 @@
 
 import { histogramSamples, type MetricFamily, singleSampleFamily } from "../../base/metrics.ts";
 import { kindOf, type MetadataView, type Topic } from "../metadata/state.ts";
-import { COORDINATOR_LEVEL } from "../protocol/mod.ts";
+import { COORDINATOR_LEVEL, COORDINATOR_PARTITIONS } from "../protocol/mod.ts";
 import type { Leadership } from "./leadership.ts";
 
 export function managerFamilies(state: MetadataView, leadership: Leadership): MetricFamily[] {
@@ -65,7 +65,10 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     ...partitionGauges(
       "internal_partitions",
       "Internal partitions that store the state of groups and transactions.",
-      [...state.topics.values()].filter(isInternal),
+      [...state.topics.values()].filter(isInternal).map((topic) => ({
+        ...topic,
+        partitions: topic.partitions.slice(0, COORDINATOR_PARTITIONS),
+      })),
     ),
     gauge("registered_producers", "Producers of the HTTP API.", state.producers.size),
     gauge("registered_consumers", "Consumers of the HTTP API.", state.consumers.size),

@@ -14,12 +14,14 @@ import {
   auditEntry,
   type Grant,
   grantMethod,
+  isKeyGrant,
   removeUserMethod,
   setPasswordMethod,
   type UserRecord,
 } from "../protocol/users.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
+import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 
 /** The name of the counter that increases with every change to users. */
 export const USERS = "users";
@@ -33,7 +35,7 @@ export const addUser = change({
   name: "users.add",
   fields: addUserMethod.fields,
   audit: ({ user }) => `add user ${user}`,
-  apply(state, { user: name, verifiers, grants }, { timeMs }) {
+  apply(state, { user: name, verifiers, grants }, { timeMs, level }) {
     const action = `add user ${isValidName(name) ? name : ""}`.trimEnd();
     const refuse = (state: string) =>
       new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
@@ -46,7 +48,7 @@ export const addUser = change({
       );
     }
     if (state.users.size >= limits.users) throw refuse(`there are ${limits.users} users`);
-    for (const grant of grants) refuseBadPattern(action, grant);
+    for (const grant of grants) refuseBadPattern(action, grant, level);
     storeUser(state, { name, verifiers, grants: sorted(grants), createdAtMs: timeMs });
   },
 });
@@ -77,10 +79,10 @@ export const setGrant = change({
   fields: grantMethod.fields,
   audit: ({ user, grant: { right, topics }, granted }) =>
     granted ? `grant ${user} ${right} ${topics}` : `revoke ${user} ${right} ${topics}`,
-  apply(state, { user: name, grant, granted }) {
+  apply(state, { user: name, grant, granted }, { level }) {
     const user = existingUser(state, granted ? "grant rights to" : "revoke rights of", name);
     const action = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
-    refuseBadPattern(action, grant);
+    refuseBadPattern(action, grant, level);
     const others = user.grants.filter((existing) => keyOf(existing) !== keyOf(grant));
     if (granted) {
       if (others.length >= limits.userGrants) {
@@ -178,7 +180,13 @@ function requireOtherAdmin(state: MetadataView, action: string, name: string): v
   throw new TrilogError("last_admin", `Cannot ${action}: ${text}`);
 }
 
-function refuseBadPattern(action: string, { topics }: Grant): void {
+function refuseBadPattern(action: string, { topics }: Grant, level: number = FIRST_LEVEL): void {
+  if (level >= THIRD_LEVEL && isKeyGrant({ topics })) {
+    if (/^kv:(?=.)[!-)+-~]{0,245}\*?$/.test(topics)) return;
+    const rule = "keys are named by up to 245 printable ASCII characters without spaces, " +
+      "optionally followed by *, such as kv:app/*";
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${rule}`);
+  }
   if (topics === "*" || isValidName(topics.endsWith("*") ? topics.slice(0, -1) : topics)) return;
   const state = "topics are named by one name, or by a beginning and *, such as logs-*";
   throw new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);

@@ -23,6 +23,13 @@ export const grant = t.record({
 });
 export type Grant = t.Decoded<typeof grant>;
 
+/** The beginning of a grant's `topics` that names keys of the store, such as `kv:app/*`. */
+export const KEY_GRANT_PREFIX = "kv:";
+
+export function isKeyGrant({ topics }: Pick<Grant, "topics">): boolean {
+  return topics.startsWith(KEY_GRANT_PREFIX);
+}
+
 /** A password verifier. See `Verifier` in `lib/consensus/net/credentials.ts`. */
 const verifier = t.record({
   salt: t.binary,

@@ -56,6 +56,8 @@ function wrongGrants({ needs, alternative }: Row): GrantText[] {
     ? []
     : topic === "*"
     ? ["admin orders", "admin other", "admin dead"]
+    : topic.startsWith("kv:")
+    ? [`${right} *`, "admin kv:other/*"].filter((one) => one !== "admin *") as GrantText[]
     : ["admin other", `admin ${topic}-*`];
   return [...weaker.map((one) => `${one} *` as const), ...elsewhere];
 }

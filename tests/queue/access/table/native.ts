@@ -27,6 +27,7 @@ import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
 import { joinRequest, type UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";
 import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
+import { storeCommands, storeQueries } from "../../../../lib/queue/protocol/store_format.ts";
 
 /** The fields that {@link row} fills in unless the request has them. */
 type Filled = "requestId" | "raftGroupId" | "epoch" | "asker";
@@ -476,6 +477,39 @@ const internalRows: readonly Row[] = [
   ].map(internal),
 ];
 
+/** Returns the row for a method of the store, whose outcomes hold their own errors. */
+function storeRow<Request, Reply>(
+  needs: Needs,
+  method: protocol.Method<Request, Reply>,
+  fields: Omit<Request, Filled>,
+  note: string,
+): Row {
+  const given = async ({ cluster }: UserSession) => {
+    await cluster.once("store", () => cluster.root.client.kv.revision());
+    const store = cluster.partition(protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION);
+    return { ...store, ...fields } as Fields<Request>;
+  };
+  const shows = (reply: Reply) => !JSON.stringify(reply).includes("not_authorized");
+  return { ...row(needs, method, given, { note, shows }), isFiltered: false };
+}
+
+const key = new TextEncoder().encode("app/x");
+const storeRows: readonly Row[] = [
+  {
+    ...storeRow("admin *", protocol.createStoreMethod, {}, "or any grant for keys"),
+    denial: "keys",
+  },
+  storeRow("produce kv:app/*", protocol.storeCommandsMethod, {
+    commands: [storeCommands.pack({ op: "delete", requestId: "a", key })],
+  }, "for the key (`kv:`); also `consume` for `cas` and for the key of a fence"),
+  storeRow("consume kv:app/*", protocol.storeQueriesMethod, {
+    queries: [storeQueries.pack({ op: "get", key })],
+  }, "for the key or the whole prefix (`kv:`)"),
+  storeRow("consume kv:app/*", protocol.storeWatchMethod, {
+    ...{ prefix: key, exact: false, after: 0, maxWaitMs: 0 },
+  }, "for the key or the whole prefix (`kv:`)"),
+];
+
 export const nativeRows: readonly Row[] = [
   ...clusterRows,
   ...consumerGroupRows,
@@ -486,5 +520,6 @@ export const nativeRows: readonly Row[] = [
   ...jobIdAndScheduleRows,
   ...sqsQueueRows,
   ...backupRows,
+  ...storeRows,
   ...internalRows,
 ];

@@ -1,0 +1,75 @@
+/** This module defines a broker's open replica of the key-value store. */
+
+import { startExpirer } from "../apps/kv/expirer.ts";
+import { encodeStoreEntry, StorePartitionMachine } from "../apps/kv/partition_machine.ts";
+import { WatchService } from "../apps/kv/watch_service.ts";
+import type { Clock, Timer } from "../base/clock.ts";
+import { limits } from "../base/limits.ts";
+import type { Logger } from "../base/logger.ts";
+import type { Packable } from "../base/msgpack.ts";
+import { TurnBudget } from "../base/turn_budget.ts";
+import type { Replica } from "../consensus/multiraft/replica.ts";
+import { TurnBatches } from "../consensus/node/turn_batches.ts";
+import type { StoreHosting } from "../queue/broker/store_hosting.ts";
+import { storeCommands } from "../queue/protocol/store_format.ts";
+import { type PartitionIdentity, ServedReplica } from "../queue/replica/served_replica.ts";
+
+const ENTRY_LIMITS = { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands };
+
+interface Environment {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class StorePartition extends ServedReplica {
+  /** Replicates the commands of one event-loop turn as one entry. */
+  readonly commands: TurnBatches;
+  readonly watches: WatchService;
+  readonly queryBudget: TurnBudget;
+  private readonly expirer: Timer;
+
+  constructor(
+    identity: PartitionIdentity,
+    readonly machine: StorePartitionMachine,
+    replica: Replica,
+    { clock, logger }: Environment,
+  ) {
+    super(identity, replica, clock);
+    const propose = async (commands: readonly Uint8Array[]) =>
+      (await replica.propose(encodeStoreEntry(commands))).response as readonly Packable[];
+    this.commands = new TurnBatches(clock, ENTRY_LIMITS, propose);
+    this.watches = new WatchService({ clock, machine, replica: () => replica });
+    this.queryBudget = new TurnBudget(clock);
+    this.expirer = startExpirer({
+      clock,
+      logger,
+      machine,
+      isLeader: () => replica.isLeader,
+      logTimeMs: () => replica.logTimeMs(),
+      propose: (command) => propose([command]),
+    });
+  }
+
+  /** Resolves when this leader's state includes every write that was acknowledged before the call. */
+  async awaitCurrentState(): Promise<void> {
+    this.requireLeader("read");
+    await this.replica.readBarrier();
+  }
+
+  override close(): void {
+    this.expirer.cancel();
+    this.watches.stop();
+    super.close();
+  }
+}
+
+export function storeHosting(environment: Environment): StoreHosting {
+  return {
+    start(identity, open) {
+      const machine = new StorePartitionMachine();
+      return new StorePartition(identity, machine, open(machine), environment);
+    },
+    recoveryEntry: (nowMs) =>
+      encodeStoreEntry([storeCommands.pack({ op: "skip", timeMs: Math.floor(nowMs) })]),
+  };
+}
