@@ -24,6 +24,7 @@ export const command = defineCommand({
     "  register:  clients read, write and compare-and-set keys of the key-value store",
     "  queue:     clients produce and consume; no message may be lost, duplicated or " +
     "reordered",
+    "  store:     library and HTTP clients use the key-value store of `trilog server`",
     "",
     "Faults:\n" + "  kill:       a server is killed with SIGKILL and restarted\n" +
     "  pause:      a server is paused with SIGSTOP and resumed\n" +
@@ -76,7 +77,7 @@ export const command = defineCommand({
       min: 3,
       max: 9,
       default: "3",
-      help: "number of bank nodes, key-value nodes or brokers",
+      help: "number of bank nodes, key-value nodes, brokers or servers",
     },
     app: {
       type: "string",

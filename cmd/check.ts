@@ -21,6 +21,8 @@ export const command = defineCommand({
     "queue:    append MESSAGE (returns its offset), read OFFSET, end",
     "bank:     deposit, withdraw, balance (the key is the account),",
     "          transfer {from, to, amount}, accounts",
+    "store:    get (returns {value, revision} or null), delete {ifRevision?},",
+    "          set {value, ifRevision?} (returns its revision)",
     "",
     "The exit status is 0 if the history is linearizable, 1 if it is not, 2 if it cannot be",
     "read, and 3 if the search ran out of time or memory before reaching a result.",

@@ -36,6 +36,16 @@ Deno.test("one command injects faults into a bank and shows that the money is co
   });
 });
 
+Deno.test("the histories of the store's library and HTTP clients are linearizable", async () => {
+  await withHarness(async (harness) => {
+    const words = ["--workload", "store", "--chaos", "kill,pause,partition", "--duration", "6s"];
+    const { code, stdout } = await chaos(harness, ...words, "--seed", "1");
+    assertEquals(code, 0);
+    assertMatch(stdout, /^KEPT: .*: [\d,]+ library calls, [\d,]+ HTTP requests/);
+    assertMatch(stdout, /the history is linearizable/);
+  });
+});
+
 Deno.test("Ctrl-C stops all servers and leaves no files", async () => {
   await withHarness(async (harness) => {
     const [port, directory] = [portBlock(), harness.temporaryDirectory()];

@@ -52,7 +52,7 @@ export function existingDataDirectory(directory: string): Disk {
 }
 
 /** The subdirectories of the data directory of `trilog server`. */
-const SERVER_SUBDIRECTORIES = ["manager", "broker"];
+export const SERVER_SUBDIRECTORIES = ["manager", "broker"];
 
 function hasIdentity(directory: string): boolean {
   // `existsSync` throws for a path below a regular file.

@@ -10,7 +10,12 @@ import { Retry } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { Child } from "../../terminal/children.ts";
 import { verifyDirectory } from "../../consensus/storage/inspect.ts";
-import { checks, existingDataDirectory, faultLine } from "../../cli/inspect/deno_data_directory.ts";
+import {
+  checks,
+  existingDataDirectory,
+  faultLine,
+  SERVER_SUBDIRECTORIES,
+} from "../../cli/inspect/deno_data_directory.ts";
 import { Links } from "./links.ts";
 import type { FaultName } from "./settings.ts";
 import { compileShim, ShimControl } from "./shim.ts";
@@ -216,13 +221,15 @@ export class Fleet {
       return server.process.stop(systemClock, STOP_TIMEOUT_MS);
     }));
     for (const server of this.servers) {
-      const { name, process, data } = server;
+      const { name, process, data, args: [program] } = server;
       const { code } = await process.ended;
       if (code !== 0) {
         const state = `the server exited with code ${code} instead of 0:\n${logOf(server)}`;
         throw new TrilogError("internal", `Cannot stop ${name}: ${state}`);
       }
-      const faults = verifyDirectory(existingDataDirectory(data), checks)
+      const parts = program === "server" ? SERVER_SUBDIRECTORIES : [""];
+      const faults = parts
+        .flatMap((part) => verifyDirectory(existingDataDirectory(join(data, part)), checks))
         .filter(({ harmless }) => !harmless);
       if (faults.length > 0) {
         const state = faults.map(faultLine).join("\n");

@@ -5,6 +5,7 @@ import {
   type ClusterStatus,
   clusterStatusMethod,
   createTopicMethod,
+  isStorePartition,
 } from "../../queue/protocol/mod.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
 import { clientAccess } from "../../cli/credentials/caller.ts";
@@ -56,6 +57,19 @@ export class QueueServers {
     return servers;
   }
 
+  /** Starts `trilog server` processes, each of which is a manager and a broker. */
+  static async startCombined({ fleet, nodes }: RunContext): Promise<QueueServers> {
+    const locations = Array.from({ length: nodes }, (_, at) => fleet.allocate(`s${at + 1}`));
+    const join = locations.slice(0, MANAGERS).map(({ advertised }) => advertised).join(",");
+    for (const location of locations) {
+      await fleet.launch(location, "server", ["--join", join, "--segment-bytes", SEGMENT_BYTES]);
+    }
+    await fleet.listening();
+    const servers = new QueueServers(fleet, nodes, locations.map(({ address }) => address));
+    await servers.waitUntilHealthy();
+    return servers;
+  }
+
   /** Returns a client with an empty metadata cache. The caller must close it. */
   newClient(): Client {
     return Client.unconnected({ bootstrap: this.bootstrap, ...clientAccess({}), name: "chaos" });
@@ -92,6 +106,13 @@ export class QueueServers {
       if (leader !== null) leaders.set(`${topic}/${partition}`, leader);
     }
     return leaders;
+  }
+
+  /** Returns the leader of the key-value store. */
+  async storeLeader(): Promise<ReadonlyMap<string, string>> {
+    const status = await this.status(LEADER_TIMEOUT_MS);
+    const leader = partitionRows(status).find(isStorePartition)?.leader ?? null;
+    return new Map(leader === null ? [] : [["store", leader]]);
   }
 
   private status(deadlineMs: number): Promise<ClusterStatus> {

@@ -24,13 +24,19 @@ import { startQueue } from "./queue.ts";
 import { startRegister } from "./register.ts";
 import type { LeaderSpan, RunReport } from "./report.ts";
 import { FAULT_NOUNS, type Settings, WORKLOAD_NAMES, type WorkloadName } from "./settings.ts";
+import { startStore } from "./store.ts";
 import type { RunSummary, Workload } from "./workload.ts";
 
 /**
  * The workloads. A run records a history, which lists the clients' requests and responses. Each
  * workload is named after the model against which `trilog check` checks that history.
  */
-const WORKLOADS = { bank: startBank, register: startRegister, queue: startQueue };
+const WORKLOADS = {
+  bank: startBank,
+  register: startRegister,
+  queue: startQueue,
+  store: startStore,
+};
 
 /** A run with fewer successful operations per second is inconclusive. */
 const MIN_SUCCESSES_PER_SECOND = 2;
@@ -78,8 +84,9 @@ class Run {
     private readonly fleet: Fleet,
     private readonly report: (line: string) => void,
   ) {
-    // Each workload gets a different random sequence from the same seed.
-    this.random = new Prng(settings.seed * WORKLOAD_NAMES.length + WORKLOAD_NAMES.indexOf(name));
+    // Each workload gets a different random sequence from the same seed. The factor is fixed, so
+    // that a new workload does not change the faults of a known seed.
+    this.random = new Prng(settings.seed * 3 + WORKLOAD_NAMES.indexOf(name));
   }
 
   /** Performs the run. It never rejects, because any error becomes the failure in the report. */

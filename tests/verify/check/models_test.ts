@@ -378,3 +378,41 @@ for (const [model, state, bar] of invalidOperations) {
     assertThrows(() => checkHistory(historyOf([bar]), model), TrilogError, state);
   });
 }
+
+const setIf = (value: string, ifRevision: number | null, output: number | null, at: At): Bar => ({
+  f: "set",
+  input: { value, ifRevision },
+  output,
+  at,
+});
+const entry = (value: string, revision: number, at: At): Bar => ({
+  f: "get",
+  output: { value, revision },
+  at,
+});
+
+testCases("store", {
+  yes: {
+    "a condition holds for the latest revision": [
+      setIf("a", 0, 3, [1, 2]),
+      setIf("b", 3, 7, [3, 4]),
+    ],
+    "a set without a response has some later revision": [
+      setIf("a", 0, 3, [1, 2]),
+      setIf("b", 3, null, [3]),
+      entry("b", 9, [4, 5]),
+    ],
+  },
+  no: {
+    "two writes succeed on the same condition": [
+      setIf("a", 0, 1, [1, 4]),
+      setIf("b", 0, 2, [2, 3]),
+    ],
+    "a revision decreases": [setIf("a", null, 5, [1, 2]), setIf("b", null, 4, [3, 4])],
+    "a read has another revision than its write": [setIf("a", 0, 1, [1, 2]), entry("a", 2, [3, 4])],
+    "a condition fails although it holds": [
+      setIf("a", 0, 1, [1, 2]),
+      { ...setIf("b", 1, null, [3, 4]), fails: true },
+    ],
+  },
+});

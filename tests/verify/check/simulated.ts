@@ -82,6 +82,7 @@ const OBJECTS: { readonly [Name in ModelName]: (keys: number) => SimulatedObject
   kv: simulatedMap,
   queue: simulatedQueue,
   bank: simulatedBank,
+  store: simulatedStore,
 };
 
 function simulatedRegister(keys: number): SimulatedObject {
@@ -129,6 +130,33 @@ function simulatedMap(keys: number): SimulatedObject {
         values.set(key, next);
       } else values.set(key, f === "put" ? input as string : `${value ?? ""}${input}`);
       return { output: null };
+    },
+  };
+}
+
+function simulatedStore(keys: number): SimulatedObject {
+  const entries = new Map<string, { value: string; revision: number }>();
+  let [made, revision] = [0, 0];
+  return {
+    request(random) {
+      const key = String(random.below(keys));
+      const f = random.pick(["get", "get", "set", "set", "delete"]);
+      if (f === "get") return { f, key };
+      const ifRevision = random.pick([null, entries.get(key)?.revision ?? 0, revision]);
+      return {
+        f,
+        key,
+        input: f === "set" ? { value: `v${made += 1}`, ifRevision } : { ifRevision },
+      };
+    },
+    answer({ f, key = "", input = null }) {
+      if (f === "get") return { output: entries.get(key) ?? null };
+      const { value, ifRevision } = input as { value: string; ifRevision: number | null };
+      const current = entries.get(key)?.revision ?? 0;
+      if ((ifRevision ?? current) !== current) return { fails: true };
+      if (f === "delete") return { output: entries.delete(key) };
+      entries.set(key, { value, revision: revision += 1 });
+      return { output: revision };
     },
   };
 }

@@ -8,8 +8,9 @@ import { kvModel } from "./kv.ts";
 import type { Model } from "./model.ts";
 import { queueModel } from "./queue.ts";
 import { registerModel } from "./register.ts";
+import { storeModel } from "./store.ts";
 
-export const MODEL_NAMES = ["register", "kv", "queue", "bank"] as const;
+export const MODEL_NAMES = ["register", "kv", "queue", "bank", "store"] as const;
 
 export type ModelName = (typeof MODEL_NAMES)[number];
 
@@ -20,6 +21,7 @@ export function modelNamed(name: ModelName): Model<unknown> {
     kv: () => kvModel,
     queue: queueModel,
     bank: () => bankModel,
+    store: () => storeModel,
   };
   return models[name]() as Model<unknown>;
 }
