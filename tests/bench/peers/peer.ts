@@ -49,6 +49,8 @@ export interface Peer {
   readonly name: string;
   /** A description of when the system acknowledges a write. */
   readonly confirms: string;
+  /** Whether this is another form of trilog, against which no ratio is computed. */
+  readonly isOurs?: true;
   /**
    * Returns the installed version. If the system cannot run here, prints the reason and returns
    * null.

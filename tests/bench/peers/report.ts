@@ -28,9 +28,13 @@ function mediansOf(results: readonly Result[], { title }: Row): Map<string, numb
 }
 
 /** Returns the factor by which trilog is better than the best of the other systems. */
-function ratioOf({ unit }: Row, medians: ReadonlyMap<string, number>, ours: string): string {
-  const others = [...medians].filter(([system]) => system !== ours).map(([, value]) => value);
-  const trilogMedian = medians.get(ours);
+function ratioOf(
+  { unit }: Row,
+  medians: ReadonlyMap<string, number>,
+  [ours, ...peers]: readonly Peer[],
+): string {
+  const others = peers.flatMap(({ name, isOurs }) => isOurs ? [] : medians.get(name) ?? []);
+  const trilogMedian = medians.get(ours.name);
   if (trilogMedian === undefined || others.length === 0 || unit === "") return "";
   return (unit === "/s" ? trilogMedian / Math.max(...others) : Math.min(...others) / trilogMedian)
     .toFixed(1);
@@ -50,7 +54,7 @@ export function tableOf(results: readonly Result[], peers: readonly Peer[]): str
     const cells = present.map(({ name }) =>
       medians.has(name) ? formatFigure(medians.get(name)!, row.unit) : ""
     );
-    return [row.title, ...cells, ratioOf(row, medians, peers[0].name)];
+    return [row.title, ...cells, ratioOf(row, medians, peers)];
   });
   return markdownTable(
     ["", ...present.map(({ name }) => `${name} ${versions.get(name)}`), "times the best other"],
@@ -65,7 +69,7 @@ function chartOf(results: readonly Result[], peers: readonly Peer[]): string {
       label: `${system}, ${peers.find(({ name }) => name === system)!.confirms}`,
       value,
       text: formatFigure(value, row.unit),
-      isOurs: system === peers[0].name,
+      isOurs: peers.some(({ name, isOurs }, at) => name === system && (at === 0 || isOurs)),
     })),
   }));
   return barChart("trilog and other systems", groups);

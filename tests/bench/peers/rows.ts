@@ -178,7 +178,7 @@ export const PARTS: readonly Part[] = [
       ...PARTITION_COUNTS.slice(1).map((queues) => publishing(queues, 100)),
     ],
   },
-  { name: "store", peers: ["etcd"], loads: storeLoads },
+  { name: "store", peers: ["trilog kv", "etcd"], loads: storeLoads },
   { name: "failover", peers: ALL_PEERS, loads: [failover] },
 ];
 

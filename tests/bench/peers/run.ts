@@ -22,6 +22,7 @@ import { rabbitmq } from "./rabbitmq.ts";
 import { type Result, saveResults, tableOf } from "./report.ts";
 import { type Context, formatFigure, type Load, type Part, PARTS } from "./rows.ts";
 import { trilog } from "./trilog.ts";
+import { trilogKv } from "./trilog_store.ts";
 
 interface System {
   readonly name: string;
@@ -78,7 +79,7 @@ if (import.meta.main) {
   const [rounds, kills] = [Number(flags.rounds), Number(flags.kills)];
   if (only.some((name) => !all.includes(name))) refuse(`--only takes ${all.join(", ")}`);
   if (!(rounds >= 1 && kills >= 1)) refuse("--rounds and --kills take a number from 1");
-  const peers = [trilog(await binary()), kafka, nats, rabbitmq, etcd];
+  const peers = [trilog(await binary()), trilogKv(await binary()), kafka, nats, rabbitmq, etcd];
   const results: Result[] = [];
   for (
     const part of PARTS.filter(({ name, canRun }) => only.includes(name) && (canRun?.() ?? true))

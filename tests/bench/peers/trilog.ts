@@ -1,6 +1,6 @@
 /**
  * This module runs trilog as three `trilog server` processes. It starts three nodes of the
- * key-value store or the bank on demand.
+ * bank on demand.
  */
 
 import { join } from "@std/path";
@@ -12,6 +12,7 @@ import { runBench } from "../figures.ts";
 import { withServerMicros } from "../processor_time.ts";
 import { measureFailovers, type RestartableBrokers } from "./kafka_clients.ts";
 import { type Figures, type Peer, type QueueLoad, queueSetResizer, versionOf } from "./peer.ts";
+import { measureStore } from "./trilog_store.ts";
 
 export function trilog(binary: string): Peer {
   return {
@@ -26,8 +27,8 @@ export function trilog(binary: string): Peer {
         pids: () => Object.values(queue.processes()),
         kafka: queue,
         publish: (load) => queue.publish(load),
-        store: benchOf(harness, "kv"),
-        bank: benchOf(harness, "atm"),
+        store: (inFlight) => queue.store(inFlight),
+        bank: bankBench(harness),
         failover: (kills) => measureFailovers(harness, queue, kills),
       };
     },
@@ -75,6 +76,11 @@ class Queue implements RestartableBrokers {
     });
   }
 
+  async store(inFlight: number): Promise<Figures> {
+    this.client ??= await Client.connect({ bootstrap: this.servers.addresses });
+    return await measureStore(this.client.kv, inFlight);
+  }
+
   processes(): Record<string, number> {
     return Object.fromEntries(this.ports.map((port, at) => [port, this.pids[at]]));
   }
@@ -97,31 +103,30 @@ class Queue implements RestartableBrokers {
 }
 
 /**
- * Returns a function that runs `trilog bench kv` or `trilog bench atm` against the leader of three
+ * Returns a function that runs `trilog bench atm` against the leader of three
  * nodes. Its first call starts the nodes.
  */
-function benchOf(harness: Harness, app: "kv" | "atm"): (inFlight: number) => Promise<Figures> {
+function bankBench(harness: Harness): (inFlight: number) => Promise<Figures> {
   let first: string | null = null;
   return async (inFlight) => {
-    const node = first ??= startNodes(harness, app);
-    const leader = await eventually(`a leader of ${app}`, async () => {
-      const { stdout } = await harness.run([app, "--connect", node, "--json"], "status\n");
+    const node = first ??= startNodes(harness);
+    const leader = await eventually("a leader of the bank", async () => {
+      const { stdout } = await harness.run(["atm", "--connect", node, "--json"], "status\n");
       return JSON.parse(stdout).leaderAddress;
     });
     const counts = ["--in-flight", `${inFlight}`, "--messages", inFlight > 1 ? "150000" : "1500"];
-    return await runBench(harness, [app, "--connect", leader, ...counts]);
+    return await runBench(harness, ["atm", "--connect", leader, ...counts]);
   };
 }
 
 /** Starts three nodes and returns the address of one of them. */
-function startNodes(harness: Harness, app: "kv" | "atm"): string {
+function startNodes(harness: Harness): string {
   const directory = harness.temporaryDirectory();
   const addresses = [0, 1, 2].map(() => `127.0.0.1:${freePort()}`);
   const peers = addresses.map((address, at) => `n${at}=${address}`).join(",");
   for (const [at, address] of addresses.entries()) {
     const place = ["--listen", address, "--data", join(directory, String(at))];
-    const serving = app === "atm" ? ["--serve"] : [];
-    harness.start(app, "--id", `n${at}`, ...place, "--peers", peers, ...serving);
+    harness.start("atm", "--id", `n${at}`, ...place, "--peers", peers, "--serve");
   }
   return addresses[0];
 }
