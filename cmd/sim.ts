@@ -3,6 +3,7 @@
 import { defineCommand } from "../lib/terminal/command.ts";
 import { runSeeds } from "../lib/course/lab/deno_seeds.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../lib/verify/sim/deployment/options.ts";
+import { LOCK_FAULT_KINDS } from "../lib/verify/sim/locks/options.ts";
 import { FAULT_KINDS, SYSTEMS } from "../lib/verify/sim/options.ts";
 import type { AnyFaultKind } from "../lib/verify/sim/simulate.ts";
 import { TRANSACTION_FAULT_KINDS } from "../lib/verify/sim/transactions/options.ts";
@@ -54,6 +55,8 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   hold_decision: "a coordinator's commit or abort is delayed",
   hold_answer: "the response to a client is delayed",
   successor: "a client is paused, and a second instance of that client starts",
+  clock_step: "a wall clock steps by up to a third of a lock's time to live",
+  holder: "a program that takes locks dies, closes its client or is paused",
 };
 
 const flags = {
@@ -100,6 +103,10 @@ export const command = defineCommand({
     "The system `transactions` is a small cluster with transactional clients. Its kinds of " +
     "faults are:",
     ...faultLines(TRANSACTION_FAULT_KINDS),
+    "",
+    "The system `locks` is a small cluster whose clients make fenced writes under locks.",
+    "Its kinds of faults are:",
+    ...faultLines(LOCK_FAULT_KINDS),
     "",
     "--html writes the page of `trilog lab` with one run loaded: the first run that " +
     "failed, or",

@@ -19,6 +19,7 @@ import {
   type SystemName,
 } from "../../verify/sim/options.ts";
 import { TRANSACTION_FAULT_KINDS } from "../../verify/sim/transactions/options.ts";
+import { LOCK_FAULT_KINDS } from "../../verify/sim/locks/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
 import {
   type AnyFaultKind,
@@ -154,7 +155,12 @@ function overridesOf({ flags }: SimContext): SimOverrides {
 }
 
 function kindOf(name: string): AnyFaultKind {
-  const kind = [...FAULT_KINDS, ...DEPLOYMENT_FAULT_KINDS, ...TRANSACTION_FAULT_KINDS]
+  const kind = [
+    ...FAULT_KINDS,
+    ...DEPLOYMENT_FAULT_KINDS,
+    ...TRANSACTION_FAULT_KINDS,
+    ...LOCK_FAULT_KINDS,
+  ]
     .find((kind) => kind === name);
   if (kind !== undefined) return kind;
   throw new TrilogError("usage", `Cannot simulate fault ${name}: there is no such kind of fault`);

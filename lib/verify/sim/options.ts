@@ -13,15 +13,15 @@ const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
 /**
- * All systems. The last three run complete managers and brokers; see `deployment/` and
- * `transactions/`.
+ * All systems. The last four run complete managers and brokers; see `deployment/`,
+ * `transactions/` and `locks/`.
  */
-export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers", "transactions"] as const;
+export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers", "transactions", "locks"] as const;
 export type SystemName = typeof SYSTEMS[number];
 
 /** Returns whether a system is a whole deployment instead of bare Raft groups. */
 export function isDeployment(system: SystemName): system is Exclude<SystemName, GroupSystemName> {
-  return system === "cluster" || system === "servers" || system === "transactions";
+  return !GROUP_SYSTEMS.some((groupSystem) => groupSystem === system);
 }
 
 /**

@@ -14,6 +14,9 @@ import {
 import { DeploymentSimulation, MICROTASK_TURNS } from "./deployment/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
+import { type LockFault, lockScheduleOf } from "./locks/faults.ts";
+import { LOCK_FAULT_KINDS, type LockFaultKind, lockOptionsOf } from "./locks/options.ts";
+import { LockSimulation } from "./locks/simulation.ts";
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -56,8 +59,8 @@ export interface SimResult {
   readonly operations: Operations;
 }
 
-export type AnyFault = Fault | DeploymentFault | TransactionFault;
-export type AnyFaultKind = FaultKind | DeploymentFaultKind | TransactionFaultKind;
+export type AnyFault = Fault | DeploymentFault | TransactionFault | LockFault;
+export type AnyFaultKind = FaultKind | DeploymentFaultKind | TransactionFaultKind | LockFaultKind;
 
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
@@ -103,6 +106,12 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const schedule = faults as TransactionFault[] ?? transactionScheduleOf(seed, options);
     const start = () =>
       new TransactionSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: schedule, start };
+  }
+  if (system === "locks") {
+    const options = lockOptionsOf(seed, { ...timing, ...selectKinds(LOCK_FAULT_KINDS) });
+    const schedule = faults as LockFault[] ?? lockScheduleOf(seed, options);
+    const start = () => new LockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
   if (isDeployment(system)) {

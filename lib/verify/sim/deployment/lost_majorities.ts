@@ -44,14 +44,14 @@ export class LostMajorities {
    * Destroys two of three intact replicas. In half of the cases, the survivor is first isolated
    * from the other brokers, so that it lacks some acknowledged messages.
    */
-  loseWhileStable(fault: RecoverFault): boolean {
+  loseWhileStable(fault: RecoverFault, isolationMs: number = ISOLATION_MS): boolean {
     const intact = this.intactPartition(fault);
     if (intact === null) return false;
     if (fault.survivor % 2 === 0) return this.loseAllBut(intact, fault);
     const { name } = intact.machines[fault.survivor % intact.machines.length];
     const others = intact.machines.map((machine) => machine.name).filter((other) => other !== name);
     const reconnect = this.deployment.links.isolate(name, others);
-    this.afterUnlessHealed(ISOLATION_MS, () => {
+    this.afterUnlessHealed(isolationMs, () => {
       reconnect();
       const current = this.intactPartition(fault);
       if (current !== null) this.loseAllBut(current, fault);
