@@ -1,0 +1,15 @@
+/** This test checks that the system `locks` passes, and that its runs exercise what they check. */
+
+import { assert, assertEquals } from "@std/assert";
+import { LOCK_FAULT_KINDS } from "../../../lib/verify/sim/locks/options.ts";
+import { cleanRuns, seedsFrom } from "./clean_run.ts";
+
+const SEEDS = 10;
+
+Deno.test(`${SEEDS} seeds of locks keep every invariant and make progress after healing`, async () => {
+  const { faultsFired, operations } = await cleanRuns(seedsFrom(1, SEEDS), { system: "locks" });
+  const missing = LOCK_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
+  assertEquals(missing, [], "every kind of fault must really have happened");
+  const { acknowledged, locks, fenced } = operations;
+  assert(Math.min(acknowledged, locks, fenced) > 3 * SEEDS, JSON.stringify(operations));
+});
