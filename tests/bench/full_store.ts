@@ -13,12 +13,8 @@ import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { measure } from "../../lib/cli/bench/measurement.ts";
 import { Client } from "../../lib/queue/client/mod.ts";
-import {
-  clusterStatusMethod,
-  COORDINATOR_TOPIC,
-  isStorePartition,
-} from "../../lib/queue/protocol/mod.ts";
-import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
+import { clusterStatusMethod, isStorePartition } from "../../lib/queue/protocol/mod.ts";
+import { eventually, type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
 import { formatInteger, report } from "./figures.ts";
 import { memoryMiB } from "./processor_time.ts";
@@ -102,8 +98,7 @@ async function measureFullStore(harness: Harness): Promise<(string | number)[][]
   const [client, light] = [0, 1].map(() => Client.unconnected({ bootstrap: servers.addresses }));
   harness.defer(() => [client, light].forEach((one) => one.close()));
   await client.createTopic("light", { partitions: PARTITIONS });
-  await client.kv.revision({ timeoutMs: 60_000 });
-  await client.topic(COORDINATOR_TOPIC);
+  await eventually("the store", () => client.kv.revision().then(() => true));
   await servers.cluster.leadersSettled();
   const before = await terms(client);
   const stop = new AbortController();

@@ -3,6 +3,7 @@
  * make fenced writes under locks. After the faults, every program must get every lock once more.
  */
 
+import { sleep } from "../../../base/clock.ts";
 import { Prng } from "../../../base/prng.ts";
 import { Deployment, numberedNames } from "../deployment/deployment.ts";
 import { describe } from "../deployment/health.ts";
@@ -49,8 +50,7 @@ export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
     for (const machine of deployment.machines) injector.setClock(machine, 0);
     deployment.start();
     injector.schedule(this.faults);
-    for (const program of programs) program.start();
-    observer.run(options.lockNames[0], ledger).catch((thrown) => ledger.failure ??= thrown);
+    this.startPrograms().catch((thrown) => ledger.failure ??= thrown);
     await this.scheduler.runUntil(options.faultsMs);
     injector.heal();
     await this.wait("the store is recovered", this.operator.finish());
@@ -76,5 +76,13 @@ export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
 
   protected override describe(): string {
     return describe(this.deployment);
+  }
+
+  /** A new cluster refuses to create the store until it has reached the store's feature level. */
+  private async startPrograms(): Promise<void> {
+    const { client, clock } = this.operator;
+    while (await client.kv.revision().catch(() => null) === null) await sleep(clock, 100);
+    for (const program of this.programs) program.start();
+    await this.observer.run(this.options.lockNames[0], this.ledger);
   }
 }
