@@ -26,7 +26,8 @@ const SIZES = {
 export interface ManagerSettings extends
   Required<
     Pick<ManagerOptions, "liveness" | "maintenance" | "maxPartitions" | "groupRetentionMs">
-  > {
+  >,
+  Pick<ManagerOptions, "defaultRetentionMs"> {
   /**
    * Whether the manager, while it leads, periodically records samples of the cluster's state (see
    * `queue/metadata/history.ts`).

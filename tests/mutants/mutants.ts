@@ -1,6 +1,7 @@
 /** This module lists all mutants. */
 
 import { addressMutants } from "./addresses.ts";
+import { kafkaAdministrationMutants } from "./kafka_administration.ts";
 import { backupMutants } from "./backups.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsWireMutants,
   ...transactionMutants,
   ...addressMutants,
+  ...kafkaAdministrationMutants,
   ...operationsMutants,
   ...dashboardMutants,
   ...jobFailureMutants,

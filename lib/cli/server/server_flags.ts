@@ -91,6 +91,12 @@ export const managerFlags = {
     help: "how long a group may have no members before it and its offsets are deleted; 0 means " +
       "never",
   },
+  defaultRetentionTime: {
+    type: "duration",
+    default: "0",
+    help: "how long a new topic keeps messages if its creator does not say (Kafka's default is " +
+      "7d); 0 means no limit",
+  },
   maxPartitions: {
     type: "integer",
     min: 1,
@@ -170,6 +176,7 @@ export function managerSettings(
     maintenance: { replaceAfterMs: flags.replaceAfter, rebalancing: flags.rebalance },
     maxPartitions: flags.maxPartitions,
     groupRetentionMs: flags.groupRetention,
+    defaultRetentionMs: flags.defaultRetentionTime,
     recordsHistory: true,
   };
 }

@@ -23,7 +23,7 @@ import {
   type TopicSettings,
   UNTIL_DONE,
 } from "../../queue/protocol/mod.ts";
-import { optionsOfNewTopic } from "../../queue/client/topic_admin.ts";
+import { optionsOfNewTopic, retentionOfNewTopic } from "../../queue/client/topic_admin.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -78,9 +78,9 @@ export const createFlags = {
   },
   retentionTime: {
     type: "duration",
-    default: "0",
     help: "how long to keep messages; deletion can be late by 12.5 % of this time plus 10s; 0 " +
-      "means no limit",
+      "means no limit (default: the servers' --default-retention-time, or 0 with --compact or " +
+      "--until-done)",
   },
   compact: {
     type: "boolean",
@@ -99,9 +99,14 @@ export async function createTopic(
   callManager: ManagerCall,
 ): Promise<void> {
   const { partitions } = flags;
-  const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
-  const { compact, untilDone, maxMessageBytes = limits.messageBytes } = flags;
+  const { maxMessageBytes = limits.messageBytes } = flags;
   requireMessageLimit(maxMessageBytes);
+  const { compact, untilDone, retentionBytes, retentionTime } = flags;
+  const retentionMs = await retentionOfNewTopic(
+    { compact, untilDone, ...retentionTime !== undefined && { retentionMs: retentionTime } },
+    (request) => callManager(metadataMethod, request),
+  );
+  const settings = { retentionBytes, retentionMs };
   const autoCreate = flags.autoCreate === "on";
   const options = optionsOfNewTopic({
     ...settings,
@@ -117,7 +122,9 @@ export async function createTopic(
     settings,
     options.length === 0 ? null : options,
   );
-  const text = `created topic ${name} with ${counted(partitions, "partition")}`;
+  const isInherited = retentionTime === undefined && retentionMs > 0;
+  const text = `created topic ${name} with ${counted(partitions, "partition")}` +
+    (isInherited ? `; it keeps messages for ${formatDuration(retentionMs)}` : "");
   await printResult(output, { topic: name, partitions, ...settings }, text);
 }
 

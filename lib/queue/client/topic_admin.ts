@@ -5,6 +5,7 @@ import { isUnsupportedVersion } from "../../base/levels.ts";
 import {
   alterTopicMethod,
   AUTO_CREATE,
+  type ClusterMetadata,
   compactionOf,
   configureTopicMethod,
   createConfiguredTopicMethod,
@@ -14,6 +15,7 @@ import {
   messageLimitChanges,
   messageLimitOf,
   metadataMethod,
+  type MetadataRequest,
   type Method,
   requireMessageLimit,
   type TopicOption,
@@ -29,7 +31,10 @@ export interface AlterTopicOptions {
   readonly partitions?: number;
   /** Whether messages are deleted once every group has finished them, as in a queue of jobs. */
   readonly untilDone?: boolean;
-  /** How long messages are kept, in milliseconds. 0 means no limit, which is the default. */
+  /**
+   * How long messages are kept, in milliseconds. 0 means no limit. A new topic gets the servers'
+   * `--default-retention-time`, unless it is compacted or has `untilDone`.
+   */
   readonly retentionMs?: number;
   /** The maximum size of each partition. 0 means no limit, which is the default. */
   readonly retentionBytes?: number;
@@ -86,13 +91,29 @@ export function optionsOfNewTopic(settings: CreateTopicOptions): TopicOption[] {
   ];
 }
 
+/**
+ * Returns the retention time of a new topic. The cluster's default does not apply to a compacted
+ * topic or a queue of jobs, because it would delete current values or unfinished jobs.
+ */
+export async function retentionOfNewTopic(
+  { retentionMs, compact, untilDone }: CreateTopicOptions,
+  readMetadata: (request: MetadataRequest) => Promise<ClusterMetadata>,
+): Promise<number> {
+  if (retentionMs !== undefined || compact || untilDone) return retentionMs ?? 0;
+  return (await readMetadata({ topics: [], consistency: "linearizable" })).defaultRetentionMs ?? 0;
+}
+
 export class TopicAdmin {
   constructor(private readonly access: TopicAdminAccess) {}
 
   async create(name: string, given: CreateTopicOptions): Promise<boolean> {
     requireKnownOptions(given, [...ALTERABLE, "compact", "ifNotExists"]);
     validate(name, given);
-    const { partitions = 1, retentionBytes = 0, retentionMs = 0 } = given;
+    const { partitions = 1, retentionBytes = 0 } = given;
+    const retentionMs = await retentionOfNewTopic(
+      given,
+      (request) => this.access.managers.request(metadataMethod, request, ADMIN_TIMEOUT_MS),
+    );
     const request = { ...this.about(name), partitions, settings: { retentionBytes, retentionMs } };
     const options = optionsOfNewTopic(given);
     try {

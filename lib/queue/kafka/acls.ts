@@ -7,7 +7,8 @@
 
 import { listUsersMethod } from "../protocol/mod.ts";
 import { type Grant, grantMethod, isKeyGrant, type Permission } from "../protocol/users.ts";
-import { CHANGE_TIMEOUT_MS, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
+import { CHANGE_TIMEOUT_MS, type Outcome, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
+import { Operation } from "./authorized_operations.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -18,7 +19,6 @@ import { withClusterAuthError } from "./scram_users.ts";
 const ANY = 1;
 const Resource = { topic: 2, group: 3, cluster: 4 } as const;
 const Pattern = { match: 2, literal: 3, prefixed: 4 } as const;
-const Operation = { all: 2, read: 3, write: 4, describe: 8, describeConfigs: 10, idempotent: 12 };
 const ALLOW = 3;
 const ANY_HOST = "*";
 const USER = "User:";
@@ -116,10 +116,19 @@ function grantOf(entry: AclEntry): Grant | null {
   if (![Pattern.literal, Pattern.prefixed].includes(patternType as 3)) {
     throw refuse("the pattern type must be LITERAL or PREFIXED");
   }
-  const { describe, describeConfigs, idempotent } = Operation;
+  // As a grant, an empty prefix or a name with a final `*` would cover more than the ACL states.
+  const isWildcard = resourceName === "*" && patternType === Pattern.literal;
+  if (resourceName === "") throw refuse("the name of the resource is empty");
+  if (resourceType === Resource.topic && !isWildcard && resourceName.includes("*")) {
+    throw refuse("a topic's name cannot contain *. Use the pattern type PREFIXED");
+  }
+  if (resourceType === Resource.cluster && resourceName !== "kafka-cluster") {
+    throw refuse("the name of the cluster resource is kafka-cluster");
+  }
+  const { describe, describeConfigs, idempotentWrite } = Operation;
   // These ACLs are already implied. A user who may read or write a topic may also describe it, and
   // a user who may read the topics of a group may also use the group.
-  if ([describe, describeConfigs, idempotent].includes(operation)) return null;
+  if ([describe, describeConfigs, idempotentWrite].some((code) => code === operation)) return null;
   if (resourceType === Resource.group && operation === Operation.read) return null;
   const right = (["admin", "consume", "produce"] as const)
     .find((right) => operationOf[right] === operation);
@@ -164,16 +173,25 @@ export function aclHandlers({ newRequestId, clock }: KafkaHost): Handlers {
         return withClusterAuthError(outcome);
       }),
     }),
-    DeleteAcls: async ({ filters }, { peer }) => ({
-      filterResults: await mapInSlices(clock, filters, async (filter) => {
-        const [outcome, existing] = await outcomeAndResultOf(() => listAcls(peer), []);
+    async DeleteAcls({ filters }, { peer }) {
+      const [outcome, existing] = await outcomeAndResultOf(() => listAcls(peer), []);
+      // An ACL that matches several filters is deleted once, and reported for each of them.
+      const deletions = new Map<AclEntry, Promise<Outcome>>();
+      const remove = ({ user, grant, entry }: (typeof existing)[number]) => {
+        if (!deletions.has(entry)) {
+          deletions.set(entry, outcomeOf(() => setGrant(peer, user, grant, false)));
+        }
+        return deletions.get(entry)!;
+      };
+      const filterResults = await mapInSlices(clock, filters, async (filter) => {
         const matching = existing.filter(({ entry }) => matchesFilter(filter, entry));
-        const matchingAcls = await mapInSlices(clock, matching, async ({ user, grant, entry }) => ({
-          ...entry,
-          ...withClusterAuthError(await outcomeOf(() => setGrant(peer, user, grant, false))),
+        const matchingAcls = await mapInSlices(clock, matching, async (acl) => ({
+          ...acl.entry,
+          ...withClusterAuthError(await remove(acl)),
         }));
         return { ...withClusterAuthError(outcome), matchingAcls };
-      }),
-    }),
+      });
+      return { filterResults };
+    },
   };
 }

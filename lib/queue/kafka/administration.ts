@@ -3,87 +3,85 @@
  * accepts changes to topics and forwards them to the managers.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { deleteBefore } from "../broker/retention.ts";
-import { alterTopicMethod, deleteTopicMethod, type TopicMetadata } from "../protocol/mod.ts";
+import { addAssignedPartitionsMethod, alterTopicMethod } from "../protocol/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
+import { topicDefaultsOf } from "./configs.ts";
 import { type Handler, type Handlers, requirePermission } from "./dispatcher.ts";
-import { kafkaError } from "./error_codes.ts";
+import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { CHANGE_TIMEOUT_MS, type Outcome, outcomeAndResultOf, outcomesOf } from "./outcomes.ts";
+import {
+  CHANGE_TIMEOUT_MS,
+  duplicatesIn,
+  noSuchTopicError,
+  outcomeAndResultOf,
+  outcomesOf,
+} from "./outcomes.ts";
 import { mapPartitions } from "./time_slicing.ts";
 import { partitionFor } from "./producing.ts";
-import { createTopicsHandler, refuseAssignments, requirePartitionCount } from "./topic_creation.ts";
-import { withTopicNames } from "./topic_ids.ts";
+import {
+  assignedBrokers,
+  invalidAssignment,
+  requireAssignmentLevel,
+  withAssignmentErrors,
+} from "./replica_assignments.ts";
+import { createTopicsHandler, requirePartitionCount } from "./topic_creation.ts";
+import { deleteTopicsHandler } from "./topic_deletion.ts";
 
 /** The special offset that means the end of the partition. */
 const END_OFFSET = -1;
-/** The first version of DeleteTopics that can identify topics by id. */
-const DELETE_BY_ID_MIN_VERSION = 6;
 
-/** Returns the metadata of a topic. Rejects with `no_such_topic` if it does not exist. */
-export async function existingTopic(view: ClusterView, name: string): Promise<TopicMetadata> {
-  const { topics: [topic] } = await view.read([name]);
-  if (topic !== undefined) return topic;
-  throw new TrilogError("no_such_topic", `Cannot find topic ${name}: it does not exist`);
-}
-
-type DeletionResult = Outcome & { readonly name: string | null };
-
-function deleteTopicsHandler(host: KafkaHost, view: ClusterView): Handler<"DeleteTopics"> {
-  return async ({ topics, topicNames }, { version, peer: { managers } }) => {
-    const remove = (
-      namedTopics: readonly { readonly name: string }[],
-    ): Promise<readonly DeletionResult[]> =>
-      outcomesOf(host.clock, namedTopics, async ({ name }) => {
-        const request = { requestId: host.newRequestId(), name };
-        await managers.request(deleteTopicMethod, request, CHANGE_TIMEOUT_MS);
-      });
-    if (version < DELETE_BY_ID_MIN_VERSION) {
-      return { responses: await remove(topicNames.map((name) => ({ name }))) };
-    }
-    const byName = topics.flatMap(({ name }) => name === null ? [] : { name });
-    const byId = topics.flatMap(({ name, topicId }) => name === null ? { name: "", topicId } : []);
-    const unknownIdResult = {
-      name: null,
-      errorCode: kafkaError.unknownTopicId,
-      errorMessage: null,
+function createPartitionsHandler(host: KafkaHost, view: ClusterView): Handler<"CreatePartitions"> {
+  return async ({ topics, validateOnly }, context) => {
+    const { managers } = context.peer;
+    const duplicates = duplicatesIn(topics.map(({ name }) => name));
+    const addPartitions = async ({ name, count, assignments }: (typeof topics)[number]) => {
+      if (duplicates.has(name)) {
+        throw new KafkaRefusal(kafkaError.invalidRequest, "Duplicate topic name.");
+      }
+      if (!validateOnly && !context.peer.allows("admin", name)) {
+        await context.peer.audit(`add partitions to ${name.slice(0, 249)}`, "not_authorized");
+      }
+      requirePermission(context, "admin", name);
+      const metadata = await view.read([name]);
+      if (metadata.topics.length === 0) throw noSuchTopicError(name);
+      const { length: current } = metadata.topics[0].partitions;
+      const action = `add partitions to ${name}`;
+      requirePartitionCount(action, count, current + 1);
+      const request = { requestId: host.newRequestId(), name, partitions: count };
+      // Some clients send an empty list instead of null.
+      if (assignments === null || assignments.length === 0) {
+        const alteration = { ...request, retentionBytes: null, retentionMs: null };
+        if (!validateOnly) await managers.request(alterTopicMethod, alteration, CHANGE_TIMEOUT_MS);
+        return;
+      }
+      requireAssignmentLevel(host, action);
+      if (assignments.length !== count - current) {
+        throw invalidAssignment(
+          action,
+          `each of ${count - current} partitions needs an assignment`,
+        );
+      }
+      const nodeIds = assignments.map(({ brokerIds }) => brokerIds);
+      const { replicationFactor } = topicDefaultsOf(metadata);
+      const brokers = assignedBrokers(view, action, nodeIds, replicationFactor);
+      if (validateOnly) return;
+      const assigned = { ...request, assignments: brokers };
+      await withAssignmentErrors(
+        managers.request(addAssignedPartitionsMethod, assigned, CHANGE_TIMEOUT_MS),
+      );
     };
-    const resultsById = await withTopicNames(view, byId, remove, () => unknownIdResult);
-    const isUnauthorized = ({ errorCode }: Outcome) =>
-      errorCode === kafkaError.topicAuthorizationFailed;
-    return {
-      responses: [
-        ...await remove(byName),
-        // Topic ids can be guessed, so the response must not reveal the name of a topic to an
-        // unauthorized client.
-        ...resultsById.map((result) =>
-          isUnauthorized(result) ? { ...result, name: null, errorMessage: null } : result
-        ),
-      ],
-    };
+    const distinct = [...new Map(topics.map((topic) => [topic.name, topic])).values()];
+    return { results: await outcomesOf(host.clock, distinct, addPartitions) };
   };
 }
 
 export function administrationHandlers(host: KafkaHost, view: ClusterView): Handlers {
-  const { newRequestId, clock } = host;
+  const { clock } = host;
   return {
     CreateTopics: createTopicsHandler(host, view),
     DeleteTopics: deleteTopicsHandler(host, view),
-    async CreatePartitions({ topics, validateOnly }, context) {
-      const addPartitions = async ({ name, count, assignments }: (typeof topics)[number]) => {
-        if (validateOnly) requirePermission(context, "admin", name);
-        const { partitions } = await existingTopic(view, name);
-        const action = `add partitions to ${name}`;
-        refuseAssignments(action, assignments);
-        requirePartitionCount(action, count, partitions.length + 1);
-        if (validateOnly) return;
-        const unchanged = { retentionBytes: null, retentionMs: null };
-        const request = { requestId: newRequestId(), name, partitions: count, ...unchanged };
-        await context.peer.managers.request(alterTopicMethod, request, CHANGE_TIMEOUT_MS);
-      };
-      return { results: await outcomesOf(clock, topics, addPartitions) };
-    },
+    CreatePartitions: createPartitionsHandler(host, view),
     DeleteRecords: async ({ topics }, context) => ({
       topics: await mapPartitions(clock, topics, async ({ partitionIndex, offset }, { name }) => {
         const [{ errorCode }, lowWatermark] = await outcomeAndResultOf(async () => {

@@ -4,28 +4,36 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import type { DescribedSetting } from "./configs.ts";
-import { SettingType, topicSettings } from "./topic_settings.ts";
+import {
+  defaultConfig,
+  type DescribedSetting,
+  describeSettings,
+  type TopicDefaults,
+} from "./configs.ts";
+import { SettingType } from "./topic_settings.ts";
 
-const { flag, text, int, long, list } = SettingType;
+const { flag, text, short, int, list } = SettingType;
 type Row = readonly [name: string, type: number, value: string, documentation: string];
 
-/** Returns the row of a broker setting that reports the default value of a topic setting. */
-function topicDefaultRow(name: string, topicName: string): Row {
-  const { type, defaultValue, documentation } = topicSettings[topicName];
-  return [name, type, defaultValue, documentation];
+/** Returns the broker settings that report the defaults of topic settings. */
+function describeTopicDefaults(defaults: TopicDefaults): DescribedSetting[] {
+  return describeSettings(defaultConfig(defaults)).flatMap((setting) => {
+    const name = setting.name === "retention.ms" ? "log.retention.ms" : setting.brokerName;
+    return name ? [{ ...setting, name, brokerName: name }] : [];
+  });
 }
 
 export function describeBroker(
   { nodeId, host, port, rack }: { nodeId: number; host: string; port: number; rack: string | null },
   autoCreatesTopics: boolean,
+  defaults: TopicDefaults,
 ): DescribedSetting[] {
   const address = `${host}:${port}`;
-  const replicas = String(limits.partitionReplicas);
+  const replicas = String(defaults.replicationFactor);
   const rows: readonly Row[] = [
     [
       "advertised.listeners",
-      text,
+      list,
       address,
       "The address at which clients and servers reach this broker.",
     ],
@@ -37,7 +45,6 @@ export function describeBroker(
     ],
     ["broker.id", int, String(nodeId), "The node id of this broker, which the managers assign."],
     ["broker.rack", text, rack ?? "", "The value of the flag --rack."],
-    topicDefaultRow("compression.type", "compression.type"),
     ["default.replication.factor", int, replicas, "The number of replicas of every partition."],
     ["delete.topic.enable", flag, "true", "Topics can be deleted."],
     [
@@ -47,29 +54,25 @@ export function describeBroker(
       "The maximum session timeout of a group member.",
     ],
     ["group.min.session.timeout.ms", int, "6000", "The minimum session timeout of a group member."],
-    topicDefaultRow("log.cleanup.policy", "cleanup.policy"),
-    topicDefaultRow("log.retention.bytes", "retention.bytes"),
-    topicDefaultRow("log.retention.ms", "retention.ms"),
-    ["message.max.bytes", int, String(limits.batchBytes), "The default of max.message.bytes."],
-    topicDefaultRow("min.insync.replicas", "min.insync.replicas"),
     ["node.id", int, String(nodeId), "The same as broker.id."],
     ["num.partitions", int, "4", "The number of partitions of an automatically created topic."],
     [
       "offsets.topic.replication.factor",
-      int,
+      short,
       replicas,
       "The number of replicas that store committed offsets.",
     ],
     ["process.roles", list, "broker", "Managers run as separate processes."],
     [
       "socket.request.max.bytes",
-      long,
+      int,
       String(limits.kafkaProduceBytes),
       "The maximum size of a request.",
     ],
-    topicDefaultRow("unclean.leader.election.enable", "unclean.leader.election.enable"),
   ];
-  return rows.map(([name, type, value, documentation]) => {
+  const described = rows.map(([name, type, value, documentation]) => {
     return { name, type, value, defaultValue: value, isDefault: true, documentation };
   });
+  return [...described, ...describeTopicDefaults(defaults)]
+    .sort((left, right) => left.name < right.name ? -1 : 1);
 }

@@ -6,17 +6,49 @@
  */
 
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
-import { limits } from "../../base/limits.ts";
 import { LARGE_MESSAGES, MAX_MESSAGE_BYTES } from "../protocol/mod.ts";
-import type { TopicSettings } from "../protocol/metadata.ts";
+import { limits } from "../../base/limits.ts";
+import type { ClusterMetadata, TopicSettings } from "../protocol/metadata.ts";
+import { brokerSettingNames } from "./broker_setting_names.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { legacySettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";
+import {
+  canonicalValue,
+  legacySettings,
+  listOf,
+  settingOf,
+  topicSettings,
+} from "./topic_settings.ts";
+
+/** The types of resources that have settings in Kafka. */
+export const ResourceType = {
+  topic: 2,
+  broker: 4,
+  brokerLogger: 8,
+  clientMetrics: 16,
+  group: 32,
+} as const;
 
 /** Kafka's codes for the source of a setting's value. */
 export const ConfigSource = { topic: 1, broker: 4, default: 5, group: 8 } as const;
 
+/** The properties of the cluster on which the defaults of a topic's settings depend. */
+export interface TopicDefaults {
+  /** The retention time of a topic that does not set one, or 0 for no limit. */
+  readonly defaultRetentionMs: number;
+  readonly replicationFactor: number;
+}
+
+export function topicDefaultsOf(metadata: ClusterMetadata): TopicDefaults {
+  // Managers of earlier releases do not report the replication factor.
+  const estimate = Math.min(limits.partitionReplicas, metadata.brokers.length);
+  return {
+    defaultRetentionMs: metadata.defaultRetentionMs ?? 0,
+    replicationFactor: metadata.replicationFactor || estimate,
+  };
+}
+
 /** The configuration of a topic as the managers store it. */
-export interface TopicConfig {
+export interface TopicConfig extends TopicDefaults {
   readonly settings: TopicSettings;
   readonly options: ReadonlyMap<string, string>;
 }
@@ -24,7 +56,15 @@ export interface TopicConfig {
 export const NO_CONFIG: TopicConfig = {
   settings: { retentionBytes: 0, retentionMs: 0 },
   options: new Map(),
+  defaultRetentionMs: 0,
+  replicationFactor: limits.partitionReplicas,
 };
+
+/** Returns the configuration of a topic that sets nothing. */
+export function defaultConfig(defaults: TopicDefaults): TopicConfig {
+  const settings = { retentionBytes: 0, retentionMs: defaults.defaultRetentionMs };
+  return { ...NO_CONFIG, ...defaults, settings };
+}
 
 /** The retention settings by their Kafka names. "No limit" is -1 in Kafka and 0 in trilog. */
 const retention: Readonly<Record<string, keyof TopicSettings>> = {
@@ -46,30 +86,57 @@ export function changedConfig(
 ): TopicConfig {
   const configured = explicitSettings(current);
   for (const { name, value } of changes) {
-    const setting = settingOf(name);
-    if (setting === undefined) throw invalidConfigError(name, "there is no such setting");
     if (value === null) configured.delete(name);
-    else if (setting.accepts(value)) configured.set(name, value);
-    else {throw invalidConfigError(
-        name,
-        `the value ${JSON.stringify(value.slice(0, 100))} is not supported`,
-      );}
+    else configured.set(name, validValue(name, value));
   }
+  if (changes.some(({ name }) => name.endsWith(".compaction.lag.ms"))) requireLagOrder(configured);
   const unrelatedOptions = [...current.options].filter(([name]) => settingOf(name) === undefined);
   const options = new Map([...unrelatedOptions, ...configured]);
   if (changes.some(({ name }) => name === MAX_MESSAGE_BYTES)) {
     applyMessageLimit(options, current, level);
   }
-  const effectiveLimit = (name: string) =>
-    deletesOldMessages(configured) ? parseLimit(configured.get(name)) : 0;
   const settings = {
-    retentionBytes: effectiveLimit("retention.bytes"),
-    retentionMs: effectiveLimit("retention.ms"),
+    retentionBytes: limitOf(current, configured, "retention.bytes"),
+    retentionMs: limitOf(current, configured, "retention.ms"),
   };
   for (const [name, field] of Object.entries(retention)) {
-    if (configured.get(name) === limitToText(settings[field])) options.delete(name);
+    // A number that equals the default would not show that the client has set it.
+    const isOverride = settings[field] !== defaultLimit(current, name);
+    if (isOverride && configured.get(name) === limitToText(settings[field])) options.delete(name);
   }
-  return { settings, options };
+  return { ...current, settings, options };
+}
+
+/** Returns a value in its canonical form, or throws if the setting does not accept it. */
+function validValue(name: string, given: string): string {
+  const setting = settingOf(name);
+  if (setting === undefined) throw invalidConfigError(name, "there is no such setting");
+  const value = canonicalValue(setting.type, given);
+  if (value.length <= limits.optionCharacters && setting.accepts(value)) return value;
+  const reason = `the value ${JSON.stringify(given.slice(0, 100))} is not supported`;
+  throw invalidConfigError(name, reason);
+}
+
+function requireLagOrder(configured: ReadonlyMap<string, string>): void {
+  const [min, max] = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
+  const valueOf = (name: string) =>
+    BigInt(configured.get(name) ?? topicSettings[name].defaultValue);
+  if (valueOf(min) > valueOf(max)) throw invalidConfigError(min, `it must not exceed ${max}`);
+}
+
+function defaultLimit({ defaultRetentionMs }: TopicDefaults, name: string): number {
+  return name === "retention.ms" ? defaultRetentionMs : 0;
+}
+
+/** Returns the retention limit that results from the settings in `configured`. */
+function limitOf(
+  defaults: TopicDefaults,
+  configured: ReadonlyMap<string, string>,
+  name: string,
+): number {
+  if (!deletesOldMessages(configured)) return 0;
+  const text = configured.get(name);
+  return text === undefined ? defaultLimit(defaults, name) : parseLimit(text);
 }
 
 /** Updates `options` after a client has set or reset the size limit. Throws if it is too high. */
@@ -105,14 +172,14 @@ export function differences(current: TopicConfig, requested: TopicConfig): Setti
 }
 
 /** Returns the explicitly configured settings, by name. */
-export function explicitSettings({ settings, options }: TopicConfig): Map<string, string> {
+export function explicitSettings(config: TopicConfig): Map<string, string> {
+  const { settings, options } = config;
   const configured = new Map([...options].filter(([name]) => settingOf(name) !== undefined));
   for (const [name, field] of Object.entries(retention)) {
     const limit = settings[field];
-    const storedLimit = deletesOldMessages(options) ? parseLimit(options.get(name)) : 0;
-    // The number and the stored string differ if a client changed only the number. The number then
-    // takes precedence.
-    if (limit !== storedLimit) configured.set(name, limitToText(limit));
+    // The number differs if a client changed only the number, or if the cluster's default has
+    // changed since the topic was created. The number then takes precedence.
+    if (limit !== limitOf(config, options, name)) configured.set(name, limitToText(limit));
   }
   return configured;
 }
@@ -131,23 +198,28 @@ function limitToText(limit: number): string {
  * Converts a Kafka retention value to a trilog limit. Kafka's 0 (retain nothing) becomes 1, the
  * smallest limit. A value that is negative or not a safe integer becomes 0 (no limit).
  */
-function parseLimit(text: string | undefined): number {
-  const limit = Number(text ?? -1);
+function parseLimit(text: string): number {
+  const limit = Number(text);
   if (limit < 0 || !Number.isSafeInteger(limit)) return 0;
   return Math.max(1, limit);
 }
 
 /** Returns the effective value of a setting, whether or not it was set explicitly. */
 export function effectiveValue(config: TopicConfig, name: string): string {
-  const setting = settingOf(name);
   const configured = explicitSettings(config).get(name);
   if (name === MAX_MESSAGE_BYTES && configured !== undefined) {
     const isRaised = config.options.get(LARGE_MESSAGES) === "true";
     return isRaised ? configured : String(Math.min(Number(configured), limits.batchBytes));
   }
-  return configured === undefined
-    ? setting?.defaultValue ?? ""
-    : setting?.effectiveValue?.(configured) ?? configured;
+  if (configured === undefined || name === "min.insync.replicas") return defaultValue(config, name);
+  return settingOf(name)?.effectiveValue?.(configured) ?? configured;
+}
+
+function defaultValue(defaults: TopicDefaults, name: string): string {
+  if (name === "retention.ms") return limitToText(defaults.defaultRetentionMs);
+  // Of two replicas, only one is a voter.
+  if (name === "min.insync.replicas") return String(Math.ceil(defaults.replicationFactor / 2));
+  return settingOf(name)?.defaultValue ?? "";
 }
 
 function invalidConfigError(name: string, reason: string): KafkaRefusal {
@@ -166,18 +238,30 @@ export interface DescribedSetting {
   readonly isDefault: boolean;
   readonly type: number;
   readonly documentation: string;
+  /** The broker setting that provides the default, or null if there is none. */
+  readonly brokerName?: string | null;
+  /** Whether the default comes from a flag of the servers. */
+  readonly isFromFlag?: boolean;
+}
+
+/** Returns the source of a setting's default value. */
+export function defaultSourceOf({ isFromFlag }: DescribedSetting): number {
+  return isFromFlag ? ConfigSource.broker : ConfigSource.default;
 }
 
 export function describeSettings(config: TopicConfig): DescribedSetting[] {
   const configured = explicitSettings(config);
   const legacyNames = Object.keys(legacySettings).filter((name) => configured.has(name));
   return [...Object.keys(topicSettings), ...legacyNames].map((name) => {
-    const { defaultValue, type, documentation } = settingOf(name)!;
+    const { type, documentation } = settingOf(name)!;
+    const isFromFlag = name === "retention.ms" && config.defaultRetentionMs > 0;
     const isDefault = !configured.has(name);
     return {
       name,
       value: effectiveValue(config, name),
-      defaultValue,
+      defaultValue: defaultValue(config, name),
+      brokerName: isFromFlag ? "log.retention.ms" : brokerSettingNames[name] ?? null,
+      isFromFlag,
       isDefault,
       type,
       documentation,

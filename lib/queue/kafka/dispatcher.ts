@@ -8,9 +8,11 @@ import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
+import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
+import { featuresAt } from "./features.ts";
 import {
   apiNameOf,
   isSupported,
@@ -70,6 +72,13 @@ export function requirePermission(
   if (peer.allows(right, topic)) return;
   const reason = `the user does not have the ${right} permission for this topic`;
   throw new KafkaRefusal(kafkaError.topicAuthorizationFailed, `Cannot use ${topic}: ${reason}`);
+}
+
+/** Throws a {@link KafkaRefusal} unless the client may administer the whole cluster. */
+export function requireClusterAdmin({ peer }: RequestContext, action: string): void {
+  if (peer.allows("admin", CLUSTER)) return;
+  const message = `Cannot ${action}: the user does not have the admin permission for all topics`;
+  throw new KafkaRefusal(kafkaError.clusterAuthorizationFailed, message);
 }
 
 /**
@@ -187,7 +196,8 @@ export class Dispatcher {
       const [minVersion, maxVersion] = offered;
       return [{ apiKey: key, minVersion, maxVersion }];
     });
-    return { errorCode, apiKeys: apiKeys.sort((left, right) => left.apiKey - right.apiKey) };
+    apiKeys.sort((left, right) => left.apiKey - right.apiKey);
+    return { ...featuresAt(level), errorCode, apiKeys };
   }
 }
 

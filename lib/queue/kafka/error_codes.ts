@@ -86,6 +86,7 @@ export const kafkaError = {
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
   mismatchedEndpointType: 114,
+  unsupportedEndpointType: 115,
   invalidRegularExpression: 128,
   rebootstrapRequired: 129,
 } as const;
@@ -117,6 +118,7 @@ const codes: Partial<Record<ErrorCode, KafkaErrorCode>> = {
   no_such_topic: kafkaError.unknownTopicOrPartition,
   no_such_partition: kafkaError.unknownTopicOrPartition,
   invalid_topic: kafkaError.invalidTopic,
+  no_such_user: kafkaError.resourceNotFound,
   topic_exists: kafkaError.topicAlreadyExists,
   invalid_argument: kafkaError.invalidRequest,
   unauthorized: kafkaError.clusterAuthorizationFailed,

@@ -5,7 +5,13 @@
 
 import { sleep } from "../../base/clock.ts";
 import { isValidName } from "../../base/limits.ts";
-import type { ClusterMetadata, TopicMetadata } from "../protocol/mod.ts";
+import {
+  type ClusterMetadata,
+  KAFKA_INTERNAL_TOPICS,
+  type TopicMetadata,
+} from "../protocol/mod.ts";
+import { clusterOperations, isVisible, topicOperations } from "./authorized_operations.ts";
+import { topicDefaultsOf } from "./configs.ts";
 import { outcomeOf } from "./outcomes.ts";
 import { createTopic, defaultTopic } from "./topic_creation.ts";
 import type { ClusterView, KafkaNode } from "./cluster_view.ts";
@@ -38,12 +44,11 @@ export function metadataHandler(
 ): Handler<"Metadata"> {
   const failoverWait = { fromMs: -Infinity };
   return async (request, { version, peer }) => {
-    const isHidden = (name: string) =>
-      !peer.allows("consume", name) && !peer.allows("produce", name);
+    const isHidden = (name: string) => !isVisible(peer, name);
     const byId = [...new Set(request.topics?.filter(isById).map(({ topicId }) => topicId))];
     const existing = byId.length === 0 ? new Map<string, string>() : await view.namesOf(byId);
-    const isVisible = (id: string) => existing.has(id) && !isHidden(existing.get(id)!);
-    const namesFromIds = byId.filter(isVisible).map((id) => existing.get(id)!);
+    const isKnown = (id: string) => existing.has(id) && !isHidden(existing.get(id)!);
+    const namesFromIds = byId.filter(isKnown).map((id) => existing.get(id)!);
     const requestedNames = requestedTopicNames(request, version, namesFromIds);
     const names = requestedNames?.filter((name) => !isHidden(name)) ?? null;
     const { topicAuthorizationFailed } = kafkaError;
@@ -58,7 +63,7 @@ export function metadataHandler(
         const mayCreate = peer.allows("admin", name);
         errorCodesByTopic.set(
           name,
-          mayCreate ? await create(host, peer, name) : topicAuthorizationFailed,
+          mayCreate ? await create(host, peer, name, metadata) : topicAuthorizationFailed,
         );
       });
       if (missing.length > 0) metadata = await view.read(names);
@@ -66,8 +71,15 @@ export function metadataHandler(
     metadata = await waitForLeaders(host, view, metadata, names, failoverWait);
     const nodes = view.nodes(metadata, peer.origin);
     const missing = requestedNames === null ? [] : missingTopics(requestedNames, metadata);
-    const described = metadata.topics.filter(({ name }) => !isHidden(name))
-      .map((topic) => describe(view, topic, nodes));
+    const operationsOn = (name: string) =>
+      request.includeTopicAuthorizedOperations &&
+        errorCodesByTopic.get(name) !== topicAuthorizationFailed
+        ? topicOperations(peer, name)
+        : undefined;
+    const described = metadata.topics.filter(({ name }) => !isHidden(name)).map((topic) => ({
+      ...describe(view, topic, nodes),
+      topicAuthorizedOperations: operationsOn(topic.name),
+    }));
     const leaders = new Set(
       described.flatMap(({ partitions }) => partitions.map(({ leaderId }) => leaderId)),
     );
@@ -77,14 +89,18 @@ export function metadataHandler(
       brokers: nodes.filter(({ nodeId, alive }) => alive || leaders.has(nodeId)),
       clusterId: metadata.clusterId,
       controllerId: view.ownNodeId ?? -1,
+      ...request.includeClusterAuthorizedOperations &&
+        { clusterAuthorizedOperations: clusterOperations(peer) },
       topics: [
         ...described,
         ...missing.map((name) => ({
           name,
           partitions: [],
           errorCode: codeOf(name, errorCodesByTopic),
+          isInternal: KAFKA_INTERNAL_TOPICS.includes(name) && !isHidden(name),
+          topicAuthorizedOperations: operationsOn(name),
         })),
-        ...byId.filter((id) => !isVisible(id)).map((topicId) => {
+        ...byId.filter((id) => !isKnown(id)).map((topicId) => {
           return { name: null, topicId, partitions: [], errorCode: kafkaError.unknownTopicId };
         }),
       ],
@@ -109,7 +125,7 @@ function requestedTopicNames(
 
 /** Returns whether a topic is requested by id. The Java client sends an empty name with the id. */
 function isById({ name, topicId }: { readonly name: string | null; readonly topicId: string }) {
-  return name === null || (name === "" && topicId !== NO_UUID);
+  return name === null || topicId !== NO_UUID;
 }
 
 function missingTopics(names: readonly string[], { topics }: ClusterMetadata): string[] {
@@ -118,16 +134,24 @@ function missingTopics(names: readonly string[], { topics }: ClusterMetadata): s
 }
 
 function codeOf(name: string, errorCodesByTopic: ReadonlyMap<string, number>): number {
-  if (!isValidName(name)) return kafkaError.invalidTopic;
-  return errorCodesByTopic.get(name) || kafkaError.unknownTopicOrPartition;
+  const { invalidTopic, unknownTopicOrPartition } = kafkaError;
+  return errorCodesByTopic.get(name) ||
+    (isValidName(name) ? unknownTopicOrPartition : invalidTopic);
 }
 
 /**
  * Creates a topic and returns an error code. It is not an error if another client created the topic
  * first.
  */
-async function create(host: KafkaHost, peer: KafkaPeer, name: string): Promise<number> {
-  const { errorCode } = await outcomeOf(() => createTopic(host, peer, defaultTopic(name)));
+async function create(
+  host: KafkaHost,
+  peer: KafkaPeer,
+  name: string,
+  metadata: ClusterMetadata,
+): Promise<number> {
+  const { errorCode } = await outcomeOf(() =>
+    createTopic(host, peer, defaultTopic(name, topicDefaultsOf(metadata)))
+  );
   return errorCode === kafkaError.topicAlreadyExists ? kafkaError.none : errorCode;
 }
 
@@ -208,21 +232,29 @@ function describe(
   };
 }
 
-/** The endpoint type of brokers. Kafka's controllers have a different type. */
-const BROKER_ENDPOINT_TYPE = 1;
+const EndpointType = { broker: 1, controller: 2 } as const;
 
 export function describeClusterHandler(view: ClusterView): Handler<"DescribeCluster"> {
-  return async ({ endpointType, includeFencedBrokers }, { peer }) => {
+  return async (request, { peer }) => {
+    const { endpointType, includeFencedBrokers, includeClusterAuthorizedOperations } = request;
+    if (endpointType !== EndpointType.broker) {
+      const errorCode = endpointType === EndpointType.controller
+        ? kafkaError.mismatchedEndpointType
+        : kafkaError.unsupportedEndpointType;
+      const errorMessage = "Cannot describe the cluster: only brokers serve Kafka's protocol";
+      return { errorCode, errorMessage, clusterId: "", brokers: [] };
+    }
     const metadata = await view.read([]);
-    const isBrokers = endpointType === BROKER_ENDPOINT_TYPE;
-    const nodes = isBrokers ? view.nodes(metadata, peer.origin) : [];
     return {
-      errorCode: isBrokers ? kafkaError.none : kafkaError.mismatchedEndpointType,
-      endpointType,
+      errorCode: kafkaError.none,
       clusterId: metadata.clusterId,
       controllerId: view.ownNodeId ?? -1,
-      brokers: nodes.filter(({ alive }) => alive || includeFencedBrokers)
+      brokers: view.nodes(metadata, peer.origin).filter(({ alive }) =>
+        alive || includeFencedBrokers
+      )
         .map((node) => ({ ...node, brokerId: node.nodeId, isFenced: !node.alive })),
+      ...includeClusterAuthorizedOperations &&
+        { clusterAuthorizedOperations: clusterOperations(peer) },
     };
   };
 }
@@ -238,19 +270,32 @@ export function describeTopicPartitionsHandler(
   metadata: Handler<"Metadata">,
 ): Handler<"DescribeTopicPartitions"> {
   return async ({ topics: requestedTopics, responsePartitionLimit, cursor }, context) => {
+    const names = requestedTopics.map(({ name }) => name);
+    const isCursorValid = cursor === null ||
+      (cursor.partitionIndex >= 0 && (names.length === 0 || names.includes(cursor.topicName)));
+    if (!isCursorValid) {
+      const errorCode = kafkaError.invalidRequest;
+      return {
+        topics: names.map((name) => ({ name, errorCode, partitions: [] })),
+        nextCursor: null,
+      };
+    }
     const { topics: allTopics } = (await metadata({
       topics: requestedTopics.length === 0
         ? null
         : requestedTopics.map(({ name }) => ({ name, topicId: NO_UUID })),
       allowAutoTopicCreation: false,
       includeClusterAuthorizedOperations: false,
-      includeTopicAuthorizedOperations: false,
+      includeTopicAuthorizedOperations: true,
     }, { ...context, version: apis.Metadata.versions[1] }))!;
     const remainingTopics = allTopics.filter(({ name }) => name! >= (cursor?.topicName ?? ""))
       .sort((item, other) => item.name! < other.name! ? -1 : 1);
     const topics: KafkaResponse<"DescribeTopicPartitions">["topics"][number][] = [];
     let capacity = Math.max(1, Math.min(responsePartitionLimit, MAX_PAGE_PARTITIONS));
     for (const topic of remainingTopics) {
+      if (capacity === 0) {
+        return { topics, nextCursor: { topicName: topic.name!, partitionIndex: 0 } };
+      }
       const first = topic.name === cursor?.topicName ? cursor.partitionIndex : 0;
       const remainingPartitions = topic.partitions.filter(({ partitionIndex }) =>
         partitionIndex >= first
@@ -262,7 +307,7 @@ export function describeTopicPartitionsHandler(
         ...noEligibleReplicas,
         ...item,
       }));
-      if (capacity > 0 || remainingPartitions.length === 0) topics.push({ ...topic, partitions });
+      topics.push({ ...topic, partitions });
       if (remainingPartitions.length > capacity) {
         const { partitionIndex } = remainingPartitions[capacity];
         return { topics, nextCursor: { topicName: topic.name!, partitionIndex } };

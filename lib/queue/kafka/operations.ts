@@ -1,31 +1,35 @@
 /**
  * This module handles the requests of administration tools: log sizes, partition reassignments,
- * leader elections, the managers' quorum, active producers, configuration resources and client
- * quotas.
+ * leader elections, the managers' quorum and active producers.
  */
 
-import { limits } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress } from "../../consensus/net/client_origin.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
   hasDesiredVoters,
+  KAFKA_METADATA_TOPIC,
   movePartitionMethod,
   type PartitionStatus,
 } from "../protocol/mod.ts";
 import { CHANGE_TIMEOUT_MS, outcomeOf } from "./outcomes.ts";
+import { isVisible } from "./authorized_operations.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { ResourceType } from "./config_handlers.ts";
-import { type Handler, type Handlers, requirePermission } from "./dispatcher.ts";
+import { quotaHandlers } from "./quotas.ts";
+import { assignedBrokers, withAssignmentErrors } from "./replica_assignments.ts";
+import {
+  type Handler,
+  type Handlers,
+  requireClusterAdmin,
+  requirePermission,
+} from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import { mapInSlices, mapPartitions } from "./time_slicing.ts";
 import { partitionFor } from "./producing.ts";
 
 const MANAGER_TIMEOUT_MS = 5_000;
-/** The topic name under which tools request the state of the managers' Raft group. */
-const MANAGERS_TOPIC = "__cluster_metadata";
 /**
  * Managers have names but no node ids, so they are numbered upwards from this value, which is above
  * the node ids of brokers.
@@ -55,30 +59,7 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
     ElectLeaders: electLeadersHandler(host, view),
     DescribeQuorum: quorumHandler(host, view),
     DescribeProducers: producersHandler(host),
-    async ListConfigResources({ resourceTypes }, { version, peer }) {
-      const metadata = await view.read(null);
-      const topics = metadata.topics.filter(({ name }) => peer.allows("consume", name));
-      const all = [
-        ...topics.map(({ name }) => ({ resourceName: name, resourceType: ResourceType.topic })),
-        ...view.nodes(metadata).map(({ nodeId }) => ({
-          resourceName: String(nodeId),
-          resourceType: ResourceType.broker,
-        })),
-      ];
-      // Version 0 lists only client metrics subscriptions, which trilog does not have.
-      const isRequested = ({ resourceType }: (typeof all)[number]) =>
-        version > 0 && (resourceTypes.length === 0 || resourceTypes.includes(resourceType));
-      return { errorCode: kafkaError.none, configResources: all.filter(isRequested) };
-    },
-    DescribeClientQuotas: () => ({ errorCode: kafkaError.none, entries: [] }),
-    AlterClientQuotas: ({ entries }) => ({
-      entries: entries.map(({ entity, ops }) => {
-        // Removing a quota succeeds, because no quota exists.
-        if (ops.every(({ remove }) => remove)) return { errorCode: kafkaError.none, entity };
-        const errorMessage = "Cannot set a quota: trilog does not support client quotas";
-        return { errorCode: kafkaError.invalidRequest, errorMessage, entity };
-      }),
-    }),
+    ...quotaHandlers,
   };
 }
 
@@ -157,7 +138,12 @@ function alterReassignmentsHandler(
   host: KafkaHost,
   view: ClusterView,
 ): Handler<"AlterPartitionReassignments"> {
-  return async ({ topics }, { peer }) => {
+  return async ({ topics, allowReplicationFactorChange }, context) => {
+    const { peer } = context;
+    const permission = await outcomeOf(() => requireClusterAdmin(context, "move partitions"));
+    if (permission.errorCode !== kafkaError.none) {
+      await peer.audit("move partitions", "not_authorized");
+    }
     const status = await statusOf(host);
     const move = async (topic: string, partition: number, replicas: readonly number[] | null) => {
       const action = `move ${topic}/${partition}`;
@@ -169,20 +155,27 @@ function alterReassignmentsHandler(
           `Cannot cancel the reassignment of ${topic}/${partition}: none is in progress`;
         throw new KafkaRefusal(kafkaError.noReassignmentInProgress, message);
       }
-      const brokers = requested.map((number) => view.nameOf(number) ?? String(number));
-      if (requested.length !== limits.partitionReplicas) {
-        const reason =
-          `a partition must have ${limits.partitionReplicas} replicas, not ${requested.length}`;
-        throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${action}: ${reason}`);
+      const count = found.replicas.length;
+      const [listed] = assignedBrokers(view, action, [requested], count);
+      if (replicas !== null && replicas.length !== count && !allowReplicationFactorChange) {
+        const message = `Cannot ${action}: the partition has ${count} replicas`;
+        throw new KafkaRefusal(kafkaError.invalidReplicationFactor, message);
       }
+      // A partition never loses replicas, so a shorter list is completed with the current ones.
+      const current = nodeIds(found.replicas).map((nodeId) => view.nameOf(nodeId)!);
+      const brokers = [...new Set([...listed, ...current])].slice(0, count);
       const request = { requestId: host.newRequestId(), topic, partition, brokers };
-      await peer.managers.request(movePartitionMethod, request, CHANGE_TIMEOUT_MS);
+      await withAssignmentErrors(
+        peer.managers.request(movePartitionMethod, request, CHANGE_TIMEOUT_MS),
+      );
     };
     const responses = await mapPartitions(host.clock, topics, async (requested, { name }) => ({
       partitionIndex: requested.partitionIndex,
-      ...await outcomeOf(() => move(name, requested.partitionIndex, requested.replicas)),
+      ...permission.errorCode !== kafkaError.none
+        ? permission
+        : await outcomeOf(() => move(name, requested.partitionIndex, requested.replicas)),
     }));
-    return { errorCode: kafkaError.none, responses };
+    return { ...permission, allowReplicationFactorChange, responses };
   };
 }
 
@@ -228,7 +221,9 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
       throw refuse(kafkaError.preferredLeaderNotAvailable, "the preferred replica is down");
     };
     const listed = topicPartitions ??
-      (await view.read(null)).topics.map(({ name, partitions }) => ({
+      (await view.read(null)).topics.filter(({ name }) => isVisible(context.peer, name)).map((
+        { name, partitions },
+      ) => ({
         topic: name,
         partitions: partitions.map(({ partition }) => partition),
       }));
@@ -243,7 +238,7 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
       partitionResult: partitions.filter((entry) =>
         !coversAllPartitions || entry.errorCode !== electionNotNeeded
       ),
-    })).filter(({ partitionResult }) => !coversAllPartitions || partitionResult.length > 0);
+    }));
     return { errorCode: 0, replicaElectionResults };
   };
 }
@@ -277,13 +272,13 @@ function quorumHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeQuo
       topics: topics.map(({ topicName, partitions }) => ({
         topicName,
         partitions: partitions.map(({ partitionIndex }) => {
-          const isMetadataPartition = topicName === MANAGERS_TOPIC && partitionIndex === 0;
+          const isMetadataPartition = topicName === KAFKA_METADATA_TOPIC && partitionIndex === 0;
           return {
             partitionIndex,
             errorCode: isMetadataPartition ? kafkaError.none : kafkaError.unknownTopicOrPartition,
             leaderId: numberedManagers.find(({ role }) => role === "leader")?.replicaNumber ?? -1,
             leaderEpoch: term,
-            highWatermark: log?.commit ?? 0,
+            highWatermark: isMetadataPartition ? log?.commit ?? 0 : 0,
             currentVoters: isMetadataPartition ? states(true) : [],
             observers: isMetadataPartition ? states(false) : [],
           };

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import { TimeSlice } from "./time_slicing.ts";
 
@@ -15,6 +15,17 @@ export const CHANGE_TIMEOUT_MS = 5_000;
 export interface Outcome {
   readonly errorCode: number;
   readonly errorMessage: string | null;
+}
+
+/** Returns the keys that occur more than once. A request for such a key is ambiguous. */
+export function duplicatesIn<Key>(keys: readonly Key[]): Set<Key> {
+  const seen = new Set<Key>();
+  return new Set(keys.filter((key) => seen.size === seen.add(key).size));
+}
+
+export function noSuchTopicError(name: string): TrilogError {
+  const message = `Cannot find topic ${name.slice(0, 249)}: it does not exist`;
+  return new TrilogError("no_such_topic", message);
 }
 
 /** Runs an operation and returns its outcome instead of throwing. */

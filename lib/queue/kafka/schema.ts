@@ -5,12 +5,12 @@
  * and reads as its default.
  *
  * "Flexible" versions (KIP-482) encode lengths as varints and end each struct with a section of
- * tagged fields. Tagged fields are optional, so this module skips them when reading and writes
- * none.
+ * tagged fields. Tagged fields are optional, and those that a message does not declare are
+ * skipped.
  */
 
 import { utf8 } from "../../base/bytes.ts";
-import { malformedMessage, type WireReader, type WireWriter } from "./wire.ts";
+import { FRAME_LENGTH_BYTES, malformedMessage, type WireReader, WireWriter } from "./wire.ts";
 
 /** The wire format of one version of a message. */
 export interface Format {
@@ -31,6 +31,8 @@ export interface Type<Read, Input = Read> {
   write(writer: WireWriter, value: Input, format: Format): void;
   /** The versions that have this field. The property is absent if all versions have the field. */
   readonly versions?: Versions;
+  /** The tag of a tagged field. */
+  readonly tag?: number;
   /** The value of the field in a version that lacks it. */
   readonly fallback?: Read;
   /** The first version in which the value may be null. It is absent if the value is never null. */
@@ -53,7 +55,12 @@ export type InputOf<T> = T extends
   { write(writer: WireWriter, value: infer Given, format: Format): void } ? Given
   : never;
 
-type StructRead<F extends Fields> = { readonly [Name in keyof F]: ReadOf<F[Name]> };
+type TaggedNames<F extends Fields> = {
+  [Name in keyof F]: F[Name] extends { readonly tag: number } ? Name : never;
+}[keyof F];
+type StructRead<F extends Fields> =
+  & { readonly [Name in Exclude<keyof F, TaggedNames<F>>]: ReadOf<F[Name]> }
+  & { readonly [Name in TaggedNames<F>]?: ReadOf<F[Name]> };
 type OptionalNames<F extends Fields> = {
   [Name in keyof F]: undefined extends InputOf<F[Name]> ? Name : never;
 }[keyof F];
@@ -229,9 +236,9 @@ function isType(
 
 /** Returns the type of a struct whose fields are encoded in the order of their declaration. */
 export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructInput<F>> {
-  const entries = Object.entries(fields) as [string, Type<unknown, unknown>][];
-  const isWritten = ({ versions }: Type<unknown, unknown>, { version }: Format): boolean =>
-    versions === undefined || (version >= versions.from && version <= versions.to);
+  const all = Object.entries(fields) as Field[];
+  const entries = all.filter(([, { tag }]) => tag === undefined);
+  const taggedFields = all.filter(([, { tag }]) => tag !== undefined);
   return {
     name: "struct",
     fields,
@@ -244,7 +251,7 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructI
       for (const [name, type] of entries) {
         value[name] = isWritten(type, format) ? type.read(reader, format) : type.fallback;
       }
-      if (format.flexible) skipTaggedFields(reader);
+      if (format.flexible) readTaggedFields(reader, taggedFields, value, format);
       return value as StructRead<F>;
     },
     write(writer, value, format) {
@@ -252,9 +259,64 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructI
       for (const [name, type] of entries) {
         if (isWritten(type, format)) type.write(writer, input[name], format);
       }
-      if (format.flexible) writer.varint(0);
+      if (format.flexible) writeTaggedFields(writer, taggedFields, input, format);
     },
   };
+}
+
+type Field = readonly [name: string, type: Type<unknown, unknown>];
+
+function isWritten({ versions }: Type<unknown, unknown>, { version }: Format): boolean {
+  return versions === undefined || (version >= versions.from && version <= versions.to);
+}
+
+/**
+ * Returns a tagged field that exists from version `from` on. It may be omitted when encoding, and
+ * is then absent when decoding. Declare the tagged fields of a struct in the order of their tags.
+ */
+export function tagged<Read, Input>(
+  tag: number,
+  from: number,
+  type: Type<Read, Input>,
+): Type<Read, Input | undefined> & { readonly tag: number } {
+  return { ...type as Type<Read, Input | undefined>, tag, versions: { from, to: Infinity } };
+}
+
+function readTaggedFields(
+  reader: WireReader,
+  fields: readonly Field[],
+  value: Record<string, unknown>,
+  format: Format,
+): void {
+  for (let remaining = reader.varint(); remaining > 0; remaining -= 1) {
+    const tag = reader.varint();
+    const length = reader.varint();
+    const field = fields.find(([, type]) => type.tag === tag && isWritten(type, format));
+    const remainingBytes = reader.remaining;
+    if (field !== undefined) value[field[0]] = field[1].read(reader, format);
+    reader.take(length - (remainingBytes - reader.remaining));
+  }
+}
+
+function writeTaggedFields(
+  writer: WireWriter,
+  fields: readonly Field[],
+  input: Record<string, unknown>,
+  format: Format,
+): void {
+  if (fields.length === 0) return writer.varint(0);
+  const present = fields.filter(([name, type]) =>
+    input[name] !== undefined && isWritten(type, format)
+  );
+  writer.varint(present.length);
+  for (const [name, type] of present) {
+    const fieldWriter = new WireWriter();
+    type.write(fieldWriter, input[name], format);
+    const encoded = fieldWriter.finishFrame().subarray(FRAME_LENGTH_BYTES);
+    writer.varint(type.tag!);
+    writer.varint(encoded.length);
+    writer.raw(encoded);
+  }
 }
 
 /** Returns the type of a struct that may be null, which a leading byte indicates. */

@@ -5,6 +5,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import {
   MIN_ITERATIONS,
   type UserVerifiers,
@@ -26,7 +27,13 @@ import {
   userDirectoryMethod,
   type UserRecord,
 } from "../protocol/users.ts";
-import { CHANGE_TIMEOUT_MS, type Outcome, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
+import {
+  CHANGE_TIMEOUT_MS,
+  duplicatesIn,
+  type Outcome,
+  outcomeAndResultOf,
+  outcomeOf,
+} from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -53,6 +60,7 @@ async function usersOf({ managers }: KafkaPeer): Promise<Map<string, UserRecord>
 export function scramUserHandlers({ newRequestId, clock }: KafkaHost): Handlers {
   const alter = async (peer: KafkaPeer, user: string, changes: Changes) => {
     const existing = (await usersOf(peer)).get(user);
+    requireValidChanges(user, changes);
     const newSalt = () => hmac(utf8(newRequestId()), utf8(user)).slice(0, SALT_BYTES);
     const verifiers = changedVerifiers(user, existing?.verifiers ?? null, changes, newSalt);
     const request = { requestId: newRequestId(), user };
@@ -74,7 +82,11 @@ export function scramUserHandlers({ newRequestId, clock }: KafkaHost): Handlers 
         const names = requested === null || requested.length === 0
           ? [...users.keys()]
           : requested.map(({ name }) => name);
-        return names.map((user) => {
+        const duplicates = duplicatesIn(names);
+        return [...new Set(names)].map((user) => {
+          if (duplicates.has(user)) {
+            return { user, errorCode: kafkaError.duplicateResource, credentialInfos: [] };
+          }
           const infos = credentialInfosOf(users.get(user)?.verifiers);
           const errorCode = infos.length > 0 ? kafkaError.none : kafkaError.resourceNotFound;
           return { user, errorCode, credentialInfos: infos };
@@ -102,6 +114,20 @@ export function withClusterAuthError(outcome: Outcome): Outcome {
   return isTopicAuthError
     ? { ...outcome, errorCode: kafkaError.clusterAuthorizationFailed }
     : outcome;
+}
+
+function requireValidChanges(user: string, { deletions, upsertions }: Changes): void {
+  const refuse = (code: KafkaRefusal["kafkaCode"], reason: string) =>
+    new KafkaRefusal(code, `Cannot change the credentials of a user: ${reason}`);
+  if (!isValidName(user)) throw refuse(kafkaError.unacceptableCredential, NAME_RULE);
+  const changed = [...deletions, ...upsertions].filter(({ name }) => name === user)
+    .map(({ mechanism }) => mechanism);
+  if (!changed.every((mechanism) => mechanisms.some(({ number }) => number === mechanism))) {
+    throw refuse(kafkaError.unsupportedSaslMechanism, "the mechanism is unknown");
+  }
+  if (duplicatesIn(changed).size > 0) {
+    throw refuse(kafkaError.duplicateResource, "a credential is listed twice");
+  }
 }
 
 function credentialInfosOf(verifiers: UserVerifiers | undefined) {

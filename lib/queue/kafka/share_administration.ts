@@ -14,6 +14,7 @@ import {
 } from "../client/work_groups.ts";
 import { displayGroupName, storedGroupName } from "../protocol/group_names.ts";
 import type { RequestOf, resetWorkMethod } from "../protocol/mod.ts";
+import { groupOperations } from "./authorized_operations.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { coordinatorAccessFor, type GroupsHost, mayConsume } from "./groups/host.ts";
@@ -32,8 +33,10 @@ const EPOCH = 1;
 
 export function shareAdministrationHandlers(host: GroupsHost): Handlers {
   return {
-    ShareGroupDescribe: async ({ groupIds }, context) => ({
-      groups: await Promise.all(groupIds.map((groupId) => describe(host, groupId, context))),
+    ShareGroupDescribe: async ({ groupIds, includeAuthorizedOperations }, context) => ({
+      groups: await Promise.all(
+        groupIds.map((groupId) => describe(host, groupId, context, includeAuthorizedOperations)),
+      ),
     }),
     DescribeShareGroupOffsets: async ({ groups }, context) => ({
       groups: await Promise.all(groups.map((group) => offsetsOf(host, group, context))),
@@ -100,6 +103,7 @@ async function describe(
   host: GroupsHost,
   groupId: string,
   context: RequestContext,
+  withOperations: boolean,
 ): Promise<KafkaResponse<"ShareGroupDescribe">["groups"][number]> {
   const common = { groupId, groupEpoch: EPOCH, assignmentEpoch: EPOCH, assignorName: "simple" };
   const [outcome, group] = await outcomeAndResultOf(
@@ -116,7 +120,14 @@ async function describe(
     subscribedTopicNames: topicPartitions.map(({ topicName }) => topicName),
     assignment: { topicPartitions },
   }));
-  return { ...common, ...outcome, groupState: stateOf(members.length), members };
+  const authorizedOperations = groupOperations(context.peer, group.lanes.map(({ topic }) => topic));
+  return {
+    ...common,
+    ...outcome,
+    groupState: stateOf(members.length),
+    members,
+    ...withOperations && { authorizedOperations },
+  };
 }
 
 async function offsetsOf(

@@ -139,7 +139,7 @@ export function requireName(name: string): string {
   );
 }
 
-function parseSetting({ name, value }: Setting): Partial<SettingsUpdate> {
+export function parseSetting({ name, value }: Setting): Partial<SettingsUpdate> {
   const invalidConfigError = (reason: string) =>
     new KafkaRefusal(kafkaError.invalidConfig, `Cannot set ${name.slice(0, 100)}: ${reason}`);
   if (!Object.hasOwn(shareSettings, name)) {

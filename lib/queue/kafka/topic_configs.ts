@@ -6,9 +6,11 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import { withTimeout } from "../../base/retry.ts";
-import type { TopicMetadata } from "../protocol/metadata.ts";
 import { AUTO_CREATE, topicOptionsMethod } from "../protocol/topic_options.ts";
+import type { ClusterView } from "./cluster_view.ts";
+import { noSuchTopicError } from "./outcomes.ts";
 import { effectiveValue, explicitSettings, NO_CONFIG, type TopicConfig } from "./configs.ts";
 import type { KafkaHost } from "./host.ts";
 
@@ -40,10 +42,21 @@ export class TopicConfigs {
 
   constructor(private readonly host: Pick<KafkaHost, "clock" | "managers">) {}
 
-  /** Fetches the current settings of a topic. */
-  async read({ name, settings }: TopicMetadata): Promise<TopicConfig> {
+  /** Fetches the current settings of a topic. Rejects if the topic does not exist. */
+  async read(view: Pick<ClusterView, "read">, name: string): Promise<TopicConfig> {
+    if (!isValidName(name)) {
+      throw new TrilogError("invalid_topic", `Cannot use topic: ${NAME_RULE}`);
+    }
+    const { topics: [topic], defaultRetentionMs = 0 } = await view.read([name]);
+    if (topic === undefined) throw noSuchTopicError(name);
+    const { settings, partitions } = topic;
     await this.refresh();
-    return { settings, options: this.optionsByTopic.get(name) ?? NO_CONFIG.options };
+    return {
+      settings,
+      options: this.optionsByTopic.get(name) ?? NO_CONFIG.options,
+      defaultRetentionMs,
+      replicationFactor: Math.min(...partitions.map(({ replicas }) => replicas.length)),
+    };
   }
 
   /** Returns the topics in `missing` that may be created automatically. */

@@ -3,21 +3,37 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { isValidName, limits } from "../../base/limits.ts";
-import { createConfiguredTopicMethod, createTopicMethod } from "../protocol/mod.ts";
+import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
+import {
+  createAssignedTopicMethod,
+  createConfiguredTopicMethod,
+  createTopicMethod,
+  isReservedTopic,
+  KAFKA_METADATA_TOPIC,
+  reservedTopicError,
+} from "../protocol/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import {
   changedConfig,
   ConfigSource,
+  defaultConfig,
+  defaultSourceOf,
   describeSettings,
-  NO_CONFIG,
   type TopicConfig,
+  type TopicDefaults,
+  topicDefaultsOf,
 } from "./configs.ts";
 import { type Handler, type KafkaPeer, requirePermission } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
 import { CHANGE_TIMEOUT_MS, type Outcome, outcomesOf } from "./outcomes.ts";
+import {
+  assignedBrokers,
+  invalidAssignment,
+  requireAssignmentLevel,
+  withAssignmentErrors,
+} from "./replica_assignments.ts";
 import { NO_UUID } from "./schema.ts";
 
 /** The number of partitions of a topic if the client does not specify it. */
@@ -34,27 +50,39 @@ const DESCRIBE_MIN_VERSION = 5;
 
 type NewTopic = KafkaRequest<"CreateTopics">["topics"][number];
 
+/** A new topic in the form that the managers use. */
+interface ValidTopic {
+  readonly name: string;
+  readonly partitions: number;
+  readonly config: TopicConfig;
+  /** The brokers of each partition. The list is empty if the managers choose all of them. */
+  readonly assignments: readonly (readonly string[])[];
+}
+
 /** Returns the specification of a topic that is created automatically. */
-export function defaultTopic(name: string): NewTopic {
-  const defaults = { numPartitions: USE_DEFAULT, replicationFactor: USE_DEFAULT };
-  return { name, ...defaults, assignments: [], configs: [] };
+export function defaultTopic(name: string, defaults: TopicDefaults): ValidTopic {
+  requireCreatableName(name);
+  return { name, partitions: DEFAULT_PARTITIONS, config: defaultConfig(defaults), assignments: [] };
 }
 
 /** Creates a topic. As with every change, the managers check the client's permission. */
 export async function createTopic(
-  { newRequestId, level }: Pick<KafkaHost, "newRequestId" | "level">,
+  { newRequestId }: Pick<KafkaHost, "newRequestId">,
   { managers }: KafkaPeer,
-  topic: NewTopic,
+  { name, partitions, config, assignments }: ValidTopic,
 ): Promise<void> {
-  const requestId = newRequestId();
-  const { partitions, config } = validateTopic(topic, level?.());
-  const request = { requestId, name: topic.name, partitions, settings: config.settings };
+  const request = { requestId: newRequestId(), name, partitions, settings: config.settings };
   const options = [...config.options].map(([name, value]) => ({ name, value }));
+  if (assignments.length > 0) {
+    const assigned = { ...request, options, assignments };
+    const creation = managers.request(createAssignedTopicMethod, assigned, CHANGE_TIMEOUT_MS);
+    return await withAssignmentErrors(creation);
+  }
   const createWithOptions = () =>
     managers.request(createConfiguredTopicMethod, { ...request, options }, CHANGE_TIMEOUT_MS);
   const createWithoutOptions = () =>
     managers.request(createTopicMethod, request, CHANGE_TIMEOUT_MS);
-  await withOptions(`create topic ${topic.name}`, options, createWithOptions, createWithoutOptions);
+  await withOptions(`create topic ${name}`, options, createWithOptions, createWithoutOptions);
 }
 
 /**
@@ -84,45 +112,82 @@ export async function withOptions(
   }
 }
 
+function requireCreatableName(name: string): void {
+  if (isReservedTopic(name)) throw reservedTopicError(name);
+  if (!isValidName(name)) {
+    throw new TrilogError("invalid_topic", `Cannot create topic: ${NAME_RULE}`);
+  }
+}
+
 /**
- * Validates a new topic and converts it to the form that the managers use. Throws
- * {@link KafkaRefusal} if it is not supported.
+ * Validates a new topic, or throws if it is not supported. The checks have the same order as in
+ * Kafka, so that a request with several faults gets the same error.
  */
 function validateTopic(
-  { name, numPartitions, replicationFactor, assignments, configs }: NewTopic,
-  level?: number,
-): { readonly partitions: number; readonly config: TopicConfig } {
-  const action = `create topic ${isValidName(name) ? name : ""}`.trimEnd();
-  refuseAssignments(action, assignments);
+  host: KafkaHost,
+  view: ClusterView,
+  topic: NewTopic,
+  defaults: TopicDefaults,
+): ValidTopic {
+  const { name, numPartitions, replicationFactor, configs } = topic;
+  if (name === KAFKA_METADATA_TOPIC) {
+    throw new KafkaRefusal(kafkaError.invalidRequest, reservedTopicError(name).message);
+  }
+  requireCreatableName(name);
+  const action = `create topic ${name}`;
+  const unset = configs.find(({ value }) => value === null);
+  if (unset !== undefined) {
+    const message = `Cannot ${action}: ${unset.name.slice(0, 100)} has no value`;
+    throw new KafkaRefusal(kafkaError.invalidConfig, message);
+  }
+  const config = changedConfig(defaultConfig(defaults), configs, host.level?.());
+  if (topic.assignments.length > 0) {
+    requireAssignmentLevel(host, action);
+    const nodeIds = orderedAssignments(action, topic);
+    const assignments = assignedBrokers(view, action, nodeIds, defaults.replicationFactor);
+    return { name, partitions: assignments.length, config, assignments };
+  }
   const { partitionReplicas } = limits;
-  // A lower replication factor is accepted, but the topic still gets the full number of replicas.
+  // Any factor up to three is accepted, but the topic gets the cluster's number of replicas.
   const isSupported = replicationFactor >= 1 && replicationFactor <= partitionReplicas;
   if (replicationFactor !== USE_DEFAULT && !isSupported) {
-    const reason = `each partition has ${partitionReplicas} replicas, not ${replicationFactor}`;
+    const reason =
+      `each partition has ${defaults.replicationFactor} replicas, not ${replicationFactor}`;
     throw new KafkaRefusal(kafkaError.invalidReplicationFactor, `Cannot ${action}: ${reason}`);
   }
   const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
   requirePartitionCount(action, partitions, 1);
-  return { partitions, config: changedConfig(NO_CONFIG, configs, level) };
+  return { name, partitions, config, assignments: [] };
+}
+
+/** Returns the node ids that a new topic lists for each partition, in the order of partitions. */
+function orderedAssignments(
+  action: string,
+  { numPartitions, replicationFactor, assignments }: NewTopic,
+): (readonly number[])[] {
+  if (numPartitions !== USE_DEFAULT || replicationFactor !== USE_DEFAULT) {
+    const reason = "with assignments, the partition count and the replication factor must be -1";
+    throw new KafkaRefusal(kafkaError.invalidRequest, `Cannot ${action}: ${reason}`);
+  }
+  requirePartitionCount(action, assignments.length, 1);
+  const sorted = assignments.toSorted((left, right) => left.partitionIndex - right.partitionIndex);
+  if (sorted.some(({ partitionIndex }, index) => partitionIndex !== index)) {
+    throw invalidAssignment(action, "the partitions must be numbered consecutively from 0");
+  }
+  return sorted.map(({ brokerIds }) => brokerIds);
 }
 
 /** Returns the description of a new topic for the CreateTopics response. */
-function describeNewTopic(topic: NewTopic) {
-  const { partitions, config } = validateTopic(topic);
+function describeNewTopic({ partitions, config }: ValidTopic) {
   return {
     numPartitions: partitions,
-    replicationFactor: limits.partitionReplicas,
-    configs: describeSettings(config).map(({ name, value, isDefault }) => {
-      const configSource = isDefault ? ConfigSource.default : ConfigSource.topic;
+    replicationFactor: config.replicationFactor,
+    configs: describeSettings(config).map((setting) => {
+      const { name, value, isDefault } = setting;
+      const configSource = isDefault ? defaultSourceOf(setting) : ConfigSource.topic;
       return { name, value, readOnly: false, configSource, isSensitive: false };
     }),
   };
-}
-
-export function refuseAssignments(action: string, assignments: readonly unknown[] | null): void {
-  if (assignments === null || assignments.length === 0) return;
-  const reason = "manual replica assignment is not supported";
-  throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${action}: ${reason}`);
 }
 
 export function requirePartitionCount(action: string, count: number, min: number): void {
@@ -135,24 +200,29 @@ export function requirePartitionCount(action: string, count: number, min: number
 export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler<"CreateTopics"> {
   return async ({ topics, validateOnly }, context) => {
     const byName = Map.groupBy(topics, ({ name }) => name);
+    const validTopics = new Map<string, ValidTopic>();
+    let defaults: Promise<TopicDefaults> | undefined;
     const change = async (topic: NewTopic) => {
+      const { name } = topic;
       // A duplicate is refused, because it is unclear which specification applies.
-      if (byName.get(topic.name)!.length > 1) {
+      if (byName.get(name)!.length > 1) {
         throw new KafkaRefusal(kafkaError.invalidRequest, "Duplicate topic name.");
       }
-      if (validateOnly) requirePermission(context, "admin", topic.name);
+      defaults ??= view.read([]).then(topicDefaultsOf);
+      const clusterDefaults = await defaults;
       try {
-        if (!validateOnly) return await createTopic(host, context.peer, topic);
-        validateTopic(topic, host.level?.());
+        validTopics.set(name, validateTopic(host, view, topic, clusterDefaults));
+        if (!validateOnly) return await createTopic(host, context.peer, validTopics.get(name)!);
       } catch (thrown) {
+        if (validTopics.has(name) && !(thrown instanceof KafkaRefusal)) throw thrown;
         // Programs that create a topic only if it is missing rely on TOPIC_ALREADY_EXISTS, so that
         // error takes precedence.
-        const mayRevealExistence = thrown instanceof KafkaRefusal &&
-          context.peer.allows("admin", topic.name);
-        if (mayRevealExistence) await refuseExisting(view, topic.name);
+        requirePermission(context, "admin", name);
+        await refuseExisting(view, name);
         throw thrown;
       }
-      await refuseExisting(view, topic.name);
+      requirePermission(context, "admin", name);
+      await refuseExisting(view, name);
     };
     const distinct = [...byName.values()].map(([topic]) => topic);
     const outcomes = await outcomesOf(host.clock, distinct, change, CREATE_CONCURRENCY);
@@ -160,10 +230,12 @@ export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler
     const created = validateOnly ? [] : outcomes.filter(isSuccess).map(({ name }) => name);
     const ids = await view.idsOf(created).catch(() => new Map<string, string>());
     return {
-      topics: outcomes.map((outcome, index) => ({
+      topics: outcomes.map((outcome) => ({
         ...outcome,
         topicId: ids.get(outcome.name) ?? NO_UUID,
-        ...(isSuccess(outcome) ? describeNewTopic(distinct[index]) : {}),
+        ...(isSuccess(outcome)
+          ? describeNewTopic(validTopics.get(outcome.name)!)
+          : { configs: [] }),
       })),
     };
   };

@@ -8,7 +8,15 @@ import { limits } from "../../base/limits.ts";
 import { compactionDefaults } from "../protocol/compaction.ts";
 
 /** Kafka's codes for the types of settings. */
-export const SettingType = { flag: 1, text: 2, int: 3, long: 5, double: 6, list: 7 } as const;
+export const SettingType = {
+  flag: 1,
+  text: 2,
+  int: 3,
+  short: 4,
+  long: 5,
+  double: 6,
+  list: 7,
+} as const;
 
 export interface TopicSetting {
   readonly type: (typeof SettingType)[keyof typeof SettingType];
@@ -21,6 +29,28 @@ export interface TopicSetting {
    * the client's value would weaken a guarantee or exceed a limit of the cluster.
    */
   readonly effectiveValue?: (value: string) => string;
+}
+
+/**
+ * Returns a value as Kafka reports it, for example `5` for ` +05`. Text that is not of the given
+ * type is only trimmed.
+ */
+export function canonicalValue(type: TopicSetting["type"], given: string): string {
+  const value = given.trim();
+  if (type === SettingType.list) return [...new Set(listItems(value))].join(",");
+  if (type === SettingType.flag) return value.toLowerCase();
+  if (type === SettingType.double) return DECIMAL.test(value) ? doubleText(Number(value)) : value;
+  const isInteger = type !== SettingType.text && /^[+-]?\d{1,30}$/.test(value);
+  return isInteger ? String(BigInt(value)) : value;
+}
+
+const DECIMAL = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
+
+/** Formats a number from 0 to 1 as Java does. */
+function doubleText(value: number): string {
+  if (Number.isInteger(value)) return value.toFixed(1);
+  if (value >= 0.001) return String(value);
+  return value.toExponential().replace(/^(\d)e/, "$1.0e").toUpperCase();
 }
 
 const MAX_INT = 2n ** 31n - 1n;
@@ -67,8 +97,19 @@ function list(
   documentation: string,
   accepts: (item: string) => boolean,
 ): TopicSetting {
-  const acceptsAll = (value: string) => listOf(value).every(accepts);
+  const acceptsAll = (value: string) => listItems(value).every(accepts);
   return { type: SettingType.list, defaultValue, documentation, accepts: acceptsAll };
+}
+
+/** Like {@link listOf}, but keeps empty items, which are invalid. */
+function listItems(value: string): string[] {
+  return value === "" ? [] : value.split(",").map((item) => item.trim());
+}
+
+/** Returns a list of throttled replicas, which is `*` or has items `PARTITION:BROKER`. */
+function throttledReplicas(): TopicSetting {
+  const pairs = list("", NO_THROTTLING_DOC, (item) => /^(\d+:\d+)?$/.test(item));
+  return { ...pairs, accepts: (value) => value === "*" || pairs.accepts(value) };
 }
 
 /** Splits a comma-separated list into its items. */
@@ -94,7 +135,10 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
       `"compact,delete", both apply.`,
     (item) => item === "compact" || item === "delete",
   ),
-  "compression.gzip.level": int(-1, 9)("-1", NO_EFFECT_DOC),
+  "compression.gzip.level": {
+    ...int(-1, 9)("-1", NO_EFFECT_DOC),
+    accepts: (value) => /^(-1|[1-9])$/.test(value),
+  },
   "compression.lz4.level": int(1, 17)("9", NO_EFFECT_DOC),
   "compression.type": oneOf(
     ["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"],
@@ -114,9 +158,9 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "file.delete.delay.ms": long(0)("60000", NO_EFFECT_DOC),
   "flush.messages": fixed(long(1), "1", DURABILITY_DOC),
   "flush.ms": fixed(long(0), "0", DURABILITY_DOC),
-  "follower.replication.throttled.replicas": list("", NO_THROTTLING_DOC, () => true),
+  "follower.replication.throttled.replicas": throttledReplicas(),
   "index.interval.bytes": int(0)("4096", NO_EFFECT_DOC),
-  "leader.replication.throttled.replicas": list("", NO_THROTTLING_DOC, () => true),
+  "leader.replication.throttled.replicas": throttledReplicas(),
   "local.retention.bytes": long(-2)("-2", NO_REMOTE_STORAGE_DOC),
   "local.retention.ms": long(-2)("-2", NO_REMOTE_STORAGE_DOC),
   "max.compaction.lag.ms": long(1)(
@@ -156,17 +200,18 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     documentation:
       "A partition is compacted again when this fraction of its bytes has been written " +
       "since the last compaction.",
-    accepts: (value) => value.trim() !== "" && Number(value) >= 0 && Number(value) <= 1,
+    accepts: (value) => DECIMAL.test(value) && Number(value) >= 0 && Number(value) <= 1,
   },
   "min.compaction.lag.ms": long(0)(
     compactionDefaults["min.compaction.lag.ms"],
     "Compaction retains messages that are younger than this, and the messages that they " +
       "supersede.",
   ),
-  "min.insync.replicas": fixed(
-    int(1, 2),
+  // The effective value depends on the number of replicas; see `configs.ts`.
+  "min.insync.replicas": int(1, 2)(
     "2",
-    "Every message is on two of the three replicas before it is acknowledged.",
+    "Every message is on two of three replicas before it is acknowledged. A cluster of one or " +
+      "two servers needs only one replica.",
   ),
   "preallocate": flag("false", NO_EFFECT_DOC),
   "remote.copy.lag.bytes": long(-1)("-1", NO_REMOTE_STORAGE_DOC),
@@ -174,7 +219,7 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "remote.log.copy.disable": flag("false", NO_REMOTE_STORAGE_DOC),
   "remote.log.delete.on.disable": flag("false", NO_REMOTE_STORAGE_DOC),
   "remote.storage.enable": flag("false", "There is no remote storage.", "false"),
-  "retention.bytes": long(-1)(
+  "retention.bytes": numberWithin("long", -MAX_LONG - 1n, MAX_LONG)(
     "-1",
     "The minimum number of bytes retained per partition, or -1 for no limit. Older " +
       "segments are deleted.",

@@ -11,7 +11,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
+import { FIRST_LEVEL, levelTooLowError, THIRD_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -21,7 +21,12 @@ import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import { serveDelegated } from "../access/delegation.ts";
 import { declareLiveness, initialise, numberNodes, requireClusterId } from "../metadata/brokers.ts";
 import type { Command } from "../metadata/command.ts";
-import { requiredMinReplicas, setMinReplicas } from "../metadata/replication_factor.ts";
+import { addAssignedPartitions, createAssignedTopic } from "../metadata/replica_assignments.ts";
+import {
+  replicationFactorOf,
+  requiredMinReplicas,
+  setMinReplicas,
+} from "../metadata/replication_factor.ts";
 import { drain, removeBroker } from "../metadata/drains.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
 import { movePartition } from "../metadata/moves.ts";
@@ -36,6 +41,7 @@ import { Access, CLUSTER } from "../access/access.ts";
 import type { CoordinatorAccess } from "../client/coordinators.ts";
 import { BrokerService } from "./broker_service.ts";
 import { serveManagerChanges } from "./change_managers.ts";
+import { DefaultRetention } from "./default_retention.ts";
 import { type GatedContext, PermissionGate } from "./gate.ts";
 import { serveLevel } from "./cluster_level.ts";
 import { Leadership, type ManagerNode, type PermissionCheck, serveCommand } from "./leadership.ts";
@@ -75,6 +81,8 @@ export interface ManagerOptions {
    * How long a group is kept after its last member has left. The default is 0, which means forever.
    */
   readonly groupRetentionMs?: number;
+  /** The retention time for new topics while this manager leads. The default is 0 (no limit). */
+  readonly defaultRetentionMs?: number;
   /** The service that raises the cluster's feature level. */
   readonly levels?: LevelService;
   /** The client for the coordinator partitions, which coordinate groups from feature level 2 on. */
@@ -82,6 +90,7 @@ export interface ManagerOptions {
 }
 
 type Named = { readonly name: string };
+type ResizedTopic = Named & { readonly partitions: number | null };
 type NewTopic = protocol.RequestOf<typeof protocol.createTopicMethod>;
 
 /** A metadata response with at most this many partitions is cheap, and is not throttled. */
@@ -97,6 +106,7 @@ export class Manager {
   private readonly maintenance: ReplicaMover;
   private readonly users: UserService;
   private readonly registrationUses: RegistrationUses;
+  private readonly defaultRetention: DefaultRetention;
   private readonly checkTimer: Timer;
   private readonly initialiseTimer: Timer;
   private readonly responseThrottle: ResponseThrottle;
@@ -125,6 +135,7 @@ export class Manager {
       sizeOf: (raftGroupId) => this.brokers.heartbeats.led(raftGroupId)?.sizeBytes ?? 0,
     });
     this.registrationUses = new RegistrationUses(context);
+    this.defaultRetention = new DefaultRetention(context, options.defaultRetentionMs ?? 0);
     this.serveAll(gatedContext);
     this.checkTimer = every(clock, this.liveness.checkIntervalMs, () => {
       const { term } = this.leadership;
@@ -157,6 +168,9 @@ export class Manager {
     call?: Call,
   ): Promise<protocol.ClusterMetadata> {
     await this.leadership.barrier(call, request.consistency);
+    // A topic that is created right after a restart must get the default of the new flag.
+    const change = request.consistency === "stale" ? null : this.defaultRetention.publish();
+    if (change !== null) await change.catch(() => {});
     if (this.partitionsOf(request.topics) > MAX_CHEAP_PARTITIONS) {
       await this.responseThrottle.acquire(call);
     }
@@ -173,6 +187,8 @@ export class Manager {
         address,
         leader: name === leader,
       })),
+      defaultRetentionMs: state.defaultRetentionMs,
+      replicationFactor: replicationFactorOf(state),
     };
   }
 
@@ -301,17 +317,24 @@ export class Manager {
       // A retry skips the capacity check, because the first attempt may have used up the remaining
       // capacity.
       if (machine.state.requests.has(request.requestId)) return;
+      // Below feature level 3, a restore creates its topics with these methods, and its backup may
+      // contain a topic with a reserved name.
+      const isReserved = leadership.level >= THIRD_LEVEL && protocol.isReservedTopic(request.name);
+      if (isReserved && !machine.state.topics.has(request.name)) {
+        throw protocol.reservedTopicError(request.name);
+      }
       gate.requirePartitionCapacity(request.name, request.partitions);
+    };
+    const canAlterTopic: PermissionCheck<ResizedTopic> = (request, call) => {
+      canAdministerTopic(request, call);
+      const added = (request.partitions ?? 0) - this.partitionsOf([request.name]);
+      gate.requirePartitionCapacity(request.name, added);
     };
     this.serveCommand(protocol.createTopicMethod, createTopic, canCreateTopic);
     this.serveCommand(protocol.createConfiguredTopicMethod, createConfiguredTopic, canCreateTopic);
-    this.serveCommand(protocol.alterTopicMethod, alterTopic, (request, call) => {
-      canAdministerTopic(request, call);
-      gate.requirePartitionCapacity(
-        request.name,
-        (request.partitions ?? 0) - this.partitionsOf([request.name]),
-      );
-    });
+    this.serveCommand(protocol.createAssignedTopicMethod, createAssignedTopic, canCreateTopic);
+    this.serveCommand(protocol.alterTopicMethod, alterTopic, canAlterTopic);
+    this.serveCommand(protocol.addAssignedPartitionsMethod, addAssignedPartitions, canAlterTopic);
     this.serveCommand(protocol.configureTopicMethod, configureTopic, canAdministerTopic);
     this.serveCommand(protocol.deleteTopicMethod, deleteTopic, canAdministerTopic);
     serve(rpc, protocol.topicOptionsMethod, async ({ consistency }, call) => {
@@ -389,6 +412,8 @@ export class Manager {
     const minimum = requiredMinReplicas(state, voters);
     const { level } = this.leadership;
     if (level < (node.bootstrapLevel ?? FIRST_LEVEL)) return;
+    const retentionSet = this.defaultRetention.publish();
+    if (retentionSet !== null) this.inBackground("set the default retention time", retentionSet);
     const minimumSet = level >= 2 && minimum !== state.minReplicas
       ? this.leadership.run(setMinReplicas, { term, minimum })
       : Promise.resolve();

@@ -25,6 +25,8 @@ import {
 } from "./brokers.ts";
 import { type Actor, type AnyCommand, encodeRefusal, encodeSuccess } from "./command.ts";
 import { setMinReplicas } from "./replication_factor.ts";
+import { setDefaultRetention } from "./default_retention.ts";
+import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
 import { drain, removeBroker } from "./drains.ts";
 import { recordHistorySample } from "./history.ts";
 import {
@@ -66,6 +68,8 @@ const commandList: readonly AnyCommand[] = [
   alterTopic,
   createConfiguredTopic,
   configureTopic,
+  createAssignedTopic,
+  addAssignedPartitions,
   deleteTopic,
   ...restoreCommands,
   movePartition,
@@ -82,6 +86,7 @@ const commandList: readonly AnyCommand[] = [
   skipVersions,
   numberNodes,
   setMinReplicas,
+  setDefaultRetention,
   addUser,
   setPassword,
   removeUser,

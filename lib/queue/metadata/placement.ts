@@ -61,19 +61,33 @@ export function placePartitions(
   partitions: number,
   replicas: number,
 ): string[][] {
+  return completePlacements(brokers, Array.from({ length: partitions }, () => []), replicas);
+}
+
+/**
+ * Like {@link placePartitions}, for partitions whose first replicas are already `assigned`. These
+ * must be on different servers, and must not be draining.
+ */
+export function completePlacements(
+  brokers: readonly PlacementBroker[],
+  assigned: readonly (readonly string[])[],
+  replicas: number,
+): string[][] {
   const loads = brokers.filter(({ draining }) => !draining).map((broker) => ({ ...broker }));
   const { size } = new Set(loads.map(({ server }) => server));
   assert(size >= replicas, "each replica has a server of its own");
   loads.sort((left, right) => left.replicaId < right.replicaId ? -1 : 1);
-  return Array.from({ length: partitions }, () => placeOne(loads, replicas));
+  const loadOf = (id: string) => loads.find(({ replicaId }) => replicaId === id)!;
+  return assigned.map((ids) => placeOne(loads, ids.map(loadOf), replicas));
 }
 
 export type Load = { -readonly [Field in keyof PlacementBroker]: PlacementBroker[Field] };
 
-function placeOne(loads: readonly Load[], replicas: number): string[] {
-  const leader = cheapest(loads, (load) => [Number(!load.alive), load.leaders, load.replicas]);
+function placeOne(loads: readonly Load[], assigned: readonly Load[], replicas: number): string[] {
+  const leader = assigned[0] ??
+    cheapest(loads, (load) => [Number(!load.alive), load.leaders, load.replicas]);
   leader.leaders += 1;
-  const chosen = [leader];
+  const chosen = [leader, ...assigned.slice(1)];
   while (chosen.length < replicas) {
     const candidates = loads.filter(({ server }) =>
       chosen.every((other) => other.server !== server)

@@ -7,6 +7,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { historySample } from "../protocol/history.ts";
@@ -43,6 +44,7 @@ const clusterCodec = t.record({
   version: t.whole,
   placementVersion: t.whole,
   minReplicas: t.since(2, t.whole, limits.partitionReplicas),
+  defaultRetentionMs: t.since(THIRD_LEVEL, t.whole, 0),
 });
 
 /** All sections, in the order in which they are written. */

@@ -258,6 +258,8 @@ export class MetadataState extends LevelOneGroupState {
   placementVersion = 0;
   /** The minimum replication factor; see `replication_factor.ts`. */
   minReplicas: number = limits.partitionReplicas;
+  /** The retention time for new topics, or 0 for no limit; see `default_retention.ts`. */
+  defaultRetentionMs = 0;
   /** The next value of each counter, by name. Counters never decrease. */
   readonly counters = new Map<string, number>();
   readonly brokers = new Map<string, Broker>();

@@ -182,7 +182,7 @@ function placeOnTwoServers(
     }));
 }
 
-function existingTopic(state: MetadataState, action: string, topicName: string): Topic {
+export function existingTopic(state: MetadataState, action: string, topicName: string): Topic {
   const topic = state.topics.get(topicName);
   if (topic !== undefined) return topic;
   const nameSuffix = isValidName(topicName) ? ` ${topicName}` : "";
@@ -215,7 +215,7 @@ export function refuseTooManyPartitions(
   throw new TrilogError("too_many_partitions", `Cannot ${action}: ${state}`);
 }
 
-function refuseTooFewBrokers(action: string, state: MetadataState): void {
+export function refuseTooFewBrokers(action: string, state: MetadataState): void {
   const brokers = [...state.brokers.values()].filter(({ id }) => !state.draining.has(id));
   const usableServers = countServers(brokers);
   const liveServers = countServers(brokers.filter(({ alive }) => alive));

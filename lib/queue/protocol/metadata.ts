@@ -131,6 +131,13 @@ export interface ClusterMetadata {
   readonly topics: readonly TopicMetadata[];
   readonly brokers: readonly BrokerMetadata[];
   readonly managers: readonly ManagerMetadata[];
+  /**
+   * The retention time for a new topic whose creator states none. It is 0 or absent if there is no
+   * limit.
+   */
+  readonly defaultRetentionMs?: number;
+  /** The number of replicas of a new partition. It is 0 or absent if the manager does not say. */
+  readonly replicationFactor?: number;
 }
 const clusterMetadata: t.Codec<ClusterMetadata> = t.record({
   clusterId: t.token,
@@ -138,6 +145,8 @@ const clusterMetadata: t.Codec<ClusterMetadata> = t.record({
   topics: t.list(topicMetadata),
   brokers: t.list(brokerMetadata),
   managers: t.list(managerMetadata),
+  defaultRetentionMs: t.since(THIRD_LEVEL, t.whole, 0),
+  replicationFactor: t.since(THIRD_LEVEL, t.whole, 0),
 });
 
 export const metadataMethod = readMethod("manager.metadata", {

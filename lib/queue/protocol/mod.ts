@@ -29,6 +29,8 @@ export * from "./status.ts";
 export * from "./store.ts";
 export * from "./compaction.ts";
 export * from "./message_limit.ts";
+export * from "./replica_assignments.ts";
+export * from "./reserved_topics.ts";
 export * from "./topic_options.ts";
 export * from "./transactional_ids.ts";
 export * from "./transactions.ts";

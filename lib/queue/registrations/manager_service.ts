@@ -25,6 +25,7 @@ import {
   unregisterMethod,
 } from "./manager_methods.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
+import { isReservedTopic, reservedTopicError } from "../protocol/reserved_topics.ts";
 import type { PermissionGate } from "../manager/gate.ts";
 import { type Leadership, serveCommand, type ServiceContext } from "../manager/leadership.ts";
 
@@ -103,6 +104,7 @@ export function serveRegistrations(
     const mayMakeTopic = !machine.state.topics.has(topic);
     if (mayMakeTopic) {
       gate.require(call, "admin", topic);
+      if (kind === "producer" && isReservedTopic(topic)) throw reservedTopicError(topic);
       gate.requirePartitionCapacity(topic, 1);
     } else authorize(kind, topic, call);
     return await leadership.run(register, { ...request, mayMakeTopic }, requestId, call);

@@ -45,7 +45,7 @@ export const register = command({
       throw new TrilogError("invalid_argument", "Cannot register producer: it names a partition");
     }
     if (createsTopic(fields, state)) {
-      const settings = { retentionBytes: 0, retentionMs: 0 };
+      const settings = { retentionBytes: 0, retentionMs: state.defaultRetentionMs };
       createTopic.apply(state, { name: fields.topic, partitions: 1, settings }, context);
     }
     const topic = existingTopic(state, `register ${fields.kind}`, fields.topic);

@@ -17,14 +17,21 @@ import type {
 import { numberNodes } from "../../../lib/queue/metadata/brokers.ts";
 import type { AnyCommand } from "../../../lib/queue/metadata/command.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
+import { setDefaultRetention } from "../../../lib/queue/metadata/default_retention.ts";
+import {
+  addAssignedPartitions,
+  createAssignedTopic,
+} from "../../../lib/queue/metadata/replica_assignments.ts";
 import { brokersView, topicsView } from "../../../lib/queue/metadata/views.ts";
 import {
   configureTopic,
   createConfiguredTopic,
 } from "../../../lib/queue/metadata/topic_options.ts";
 import {
+  addAssignedPartitionsMethod,
   alterTopicMethod,
   configureTopicMethod,
+  createAssignedTopicMethod,
   createConfiguredTopicMethod,
   createTopicMethod,
   deleteTopicMethod,
@@ -41,6 +48,8 @@ const commands: Readonly<Record<string, AnyCommand>> = {
   [deleteTopicMethod.name]: deleteTopic,
   [createConfiguredTopicMethod.name]: createConfiguredTopic,
   [configureTopicMethod.name]: configureTopic,
+  [createAssignedTopicMethod.name]: createAssignedTopic,
+  [addAssignedPartitionsMethod.name]: addAssignedPartitions,
   [nodeNumbersMethod.name]: numberNodes,
 };
 
@@ -104,8 +113,14 @@ class Administrator {
       return { topics, deleted: [] };
     }
     const { topics } = request as { topics: string[] | null };
-    const { clusterId, version } = state;
-    return { clusterId, version, topics: topicsView(state, topics), brokers: brokersView(state) };
+    const { clusterId, version, defaultRetentionMs } = state;
+    return {
+      clusterId,
+      version,
+      defaultRetentionMs,
+      topics: topicsView(state, topics),
+      brokers: brokersView(state),
+    };
   }
 }
 
@@ -113,6 +128,65 @@ class Administrator {
 function withConfigs(values: Readonly<Record<string, string>>) {
   return { configs: Object.entries(values).map(([name, value]) => ({ name, value })) };
 }
+
+/** Returns the fields of a new topic with these node ids for its partitions. */
+function assigned(...partitions: number[][]) {
+  const assignments = partitions.map((brokerIds, partitionIndex) => ({
+    partitionIndex,
+    brokerIds,
+  }));
+  return { numPartitions: -1, replicationFactor: -1, assignments };
+}
+
+Deno.test("assigned brokers come first, and the managers add the missing replicas", async () => {
+  const admin = new Administrator();
+  assertEquals(await admin.create("a", assigned([3], [3])), kafkaError.none);
+  const topics = [{ name: "a", count: 3, assignments: [{ brokerIds: [2, 3, 1] }] }];
+  await admin.ask("CreatePartitions", { topics, timeoutMs: 1, validateOnly: false });
+  const { partitions } = admin.topic("a")!;
+  const placed = partitions.map(({ initialMembers: ids }) => [ids[0], new Set(ids).size]);
+  assertEquals(placed, [["r-b3", 3], ["r-b3", 3], ["r-b2", 3]]);
+  assertEquals(admin.cluster.restored().state.pinned.size, 3);
+  admin.cluster.declareDead("r-b1", "r-b2");
+  admin.cluster.register("b4");
+  assertEquals(await admin.create("b", assigned([1, 2])), kafkaError.invalidReplicaAssignment);
+  assertEquals(admin.topic("b"), undefined);
+});
+
+Deno.test("Kafka's internal topics cannot be created, but an existing one is kept", async () => {
+  const admin = new Administrator();
+  assertEquals(await admin.create("__consumer_offsets"), kafkaError.invalidTopic);
+  admin.cluster.createTopic("__consumer_offsets");
+  assertEquals(await admin.create("__consumer_offsets"), kafkaError.topicAlreadyExists);
+});
+
+Deno.test("the default retention applies only to new topics that state none", async () => {
+  const admin = new Administrator();
+  await admin.create("old");
+  admin.cluster.run(setDefaultRetention, { term: 1, retentionMs: 5_000 });
+  assertEquals(admin.cluster.restored().state.defaultRetentionMs, 5_000);
+  await admin.create("new");
+  await admin.create("forever", withConfigs({ "retention.ms": "-1" }));
+  await admin.create("compacted", withConfigs({ "cleanup.policy": "compact" }));
+  const expected = {
+    old: [0, "-1", 1],
+    new: [5_000, "5000", 4],
+    forever: [0, "-1", 1],
+    compacted: [0, "5000", 4],
+  };
+  for (const [name, values] of Object.entries(expected)) {
+    // Changing another setting must not change the retention.
+    const configs = [{ name: "segment.ms", value: "9000", configOperation: 0 }];
+    const resources = [{ resourceType: 2, resourceName: name, configs }];
+    await admin.ask("IncrementalAlterConfigs", { resources, validateOnly: false });
+    const [{ value, configSource }] = await admin.describe(name, ["retention.ms"]);
+    assertEquals<unknown>(
+      [admin.topic(name)!.settings.retentionMs, value, configSource],
+      values,
+      name,
+    );
+  }
+});
 
 Deno.test("topics are created as specified, or refused with the matching error code", async () => {
   const admin = new Administrator();
@@ -127,7 +201,10 @@ Deno.test("topics are created as specified, or refused with the matching error c
     [{ numPartitions: 0 }, kafkaError.invalidPartitions],
     [{ replicationFactor: 4 }, kafkaError.invalidReplicationFactor],
     [{ replicationFactor: 0 }, kafkaError.invalidReplicationFactor],
-    [{ assignments: [{}] }, kafkaError.invalidReplicaAssignment],
+    [{ assignments: [{}] }, kafkaError.invalidRequest],
+    [assigned([9]), kafkaError.invalidReplicaAssignment],
+    [assigned([1, 1]), kafkaError.invalidReplicaAssignment],
+    [assigned([1], [1, 2]), kafkaError.invalidReplicaAssignment],
     [withConfigs({ "cleanup.policy": "shred" }), kafkaError.invalidConfig],
     [withConfigs({ "min.insync.replicas": "3" }), kafkaError.invalidConfig],
     [withConfigs({ "remote.storage.enable": "true" }), kafkaError.invalidConfig],

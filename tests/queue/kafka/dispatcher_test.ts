@@ -34,7 +34,10 @@ Deno.test("a handler may leave a request without a response", async () => {
 });
 
 Deno.test("ApiVersions lists the versions of the APIs that have a handler", async () => {
-  assertEquals(await dispatch(dispatcher, "ApiVersions", 3, {}), {
+  const { finalizedFeatures } = await dispatch(dispatcher, "ApiVersions", 3, {});
+  const names = finalizedFeatures?.map(({ name }) => name);
+  assertEquals(names, ["group.version", "metadata.version", "share.version"]);
+  assertEquals(await dispatch(dispatcher, "ApiVersions", 2, {}), {
     errorCode: 0,
     apiKeys: [
       { apiKey: 0, minVersion: 0, maxVersion: 13 },

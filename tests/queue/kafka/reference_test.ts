@@ -89,8 +89,9 @@ function linesOf(
 }
 
 function ourLinesOf(fields: Fields, version: number, depth = 0): string[] {
-  return Object.entries(fields).filter(([, { versions }]) =>
-    versions === undefined || (version >= versions.from && version <= versions.to)
+  return Object.entries(fields).filter(([, { versions, tag }]) =>
+    tag === undefined &&
+    (versions === undefined || (version >= versions.from && version <= versions.to))
   ).flatMap(([name, { name: type, nullableFrom = Infinity, fields }]) => [
     `${depth} ${name} ${type}${version >= nullableFrom ? " or null" : ""}`,
     ...ourLinesOf(fields ?? {}, version, depth + 1),

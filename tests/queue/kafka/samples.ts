@@ -18,7 +18,9 @@ export function sampleOf(type: AnyType, version: number, random: Prng): unknown 
 
 function sampleFields(fields: Fields, version: number, random: Prng): Record<string, unknown> {
   return Object.fromEntries(
-    Object.entries(fields).map(([name, type]) => [name, sampleOf(type, version, random)]),
+    Object.entries(fields)
+      .filter(([, { tag, versions }]) => tag === undefined || version >= versions!.from)
+      .map(([name, type]) => [name, sampleOf(type, version, random)]),
   );
 }
 

@@ -10,7 +10,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
-import { visibleDescription } from "../../access/group_visibility.ts";
+import { describedTopics, visibleDescription } from "../../access/group_visibility.ts";
 import {
   type AssignedPartition,
   type AssignmentStrategy,
@@ -22,6 +22,7 @@ import {
   leaveGroupMethod,
 } from "../../protocol/mod.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
+import { groupOperations } from "../authorized_operations.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
@@ -423,7 +424,11 @@ function codeOf(
  * instead.
  */
 export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"ConsumerGroupDescribe"> {
-  const describe = async (groupId: string, context: RequestContext): Promise<DescribedGroup> => {
+  const describe = async (
+    groupId: string,
+    context: RequestContext,
+    withOperations: boolean,
+  ): Promise<DescribedGroup> => {
     const group = storedGroupName(groupId);
     if (group === null) return groupWithError(groupId, kafkaError.invalidGroupId);
     try {
@@ -437,13 +442,21 @@ export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"Consume
       const isEmptyOrClassic = description.members.length === 0 ||
         description.group.strategy === "kafka";
       if (isEmptyOrClassic) return groupWithError(groupId, kafkaError.groupIdNotFound);
-      return await describedGroup(host, groupId, visible);
+      const authorizedOperations = groupOperations(context.peer, describedTopics(description));
+      return {
+        ...await describedGroup(host, groupId, visible),
+        ...withOperations && { authorizedOperations },
+      };
     } catch (thrown) {
       return groupWithError(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
     }
   };
-  return async ({ groupIds }, context) => ({
-    groups: await mapInSlices(host.clock, [...new Set(groupIds)], (id) => describe(id, context)),
+  return async ({ groupIds, includeAuthorizedOperations }, context) => ({
+    groups: await mapInSlices(
+      host.clock,
+      [...new Set(groupIds)],
+      (id) => describe(id, context, includeAuthorizedOperations),
+    ),
   });
 }
 type DescribedGroup = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];

@@ -9,6 +9,7 @@ import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
+import { groupOperations } from "../authorized_operations.ts";
 import { grantTicketInAdvance } from "../coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
@@ -124,7 +125,7 @@ const STATES: Readonly<Record<KafkaGroupView["state"], string>> = {
 const GROUP_NOT_FOUND_MIN_VERSION = 6;
 
 function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
-  return async ({ groups: requested }, context) => {
+  return async ({ groups: requested, includeAuthorizedOperations }, context) => {
     // Duplicates are removed, because the metadata of one group's members can take 256 KiB.
     const groups = [...new Set(requested)];
     const isWithinLimit = groups.length <= limits.groups;
@@ -156,6 +157,8 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
             memberMetadata: member.metadata,
             memberAssignment: member.assignment,
           })) ?? [],
+          ...includeAuthorizedOperations && view !== undefined && !isMissing &&
+            { authorizedOperations: groupOperations(context.peer, view.topics) },
         };
       }),
     };

@@ -20,6 +20,17 @@ export const ApiVersions = api({
     errorCode: t.int16,
     apiKeys: t.array({ apiKey: t.int16, minVersion: t.int16, maxVersion: t.int16 }),
     throttleTimeMs: t.since(1, t.int32, 0),
+    supportedFeatures: t.tagged(
+      0,
+      3,
+      t.array({ name: t.string, minVersion: t.int16, maxVersion: t.int16 }),
+    ),
+    finalizedFeaturesEpoch: t.tagged(1, 3, t.int64),
+    finalizedFeatures: t.tagged(
+      2,
+      3,
+      t.array({ name: t.string, maxVersionLevel: t.int16, minVersionLevel: t.int16 }),
+    ),
   },
 });
 

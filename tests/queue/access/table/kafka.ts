@@ -117,7 +117,7 @@ const clusterRows: readonly Row[] = [
   row(CLUSTER, "AlterPartitionReassignments", {
     timeoutMs,
     topics: [{ name, partitions: [{ partitionIndex, replicas: [1, 2, 3] }] }],
-  }, [none, noTopic]),
+  }, [noCluster, noCluster]),
   row(CLUSTER, "DescribeUserScramCredentials", { users: null }, [noCluster]),
   row(CLUSTER, "AlterUserScramCredentials", {
     deletions: [{ name: "unknown", mechanism: 1 }],

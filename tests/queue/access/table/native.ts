@@ -118,6 +118,15 @@ const clusterRows: readonly Row[] = [
   }),
   row("admin fresh", protocol.createTopicMethod, newTopic),
   row("admin fresh", protocol.createConfiguredTopicMethod, newTopic),
+  row("admin fresh", protocol.createAssignedTopicMethod, async (user) => ({
+    ...await newTopic(user),
+    assignments: [["s1"]],
+  })),
+  row("admin scratch", protocol.addAssignedPartitionsMethod, async (user) => {
+    const name = await objects.scratchTopic(user);
+    const { partitions } = await user.cluster.root.client.topic(name);
+    return { name, partitions: partitions.length + 1, assignments: [["s1"]] };
+  }),
   row("admin scratch", protocol.alterTopicMethod, scratchTopic),
   row("admin scratch", protocol.configureTopicMethod, scratchTopic),
   row("admin scratch", protocol.deleteTopicMethod, scratchTopic),

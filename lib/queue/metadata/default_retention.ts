@@ -1,0 +1,18 @@
+/**
+ * MACHINE. This module defines the command that stores the retention time for new topics. The
+ * managers' leader proposes the value of its own flag, so all servers apply and report the same
+ * default even if their flags differ.
+ */
+
+import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { leaderChange } from "./command.ts";
+
+export const setDefaultRetention = leaderChange({
+  name: "cluster.default_retention",
+  since: THIRD_LEVEL,
+  fields: t.record({ retentionMs: t.whole }),
+  apply(state, { retentionMs }) {
+    state.defaultRetentionMs = retentionMs;
+  },
+});
