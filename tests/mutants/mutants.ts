@@ -24,6 +24,7 @@ import { sqsActionMutants } from "./sqs_actions.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { largeBatchMutants } from "./large_batches.ts";
+import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { workerMutants } from "./workers.ts";
@@ -40,6 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsQueueMutants,
   ...permissionMutants,
   ...restMutants,
+  ...storeHttpMutants,
   ...sqsWireMutants,
   ...transactionMutants,
   ...addressMutants,

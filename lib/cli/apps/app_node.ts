@@ -16,7 +16,6 @@ import { Access } from "../../queue/access/access.ts";
 import type { ManagerRequests } from "../../queue/access/delegation.ts";
 import { Admission } from "../../queue/http/admission.ts";
 import { HttpRouter } from "../../queue/http/router.ts";
-import { callMethod } from "../../queue/protocol/calls.ts";
 import { groupPageRoutes } from "../../monitor/dashboard/group_page.ts";
 import { hostOf } from "../../server/cluster_api.ts";
 import { HttpService } from "../../server/http_service.ts";
@@ -27,6 +26,7 @@ import {
   descriptorBudget,
   processOptions,
 } from "../server/deno_server_setup.ts";
+import { serverCaller } from "../shared/managers_client.ts";
 import type { AppCommand, AppContext } from "./app_command.ts";
 
 /** Returns the options for starting a node. Throws `usage` if a required flag is missing. */
@@ -102,8 +102,7 @@ export function serveGroup(
       group,
       status: () => node.status(),
       statusAt: backend.statusAt.bind(backend),
-      callServer: (address, method, request, deadlineMs) =>
-        callMethod(node.process.caller, address, method, request, deadlineMs),
+      callServer: serverCaller(node.process.caller),
     }),
   });
   const service = { ...options, listen, maxConnections: options.httpConnections };

@@ -8,7 +8,7 @@ import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/managers.ts";
 import { publicAddressOf } from "../../queue/client/public_addresses.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
-import { callMethod } from "../../queue/protocol/calls.ts";
+import { probeServer } from "../../queue/client/probe.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
@@ -61,7 +61,7 @@ export function managerCaller(
 /** Returns a function that sends a request to one specific server through `caller`. */
 export function serverCaller(caller: Caller): CallServer {
   return (address, method, request, deadlineMs) =>
-    callMethod(caller, address, method, request, deadlineMs);
+    probeServer(caller, systemClock, address, method, request, deadlineMs);
 }
 
 /** Calls `run` with connections to the managers and other servers, and always closes them. */

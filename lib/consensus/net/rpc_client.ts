@@ -34,6 +34,8 @@ export interface CallOptions {
   readonly checkLevel?: ((level: number) => void) | undefined;
   /** Whether the method accepts requests of up to `limits.largeFrameBytes` from feature level 3 on. */
   readonly mayBeLarge?: boolean | undefined;
+  /** Dials even during the backoff after a failed dial. A caller that sets it must pace itself. */
+  readonly skipsBackoff?: boolean | undefined;
 }
 
 /** The part of {@link RpcClient} that callers use. Tests substitute their own implementation. */
@@ -166,7 +168,7 @@ class RpcLink extends Link {
     const { signal } = options;
     if (signal?.aborted) return Promise.reject(this.cancelled(method));
     const now = this.options.clock.monotonicMs();
-    if (this.dialBackoff !== null && now < this.dialBackoff.untilMs) {
+    if (this.dialBackoff !== null && now < this.dialBackoff.untilMs && !options.skipsBackoff) {
       return Promise.reject(this.dialBackoff.error);
     }
     return new Promise((resolve, reject) => {
@@ -203,6 +205,7 @@ class RpcLink extends Link {
 
   protected opened(connection: Connection, identity: RemoteIdentity): void {
     this.backoff.reset();
+    this.dialBackoff = null;
     this.identity = identity;
     connection.unref();
     this.onConnected(identity);

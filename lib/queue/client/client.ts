@@ -38,10 +38,11 @@ import { LeaderWatch } from "./leader_watch.ts";
 import { Managers, retryableIfWrongCluster } from "./managers.ts";
 import { MetadataCache } from "./metadata_cache.ts";
 import { addressesOption } from "./options.ts";
+import { probeServer } from "./probe.ts";
 import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
-import { callEncoded, callMethod } from "../protocol/calls.ts";
+import { callEncoded } from "../protocol/calls.ts";
 import {
   type ClusterMetadata,
   COORDINATOR_LEVEL,
@@ -573,7 +574,7 @@ export class Client {
   }
 
   /**
-   * Sends a request to the server at an address, without retrying.
+   * Sends a request to the server at an address. See {@link probeServer}.
    *
    * @internal
    */
@@ -583,7 +584,7 @@ export class Client {
     request: Request,
     deadlineMs: number,
   ): Promise<Result> {
-    return callMethod(this.rpc, address, method, request, deadlineMs);
+    return probeServer(this.rpc, this.clock, address, method, request, deadlineMs);
   }
 
   /** @internal */

@@ -53,20 +53,26 @@ export class RestWorld {
     await cluster.settle(world.ok("POST /topics", topic).then(() => test(world)), 600_000);
   }
 
-  /** Sends a request such as `GET /path?query`. The field `http` of the result is its status. */
-  async ask(
-    line: string,
-    body?: object | string,
-    more: Partial<HttpRequest> = {},
-  ): Promise<Fields> {
+  /** Sends a request such as `GET /path?query`. */
+  raw(line: string, body?: object | string, more: Partial<HttpRequest> = {}) {
     const [method, url] = line.split(" ");
     const [path, query = ""] = url.split("?");
-    const response = await this.api.handle({
+    return this.api.handle({
       ...{ from: "127.0.0.1:1", method, path, query, headers: {} },
       body: utf8(typeof body === "object" ? JSON.stringify(body) : body ?? ""),
       signal: new AbortController().signal,
       ...more,
     });
+  }
+
+  /** Sends a request and parses the response. The field `http` of the result is its status. */
+  async ask(
+    line: string,
+    body?: object | string,
+    more: Partial<HttpRequest> = {},
+  ): Promise<Fields> {
+    const [method, path] = line.split(/[ ?]/);
+    const response = await this.raw(line, body, more);
     const fields = JSON.parse(response.body);
     const route = declarationOf(method, path);
     if (response.status !== 200) failureSchema(route).read(fields, line);

@@ -160,21 +160,12 @@ export class HttpDriver implements Driver {
     const of = ({ counts }: Fields) =>
       countsIn({ ...counts, failedAttempts: counts.failed_attempts });
     const { groups } = await this.call("GET /groups");
+    const { text: metrics } = await this.call("GET /metrics");
     return {
       "GET /groups": of(groups.find(({ group }: Fields) => group === this.context.names.group)),
       "GET /groups/{group}": of(await this.call(`GET ${this.groupPath}`)),
-      "GET /metrics": countsInMetrics(this.context.names.group, await this.metrics()),
+      "GET /metrics": countsInMetrics(this.context.names.group, metrics),
     };
-  }
-
-  /** Scrapes again if a server is missing, as after its first call on a connection that is dead. */
-  private async metrics(): Promise<string> {
-    for (let tries = 1;; tries += 1) {
-      const { text } = await this.call("GET /metrics");
-      if (!/^trilog_up\{.*\} 0$/m.test(text) || tries === this.context.addresses.length + 1) {
-        return text;
-      }
-    }
   }
 
   get operator(): Operator {

@@ -1,0 +1,36 @@
+/** These tests check that `/metrics` includes a server as soon as it has restarted. */
+
+import { assertEquals } from "@std/assert";
+import { RestWorld } from "./rest_world.ts";
+
+/** Returns the names of the servers that one scrape reports as down. */
+async function missingServers(world: RestWorld): Promise<string[]> {
+  const { body } = await world.raw("GET /metrics");
+  return [...body.matchAll(/^trilog_up\{server="(\w+)".*\} 0$/gm)].map(([, name]) => name);
+}
+
+Deno.test("the first scrape after a power failure includes the restarted server", async () => {
+  await RestWorld.run({}, async (world) => {
+    const [broker] = world.cluster.deployment.brokers;
+    assertEquals(await missingServers(world), []);
+    broker.stop("power");
+    await world.sleep(100);
+    broker.start();
+    await world.sleep(100);
+    assertEquals(await missingServers(world), []);
+  });
+});
+
+Deno.test("scrapes during an outage do not hide the server after its restart", async () => {
+  await RestWorld.run({}, async (world) => {
+    const [broker] = world.cluster.deployment.brokers;
+    broker.stop("kill");
+    for (let scrape = 0; scrape < 8; scrape += 1) {
+      await world.sleep(1_000);
+      assertEquals(await missingServers(world), [broker.name]);
+    }
+    broker.start();
+    await world.sleep(100);
+    assertEquals(await missingServers(world), []);
+  });
+});
