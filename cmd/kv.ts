@@ -5,15 +5,23 @@
 import { language } from "../lib/apps/kv/client.ts";
 import { AppCommand } from "../lib/cli/apps/app_command.ts";
 import { recordHelpLines } from "../lib/cli/apps/deno_record_file.ts";
-import { CLOCK_ERROR_RATIO, flags, runClient } from "../lib/cli/kv/kv.ts";
+import {
+  CLOCK_ERROR_RATIO,
+  clusterOf,
+  flags,
+  runClient,
+  runClusterClient,
+} from "../lib/cli/kv/kv.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "kv",
   summary: "run a node of the replicated key-value store, or a client for it",
   details: [
-    "With --connect, it runs as a client. It executes the command after --, or reads " + "commands",
-    "from the terminal or a pipe, one per line. A node never reads standard input.",
+    "With --bootstrap, it is a client of the store that `trilog server` and every cluster have.",
+    "With --connect, it is a client of a store with nodes of its own. A client executes the",
+    "command after --, or reads commands from the terminal or a pipe, one per line. A node never",
+    "reads standard input. `members`, `member`, `status` and `explain` need --connect.",
     "",
     ...AppCommand.helpOf(language),
     "",
@@ -27,6 +35,7 @@ export const command = defineCommand({
     ...recordHelpLines("kv", "get, set, delete and cas", "new keys"),
   ].join("\n"),
   examples: [
+    "trilog kv --bootstrap 127.0.0.1:9001 -- set app/mode on",
     "trilog kv --id k1 --listen 127.0.0.1:6001 --data ./k1" +
     " --peers k1=127.0.0.1:6001,k2=127.0.0.1:6002,k3=127.0.0.1:6003",
     "trilog kv --connect 127.0.0.1:6001,127.0.0.1:6002 -- set color blue --ttl 1h",
@@ -36,6 +45,8 @@ export const command = defineCommand({
   words: "run this one command instead of reading commands from stdin",
   interruption: "server",
   async run(context) {
+    const bootstrap = clusterOf(context);
+    if (bootstrap !== undefined) return await runClusterClient(context, bootstrap);
     const { connect } = context.flags;
     if (connect !== undefined) return await runClient(context, connect);
     // The server modules are loaded only here, which halves the startup time of a client.

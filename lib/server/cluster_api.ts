@@ -17,6 +17,7 @@ import { ACTIONS } from "../queue/sqs/actions/mod.ts";
 import { isSqsRequest } from "../queue/sqs/recognition.ts";
 import { SqsService } from "../queue/sqs/service.ts";
 import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
+import { clusterStorePageRoutes } from "../monitor/dashboard/store_page.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
 
 export interface ClusterApiOptions {
@@ -131,14 +132,17 @@ function newApi(
     logger,
     admission: new Admission({ token: clientToken, access, attempts: new LoginAttempts(clock) }),
     hostNames,
-    pages: dashboardRoutes({
-      client,
-      clock,
-      logger,
-      name,
-      operations,
-      managersGroup: MANAGERS_GROUP,
-    }),
+    pages: [
+      ...dashboardRoutes({
+        client,
+        clock,
+        logger,
+        name,
+        operations,
+        managersGroup: MANAGERS_GROUP,
+      }),
+      ...clusterStorePageRoutes(client, access),
+    ],
     observation: {
       name,
       ready: options.ready ?? (async (deadlineMs) => {

@@ -1,6 +1,7 @@
 /** This module defines a broker's open replica of the key-value store. */
 
 import { startExpirer } from "../apps/kv/expirer.ts";
+import { storeMetrics } from "../apps/kv/metrics.ts";
 import { encodeStoreEntry, StorePartitionMachine } from "../apps/kv/partition_machine.ts";
 import { WatchService } from "../apps/kv/watch_service.ts";
 import type { Clock, Timer } from "../base/clock.ts";
@@ -69,6 +70,8 @@ export function storeHosting(environment: Environment): StoreHosting {
       const machine = new StorePartitionMachine();
       return new StorePartition(identity, machine, open(machine), environment);
     },
+    metricFamilies: (store) =>
+      store instanceof StorePartition && store.replica.isLeader ? storeMetrics(store.machine) : [],
     recoveryEntry: (nowMs) =>
       encodeStoreEntry([storeCommands.pack({ op: "skip", timeMs: Math.floor(nowMs) })]),
   };

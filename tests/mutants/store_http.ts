@@ -2,6 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
+const ROUTES = "tests/queue/http/store_routes_test.ts";
 const SCRAPE = "tests/queue/http/scrape_restart_test.ts";
 
 export const storeHttpMutants: readonly Mutant[] = [
@@ -20,5 +21,29 @@ export const storeHttpMutants: readonly Mutant[] = [
     put: "skipsBackoff: false",
     breaks: "A scrape reports a restarted server as down because an earlier dial has failed.",
     killers: [SCRAPE],
+  },
+  {
+    name: "if-match-compares-weakly",
+    file: "lib/queue/http/preconditions.ts",
+    find: '(!weak || name === "If-None-Match")',
+    put: "true",
+    breaks: "A weak ETag satisfies If-Match.",
+    killers: [ROUTES],
+  },
+  {
+    name: "http-fence-needs-no-grant",
+    file: "lib/queue/http/store_routes.ts",
+    find: "if (fence !== undefined)",
+    put: "if (false)",
+    breaks: "A user learns the revision of a key that it may not read.",
+    killers: [ROUTES],
+  },
+  {
+    name: "watch-outlives-grant",
+    file: "lib/queue/http/store_watch.ts",
+    find: "        authorize();",
+    put: "",
+    breaks: "A watcher receives changes after its grant was revoked.",
+    killers: ["tests/queue/http/store_watch_test.ts"],
   },
 ];

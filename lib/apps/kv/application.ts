@@ -10,6 +10,7 @@ import { deleteIf, renew, setIf } from "./commands/conditional.ts";
 import { deleted, deletion } from "./commands/delete.ts";
 import { get, valueResponse } from "./commands/get.ts";
 import { entriesResponse, list, page } from "./commands/list.ts";
+import { outline } from "./commands/outline.ts";
 import { set, setResponse } from "./commands/set.ts";
 import { skip } from "./commands/skip.ts";
 import { changes, changesResponse, revision, revisionResponse, watch } from "./commands/watch.ts";
@@ -38,6 +39,7 @@ export const kvApp = new app.Application({
     renew,
     skip,
     page,
+    outline,
   },
   responses: {
     refused,
@@ -49,6 +51,7 @@ export const kvApp = new app.Application({
     changes: changesResponse,
     requests: responseForms.requests,
     page: responseForms.page,
+    outline: responseForms.outline,
   },
   refuse,
   reasonOf,

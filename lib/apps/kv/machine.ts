@@ -37,6 +37,11 @@ export class KvMachine extends AppMachine<Store> {
     return this.state.revision;
   }
 
+  /** The number of keys, their size and the size limit. */
+  get usage(): Store["usage"] {
+    return this.state.usage;
+  }
+
   /** The next expiry time in milliseconds since 1970, or null if no key expires. */
   get nextExpiryMs(): number | null {
     return this.state.nextExpiryMs;

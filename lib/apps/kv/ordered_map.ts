@@ -32,6 +32,11 @@ export class OrderedMap<V> {
   private slot = 0;
   private at = 0;
 
+  /** The number of keys. It is counted chunk by chunk. */
+  get size(): number {
+    return this.chunks.reduce((sum, { keys }) => sum + keys.length, 0);
+  }
+
   get(key: string): V | undefined {
     this.seek(key);
     const chunk = this.chunks[this.slot];

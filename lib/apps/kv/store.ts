@@ -51,6 +51,10 @@ export class Store {
     return this.lastRevision;
   }
 
+  get usage() {
+    return { keys: this.entries.size, sizeBytes: this.usedBytes, limitBytes: this.stateBytes };
+  }
+
   /** The next expiry time in milliseconds since 1970, or null if no key expires. */
   get nextExpiryMs(): number | null {
     return this.expiries.first?.atMs ?? null;

@@ -24,7 +24,7 @@ import { RecordFile, recordFlag } from "./deno_record_file.ts";
 import type { TerminalSession } from "./terminal_session.ts";
 
 /** The flags that apply only to a node, in addition to the flags of every server. */
-const nodeOnlyFlags = {
+export const nodeOnlyFlags = {
   id: { type: "name", help: "name of this node, such as n1" },
   listen: {
     type: "address",

@@ -15,6 +15,7 @@ import { serveRaftView } from "../../consensus/node/raft_view.ts";
 import { Access } from "../../queue/access/access.ts";
 import type { ManagerRequests } from "../../queue/access/delegation.ts";
 import { Admission } from "../../queue/http/admission.ts";
+import type { Route } from "../../queue/http/exchange.ts";
 import { HttpRouter } from "../../queue/http/router.ts";
 import { groupPageRoutes } from "../../monitor/dashboard/group_page.ts";
 import { hostOf } from "../../server/cluster_api.ts";
@@ -74,11 +75,12 @@ const noManagers: ManagerRequests = {
 
 /**
  * Makes this node's view of the Raft group available to the other nodes, which show it on their web
- * pages. If `--http` was given, this node also serves its own web page.
+ * pages. If `--http` was given, this node also serves its own web page and `routes`.
  */
 export function serveGroup(
   node: Node,
   options: ReturnType<typeof nodeOptions> & { readonly onFatal: (error: unknown) => void },
+  routes: readonly Route[] = [],
 ): HttpService | null {
   // Every client may see the log entries, because clients can read all of the group's data anyway.
   serveRaftView(node.process, describeEntry, () => true);
@@ -97,7 +99,7 @@ export function serveGroup(
     }),
     managers: noManagers,
     hostNames: new Set([listen, node.address].map(hostOf)),
-    routes: [],
+    routes,
     pages: groupPageRoutes({
       group,
       status: () => node.status(),

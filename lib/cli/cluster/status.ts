@@ -152,7 +152,7 @@ async function readEvidence(
 function viewOf(evidence: Evidence, width: number) {
   const { status, stale, contacts } = evidence;
   const outage = stale ? null : outageOf(evidence)?.text ?? null;
-  const lines = statusLines(status, stale, width, outage);
+  const lines = statusLines(status, stale, width, outage, contacts);
   return { lines, object: statusObject(status, stale, outage, contacts), answered: true };
 }
 

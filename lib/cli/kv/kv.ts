@@ -1,14 +1,24 @@
 /** This module declares the flags of `trilog kv`, and implements its client. */
 
-import { KvClient, KvRemoteBackend, kvRepl, language } from "../../apps/kv/client.ts";
+import {
+  type KvBackend,
+  KvClient,
+  KvRemoteBackend,
+  kvRepl,
+  language,
+} from "../../apps/kv/client.ts";
 import { formatChange } from "../../apps/kv/commands/watch.ts";
+import { unlessAborted } from "../../base/abort.ts";
 import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { MIN_CALL_MS } from "../../consensus/node/attempts.ts";
 import type { Context } from "../../terminal/command.ts";
+import { bootstrapFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
-import { AppCommand, appFlags } from "../apps/app_command.ts";
+import type { Repl } from "../../terminal/repl.ts";
+import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
+import { RecordFile } from "../apps/deno_record_file.ts";
 import { RecordedKvClient } from "../apps/recorded_clients.ts";
 import { TerminalSession } from "../apps/terminal_session.ts";
 
@@ -29,6 +39,15 @@ export const CLOCK_ERROR_RATIO = 0.01;
 
 export const flags = {
   ...appFlags,
+  http: {
+    type: "address",
+    help: "serve the store's HTTP API and a web page at this address (default: none)",
+  },
+  bootstrap: {
+    type: "addresses",
+    env: bootstrapFlags.bootstrap.env,
+    help: "run as a client of the store of the cluster that has these servers or managers",
+  },
   reads: {
     type: "choice",
     choices: ["index", "lease", "stale"],
@@ -47,25 +66,73 @@ export const flags = {
 
 export type KvContext = Context<typeof flags>;
 
+const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease"];
+
+/**
+ * Returns the managers of the cluster whose store the command uses, or undefined if it uses none.
+ * The environment variable applies only if no flag asks for a node or for a client of nodes.
+ */
+export function clusterOf(context: KvContext): readonly string[] | undefined {
+  const { flags: { bootstrap }, rawFlags } = context;
+  const otherFlags = ["connect", ...NODE_FLAGS];
+  if (rawFlags.bootstrap === undefined) {
+    return otherFlags.some((name) => rawFlags[name] !== undefined) ? undefined : bootstrap;
+  }
+  kv.refuseFlags(context, otherFlags, (flag) => {
+    return `--bootstrap runs a client of a cluster's store, so ${flag} does not apply; remove it`;
+  });
+  return bootstrap;
+}
+
 export async function runClient(context: KvContext, connect: readonly string[]): Promise<number> {
-  const { flags: { base64 }, json, terminal, signal } = context;
-  const session = new TerminalSession(context, {
+  kv.checkTimeout(context, MIN_CALL_MS);
+  return await kv.runTerminal(
+    context,
+    sessionOf(context),
+    NODE_FLAGS,
+    (caller, history) =>
+      replOf(context, new KvRemoteBackend(caller, connect, systemClock), history),
+  );
+}
+
+/** Runs a terminal for the store of a cluster, and returns the exit status. */
+export async function runClusterClient(
+  context: KvContext,
+  bootstrap: readonly string[],
+): Promise<number> {
+  const { flags, signal } = context;
+  kv.checkTimeout(context, MIN_CALL_MS);
+  // The queue's client is loaded only here, so that it does not slow the start of other clients.
+  const { openClusterStore } = await import("./cluster_store.ts");
+  const store = openClusterStore(flags, bootstrap);
+  const history = flags.record === undefined ? null : new RecordFile(flags.record, kv.program);
+  try {
+    const served = sessionOf(context).serve(replOf(context, store, history));
+    return await unlessAborted(served, signal) ?? exitStatus.interrupted;
+  } finally {
+    history?.close();
+    store.close();
+  }
+}
+
+function sessionOf(context: KvContext): TerminalSession {
+  return new TerminalSession(context, {
     prompt: "kv",
     language: "kv",
     interruptedStatus: exitStatus.interrupted,
     complete: (line) => language.completionsOf(line),
     lines: { maxBytes: MAX_LINE_BYTES, binaryHint: " (use --base64 for binary data)" },
   });
-  kv.checkTimeout(context, MIN_CALL_MS);
-  return await kv.runTerminal(context, session, ["reads", "lease"], (caller, history) => {
-    const backend = new KvRemoteBackend(caller, connect, systemClock);
-    const timeoutMs = kv.timeoutOf(context);
-    const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs };
-    return kvRepl({
-      client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
-      base64,
-      show: (change) => terminal.print(formatChange(change, json, base64)),
-      signal,
-    });
+}
+
+function replOf(context: KvContext, backend: KvBackend, history: RecordFile | null): Repl {
+  const { flags: { base64 }, json, terminal, signal } = context;
+  const timeoutMs = kv.timeoutOf(context);
+  const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs };
+  return kvRepl({
+    client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
+    base64,
+    show: (change) => terminal.print(formatChange(change, json, base64)),
+    signal,
   });
 }

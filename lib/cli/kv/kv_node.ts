@@ -9,6 +9,7 @@ import { Node } from "../../consensus/node/node.ts";
 import { nodeOptions, serveGroup } from "../apps/app_node.ts";
 import { serve } from "../server/serving.ts";
 import { CLOCK_ERROR_RATIO, kv, type KvContext } from "./kv.ts";
+import { kvRoutes } from "./kv_http.ts";
 
 /** Runs the node until it stops, and returns the exit status. */
 export async function runNode(context: KvContext): Promise<number> {
@@ -32,7 +33,7 @@ export async function runNode(context: KvContext): Promise<number> {
       logTimeMs: () => node.replica?.logTimeMs() ?? 0,
       propose: (command) => node.service.command(command),
     });
-    const page = serveGroup(node, { ...options, onFatal });
+    const page = serveGroup(node, { ...options, onFatal }, kvRoutes(node, options));
     const stop = async () => {
       expirer.cancel();
       watchService.stop();
@@ -47,7 +48,8 @@ function kvNodeOptions(context: KvContext) {
   const { flags, terminal, words } = context;
   if (words.length > 0) {
     throw kv.usage(
-      "without --connect it starts a server, which takes no command after --; add --connect HOST:PORT",
+      "without --connect it starts a server, which takes no command after --; " +
+        "add --connect HOST:PORT, or --bootstrap HOST:PORT for the store of a cluster",
     );
   }
   kv.refuseFlags(context, ["base64", "timeout", "record"], (flag) => {

@@ -164,7 +164,7 @@ export function refuseUnprotected(
 }
 
 /** Returns whether only processes on this machine can reach `host:port`. */
-function isLoopback(address: string): boolean {
+export function isLoopback(address: string): boolean {
   const host = address.slice(0, address.lastIndexOf(":"));
   return host === "localhost" || host === "[::1]" || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

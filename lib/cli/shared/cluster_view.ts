@@ -11,15 +11,20 @@ import {
   neededBrokers,
   partitionRows,
   type PartitionState,
+  partitionState,
 } from "../../monitor/explain/cluster_state.ts";
-import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
+import { type Evidence, evidenceOf, type StoreUsage } from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
 import { growthOf } from "../../monitor/explain/growth.ts";
+import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/units.ts";
-import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
-import { isStorePartition } from "../../queue/protocol/store.ts";
+import {
+  type BrokerStatus,
+  type ClusterStatus,
+  isStorePartition,
+} from "../../queue/protocol/mod.ts";
 
 /**
  * Returns the status as lines of at most `width` columns. `stale` is true if the status comes from
@@ -30,6 +35,7 @@ export function statusLines(
   stale: boolean,
   width: number,
   outage: string | null = null,
+  contacts: Evidence["contacts"] = new Map(),
 ): string[] {
   const { clusterId, version, term } = status;
   const parts = summary(status, stale);
@@ -65,7 +71,22 @@ export function statusLines(
       width,
     ),
     ...topicLines(status, stale, width),
+    ...storeLines(status, stale, contacts),
   ];
+}
+
+/** Describes the key-value store, if the cluster has one. */
+function storeLines(status: ClusterStatus, stale: boolean, contacts: Evidence["contacts"]) {
+  const row = partitionRows(status, null, stale).find(isStorePartition);
+  if (row === undefined) return [];
+  const usage = storeUsageOf({ status, contacts });
+  const parts = [
+    row.state,
+    ...stale || row.leader === null ? [] : [`led by ${row.leader}`],
+    `on ${row.replicas.toSorted().join(", ")}`,
+    ...usage === null ? [] : [usageText(usage)],
+  ];
+  return ["", `key-value store: ${parts.join("; ")}`];
 }
 
 export type PartitionRow = ReturnType<typeof partitionRows>[number];
@@ -75,7 +96,7 @@ export type PartitionRow = ReturnType<typeof partitionRows>[number];
  * problem.
  */
 function visiblePartitionRows(status: ClusterStatus, stale: boolean): PartitionRow[] {
-  const rows = partitionRows(status, null, stale);
+  const rows = partitionRows(status, null, stale).filter((row) => !isStorePartition(row));
   const hideCoordinators = stale || rows.every((row) => isUserPartition(row) || row.state === "ok");
   return hideCoordinators ? rows.filter(isUserPartition) : rows;
 }
@@ -88,7 +109,8 @@ function brokerStateText(broker: BrokerStatus, status: ClusterStatus, stale: boo
 
 /**
  * Returns the status as one JSON object, in which brokers are identified by name. The key `homes`
- * lists the coordinator partitions, which store the state of groups and transactions.
+ * lists the coordinator partitions, which store the state of groups and transactions. `store` is null
+ * until the key-value store has been used.
  */
 export function statusObject(
   status: ClusterStatus,
@@ -107,7 +129,17 @@ export function statusObject(
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),
     homes: rows.filter((row) => !isUserPartition(row) && !isStorePartition(row)),
+    store: storeObject(rows, storeUsageOf({ status, contacts })),
   };
+}
+
+/** `usage` is null if the store's leader has not reported it. */
+function storeObject(rows: readonly PartitionRow[], usage: StoreUsage | null) {
+  const row = rows.find(isStorePartition);
+  if (row === undefined) return null;
+  const { startOffset: _start, endOffset: _end, messages: _messages, ...fields } = row;
+  const { keys = null, sizeBytes: usedBytes = null, limitBytes = null } = usage ?? {};
+  return { ...fields, keys, usedBytes, limitBytes };
 }
 
 const HEADLINES: Readonly<Record<ClusterState, string>> = {
@@ -128,6 +160,8 @@ function summary(status: ClusterStatus, stale: boolean): string {
   }
   const underReplicated = lowReplicationOf(partitions);
   const growth = growthOf(status);
+  const store = partitions.find(isStorePartition);
+  const storeState = store === undefined ? "ok" : partitionState(store, brokers);
   const closed = closedTopicsText(status);
   return [
     ...(growth === null ? [] : [growth.text]),
@@ -140,6 +174,7 @@ function summary(status: ClusterStatus, stale: boolean): string {
         underReplicated.count === partitions.length ? "all" : underReplicated.count
       } have ${underReplicated.text}`,
     ],
+    ...storeState === "ok" ? [] : [`key-value store ${storeState}`],
   ].join("; ");
 }
 

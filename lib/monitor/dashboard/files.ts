@@ -35,6 +35,9 @@ import job_chart from "./page/job_chart.js" with { type: "text" };
 import job_forms from "./page/job_forms.js" with { type: "text" };
 import job_text from "./page/job_text.js" with { type: "text" };
 import schedules from "./page/schedules.js" with { type: "text" };
+import keys from "./page/keys.js" with { type: "text" };
+import key_text from "./page/key_text.js" with { type: "text" };
+import keysStyle from "./page/keys.css" with { type: "text" };
 import dialog from "./page/dialog.js" with { type: "text" };
 import jobsStyle from "./page/jobs.css" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
@@ -46,6 +49,7 @@ const VIEWS = { overview, server, topics, groups, work, messages, raft, history,
 const PARTS = { parts, table, findings, past, timeline, topic_bars, dialog };
 const QUEUES = { queues, queue_health, queue_list, queue_settings, schedules };
 const JOBS = { jobs, job_list, job_card, job_chart, job_forms, job_text };
+const STORE = { keys, key_text };
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -71,11 +75,12 @@ export type PageModule = "app.js" | "group_app.js";
  * answers a browser's `GET /`.
  */
 export function fileRoutes(module: PageModule = "app.js"): Route[] {
-  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS, ...QUEUES, ...JOBS });
+  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS, ...QUEUES, ...JOBS, ...STORE });
   return [
     fileRoute("/dashboard", page.replace("app.js", module), "html"),
     fileRoute("/dashboard/dashboard.css", style),
     fileRoute("/dashboard/jobs.css", jobsStyle),
+    fileRoute("/dashboard/keys.css", keysStyle),
     fileRoute("/dashboard/icon.svg", icon),
     ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, text)),
     ...modules.map(([name, text]) => fileRoute(`/dashboard/${name}.js`, text)),

@@ -23,6 +23,7 @@ import { lagsIn, lagsOfActiveGroups } from "../explain/lagging.ts";
 import { readRecentHistory } from "../explain/recent_history.ts";
 import { groupsMissingMessagesOf } from "../explain/missed_messages.ts";
 import { contactFailure, directoryOf, httpOf, readStatus } from "../explain/collect_evidence.ts";
+import { storeUsageIn } from "../explain/store_findings.ts";
 import { readStuck } from "../explain/stuck.ts";
 import { type Counters, countersOf, percentileMs } from "./counters.ts";
 import { GroupLags } from "./group_lags.ts";
@@ -196,6 +197,7 @@ export class Observer {
     let freeBytes: number | null = null;
     let groups: Contact["groups"] = [];
     let jobs: JobReports = jobReportsIn(id, []);
+    let store: Contact["store"] = null;
     try {
       const request = { asker: "dashboard" };
       const { families } = await client.askServer(
@@ -208,6 +210,7 @@ export class Observer {
       freeBytes = now.counters.freeBytes;
       groups = groupsMissingMessagesOf(families);
       jobs = jobReportsIn(id, families);
+      store = storeUsageIn(families);
       const [directory, http] = [directoryOf(families), httpOf(families)];
       if (directory !== null) this.directories.set(id, directory);
       if (http !== null) this.pages.set(id, http);
@@ -222,6 +225,7 @@ export class Observer {
       freeBytes,
       groups,
       jobs,
+      store,
       ageMs: 0,
       atMs: clock.monotonicMs(),
     });

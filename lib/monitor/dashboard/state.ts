@@ -24,6 +24,7 @@ import {
   partitionRows,
 } from "../explain/cluster_state.ts";
 import type { Evidence, GroupLag } from "../explain/evidence.ts";
+import { storeUsageOf, usageText } from "../explain/store_findings.ts";
 import { healthOfTopics } from "../explain/topic_health.ts";
 import { absenceOf } from "../explain/outage.ts";
 import type { DashboardState } from "./changes.ts";
@@ -82,6 +83,8 @@ export function dashboardStateOf(
     more: Math.max(0, findings.length - MAX_FINDINGS),
   });
   addServers(dashboardState, observation);
+  const storeUsage = storeUsageOf(evidence);
+  if (storeUsage !== null) dashboardState.set("store", { text: usageText(storeUsage) });
   const behind = replicasBehind(observation);
   for (const [at, row] of partitionRows(status, null, stale).entries()) {
     const name = `${row.topic}/${row.partition}`;

@@ -5,11 +5,12 @@
  */
 
 import { listed } from "../../base/listed.ts";
-import type {
-  BrokerStatus,
-  ClusterStatus,
-  ManagerStatus,
-  PartitionStatus,
+import {
+  type BrokerStatus,
+  type ClusterStatus,
+  isStorePartition,
+  type ManagerStatus,
+  type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
 import { counted, roundedDuration, roundedSize } from "../../base/units.ts";
 import {
@@ -36,6 +37,7 @@ import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { explainGroups } from "./missed_messages.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
+import { explainStore, STORE_NAME } from "./store_findings.ts";
 
 /** A disk is reported as nearly full below the first limit, and as full below the second. */
 const LOW_DISK_BYTES = 2 ** 30;
@@ -83,6 +85,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...explainGroups(evidence),
     ...explainLags(evidence),
     ...explainJobs(evidence),
+    ...explainStore(evidence),
   ];
   if (outage === null) {
     return findings.length > 0 ? bySeverity(findings) : [healthyFinding(evidence)];
@@ -435,19 +438,26 @@ function describeImpact(
     `it leads ${counted(sum("led"), "partition")} and holds ${counted(sum("hosted"), "replica")}`;
 }
 
-/** Describes the effect of one more failure, or returns null if it would stop no user partition. */
+/**
+ * Describes the effect of one more failure, or returns null if it would stop neither a user partition
+ * nor the key-value store.
+ */
 function describeNextFailure(
   atRiskPartitions: ReadonlySet<string>,
   { partitions }: ClusterStatus,
 ): string | null {
   const userPartitions = partitions.filter(isUserPartition);
-  const atRiskCount =
-    userPartitions.filter(({ topic, partition }) => atRiskPartitions.has(`${topic}/${partition}`))
-      .length;
-  return atRiskCount === 0
+  const atRisk = partitions.filter(({ topic, partition }) =>
+    atRiskPartitions.has(`${topic}/${partition}`)
+  );
+  const atRiskCount = atRisk.filter(isUserPartition).length;
+  const affected = [
+    ...atRiskCount > 0 ? [`${atRiskCount} of ${userPartitions.length} partitions`] : [],
+    ...atRisk.some(isStorePartition) ? ["the key-value store"] : [],
+  ];
+  return affected.length === 0
     ? null
-    : `writes continue, but another failure would stop them for ${atRiskCount} of ${userPartitions.length} ` +
-      "partitions";
+    : `writes continue, but another failure would stop them for ${affected.join(" and for ")}`;
 }
 
 /** Returns the advice and the command for bringing a broker back. */
@@ -473,7 +483,7 @@ function fullDisks({ status, contacts }: Evidence): Finding[] {
     if (freeBytes === null || freeBytes >= LOW_DISK_BYTES) return [];
     // A manager stores no messages, so shorter retention is advised only for a broker.
     const broker = status.brokers.find((candidate) => candidate.id === id);
-    const largest = status.partitions.filter(({ voters }) =>
+    const largest = status.partitions.filter(isUserPartition).filter(({ voters }) =>
       voters.includes(broker?.replicaId ?? "")
     )
       .reduce<PartitionStatus | null>(
@@ -525,7 +535,7 @@ export function explainPartitions(
   partitions: readonly PartitionStatus[],
   alreadyReported: ReadonlySet<string> = new Set(),
 ): Finding[] {
-  const groups = new Map<string, { first: PartitionStatus; names: string[] }>();
+  const groups = new Map<string, { first: PartitionStatus; reason: string; names: string[] }>();
   const internal = partitions.filter((partition) => !isUserPartition(partition));
   for (const partition of [...partitions.filter(isUserPartition), ...internal]) {
     const reason = partitionReason(partition, evidence);
@@ -534,14 +544,18 @@ export function explainPartitions(
     // The partition is skipped if another finding already covers it, unless it has lost its
     // majority.
     if (alreadyReported.has(name) && !reason.startsWith("no majority")) continue;
-    const group = groups.get(reason) ?? { first: partition, names: [] };
-    groups.set(reason, group);
+    // The key-value store has a finding of its own, because other programs than consumers use it.
+    const key = isStorePartition(partition) ? STORE_NAME : reason;
+    const group = groups.get(key) ?? { first: partition, reason, names: [] };
+    groups.set(key, group);
     // Coordinator partitions are not listed if user partitions have the same problem.
     if (isUserPartition(partition) === isUserPartition(group.first)) group.names.push(name);
   }
-  return [...groups].map(([reason, { first, names }]) => {
+  return [...groups.values()].map(({ first, reason, names }) => {
     const omittedCount = names.length - MAX_LISTED_NAMES;
-    const namesText = !isUserPartition(first)
+    const namesText = isStorePartition(first)
+      ? STORE_NAME
+      : !isUserPartition(first)
       ? "The internal topic that stores consumer groups"
       : omittedCount > 0
       ? `${names.slice(0, MAX_LISTED_NAMES).join(", ")} and ${omittedCount} more`
@@ -627,7 +641,7 @@ export function partitionFinding(partition: PartitionStatus, evidence: Evidence)
   return {
     level: !isMajorityLost && (state === "starting" || state === "moving") ? "busy" : "trouble",
     subject,
-    text: `${subject} has ${reason}`,
+    text: `${isStorePartition(partition) ? STORE_NAME : subject} has ${reason}`,
     fact: log === undefined
       ? `${leaderName(status)}'s metadata and the brokers' heartbeats show this`
       : `the log on ${log} lists these replicas as voters, and ${leaderName(status)} reports ` +

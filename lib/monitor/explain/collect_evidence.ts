@@ -18,6 +18,7 @@ import { explainGroup, type NodeState } from "./group.ts";
 import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
 import { groupsMissingMessagesOf } from "./missed_messages.ts";
+import { storeUsageIn } from "./store_findings.ts";
 
 /** Sends a request to any manager that can answer it. The promise rejects after `deadlineMs`. */
 export type CallManagers = <Request, Reply>(
@@ -92,6 +93,7 @@ export async function readContacts(
         lags: lagsIn(families),
         jobs: jobReportsIn(id, families),
         replicaLags: replicaLagsOf(families),
+        store: storeUsageIn(families),
       }),
       () => ({ freeBytes: null }),
     );

@@ -26,6 +26,15 @@ export interface Contact {
   readonly jobs?: JobReports;
   /** The followers that are far behind in the Raft groups that the server leads. */
   readonly replicaLags?: readonly ReplicaLag[];
+  /** The usage of the key-value store, if the server leads it. */
+  readonly store?: StoreUsage | null;
+}
+
+export interface StoreUsage {
+  readonly keys: number;
+  /** The size that counts against `limitBytes`. */
+  readonly sizeBytes: number;
+  readonly limitBytes: number;
 }
 
 /** A follower that is behind the leader of its Raft group. */

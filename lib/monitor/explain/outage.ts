@@ -6,7 +6,7 @@
  */
 
 import { listed } from "../../base/listed.ts";
-import type { PartitionStatus } from "../../queue/protocol/mod.ts";
+import { isStorePartition, type PartitionStatus } from "../../queue/protocol/mod.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { brokerState, isUserPartition } from "./cluster_state.ts";
 import type { Evidence } from "./evidence.ts";
@@ -142,15 +142,26 @@ export function outageOf(evidence: Evidence): Outage | null {
     majorityShortfall > 0 || isLeaderless
   );
   if (halted.length === 0) return null;
-  const count = halted.filter(({ partition }) => isUserPartition(partition)).length;
-  const total = evidence.status.partitions.filter(isUserPartition).length;
-  const effect = count === 0
-    ? "Consumer groups have stopped"
-    : `Writes have stopped for ${groupedNumber(count)} of ${groupedNumber(total)} partitions`;
+  const effect = effectOf(halted.map(({ partition }) => partition), evidence);
   const text = stopped.length === 0
     ? `${effect}: there is no leader, and the replicas are electing one`
     : `${effect}: ${reasonOf(causes)}. ${remedyFor(stopped, causes)}`;
   return { text, causes, stopped: new Set(stopped.map(({ name }) => name)) };
+}
+
+/** Describes what users notice while these partitions accept no writes. */
+function effectOf(halted: readonly PartitionStatus[], { status }: Evidence): string {
+  const count = halted.filter(isUserPartition).length;
+  const hasStore = halted.some(isStorePartition);
+  if (count === 0) {
+    if (!hasStore) return "Consumer groups have stopped";
+    return halted.length === 1
+      ? "The key-value store has stopped"
+      : "Consumer groups and the key-value store have stopped";
+  }
+  const total = status.partitions.filter(isUserPartition).length;
+  return `Writes have stopped for ${groupedNumber(count)} of ${groupedNumber(total)} partitions` +
+    (hasStore ? " and for the key-value store" : "");
 }
 
 /** Returns the reason why a broker accepts no writes, or null if it does accept them. */

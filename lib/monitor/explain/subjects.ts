@@ -6,7 +6,12 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
-import type { BrokerStatus, ManagerStatus, PartitionStatus } from "../../queue/protocol/mod.ts";
+import {
+  type BrokerStatus,
+  isStorePartition,
+  type ManagerStatus,
+  type PartitionStatus,
+} from "../../queue/protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/units.ts";
 import {
   explainBroker,
@@ -24,6 +29,13 @@ import { serverOf } from "./growth.ts";
 import { describeQueues, explainJobs } from "./job_findings.ts";
 import { explainLags } from "./lagging.ts";
 import { explainGroups } from "./missed_messages.ts";
+import {
+  explainStore,
+  STORE_NAME,
+  STORE_SUBJECT,
+  storeUsageOf,
+  usageText,
+} from "./store_findings.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 
 /**
@@ -33,9 +45,9 @@ import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 const BEHIND_ENTRIES = 100;
 
 /**
- * Returns the findings about a subject, which is `cluster`, a server name, a topic, a work group or
- * `TOPIC/PARTITION`. Throws `no_such_partition` or `invalid_argument` if the subject does not
- * exist.
+ * Returns the findings about a subject, which is `cluster`, a server name, a topic, a work group,
+ * `TOPIC/PARTITION` or `store`. Throws `no_such_partition` or `invalid_argument` if the subject does
+ * not exist.
  */
 export function explainSubject(subject: string, evidence: Evidence): Finding[] {
   if (subject === "cluster" || evidence.stale) return explainCluster(evidence);
@@ -71,8 +83,25 @@ function explainPart(subject: string, evidence: Evidence): Finding[] {
   const scope = { group: subject };
   const groupFindings = [...explainJobs(evidence, scope), ...describeQueues(evidence, scope)];
   if (groupFindings.length > 0) return groupFindings;
+  if (subject === STORE_SUBJECT) return explainWholeStore(evidence);
   const reason = "no server, topic, work group or TOPIC/PARTITION has this name";
   throw new TrilogError("invalid_argument", `Cannot explain ${subject}: ${reason}`);
+}
+
+function explainWholeStore(evidence: Evidence): Finding[] {
+  const partition = evidence.status.partitions.find(isStorePartition);
+  if (partition === undefined) {
+    const text = `${STORE_NAME} has not been used yet. The cluster creates it on first use`;
+    const fact = `${leaderName(evidence.status)}'s metadata shows this`;
+    return [healthyFinding(evidence, STORE_SUBJECT, text, fact)];
+  }
+  const findings = [...explainStore(evidence), ...explainPartition(partition, evidence)];
+  const problems = findings.filter(({ level }) => level !== "fine");
+  if (problems.length > 0) return problems;
+  const usage = storeUsageOf(evidence);
+  const [{ text, fact }] = findings;
+  const usagePart = usage === null ? "" : `. It has ${usageText(usage)}`;
+  return [healthyFinding(evidence, STORE_SUBJECT, text + usagePart, fact)];
 }
 
 function explainOneManager(manager: ManagerStatus, evidence: Evidence): Finding[] {
@@ -163,7 +192,8 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
     : others.length === 1
     ? `${others[0]} has a non-voting replica`
     : "and has the only replica";
-  const text = `${subject} is healthy: ${leader?.id} leads it in term ${partition.leaderTerm}, ` +
+  const label = isStorePartition(partition) ? STORE_NAME : subject;
+  const text = `${label} is healthy: ${leader?.id} leads it in term ${partition.leaderTerm}, ` +
     replicasText;
   const maxLag = Math.max(0, ...progress.map(({ behind }) => behind));
   const fact = progress.length === 0
@@ -226,6 +256,9 @@ export function explainLoss(servers: readonly string[], evidence: Evidence): Fin
       ? ""
       : `, or move replicas of ${listed(topics)} to other brokers first`;
     addFinding("trouble", text, `Stop them one at a time${moveAdvice}`);
+    if (withoutMajority.some(isStorePartition)) {
+      addFinding("trouble", `${STORE_NAME} would stop, and programs would lose their locks`);
+    }
   } else if (brokers.length > 0) {
     addFinding("fine", "Every partition would keep a majority and stay available");
   }

@@ -525,8 +525,10 @@ export class Broker {
     const help = "Always 1. The label contains the broker's data directory.";
     const labels = ["directory", this.options.logDirectory ?? ""];
     const dataInfo = singleSampleFamily("gauge", "trilog_data_info", help, 1, labels);
+    const store = this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION);
     return [
       ...brokerFamilies,
+      ...store && this.options.keyValueStore?.metricFamilies(store) || [],
       dataInfo,
       ...this.coordinators.metricFamilies(),
       ...processMetricFamilies(this.process),

@@ -3,6 +3,7 @@
  * implements it, because the queue may not import the applications.
  */
 
+import type { MetricFamily } from "../../base/metrics.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import type { PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
@@ -10,6 +11,8 @@ import type { PartitionIdentity, ServedReplica } from "../replica/served_replica
 export interface StoreHosting {
   /** Starts a replica of the store. `open` opens its Raft group with a state machine. */
   start(identity: PartitionIdentity, open: (machine: StateMachine) => Replica): ServedReplica;
+  /** Returns the metrics of a replica that `start` returned. Only the leader has any. */
+  metricFamilies(store: ServedReplica): MetricFamily[];
   /** Returns the entry that begins a new epoch, so that no revision is ever used twice. */
   recoveryEntry(nowMs: number): Uint8Array;
 }

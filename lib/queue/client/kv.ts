@@ -56,6 +56,8 @@ const REQUEST_OPTIONS = ["timeoutMs"];
 const WRITE_OPTIONS = ["ifRevision", "fence", "requestId", ...REQUEST_OPTIONS];
 const SET_OPTIONS = ["ttlMs", ...WRITE_OPTIONS];
 const LIST_OPTIONS = ["after", "limit", ...REQUEST_OPTIONS];
+/** The options that only the HTTP API uses. */
+const INTERNAL_OPTIONS = ["ifRevisionIn", "isOnePart"];
 const WATCH_OPTIONS = ["after", "exact", "signal"];
 const CHANGES_OPTIONS = ["after", "exact", "waitMs", ...REQUEST_OPTIONS];
 
@@ -124,7 +126,8 @@ export class StoreRequests implements KeyValueStore {
       const page = expected("page", response, operation);
       revision ??= page.revision;
       for (const item of page.items) entries.push(new ReceivedEntry(item));
-      if (!page.more || entries.length >= total) return { entries, more: page.more, revision };
+      const isFull = entries.length >= total || options.isOnePart;
+      if (!page.more || isFull) return { entries, more: page.more, revision };
     }
   }
 
@@ -189,7 +192,7 @@ export class StoreRequests implements KeyValueStore {
     optionNames: readonly string[],
     action: () => string,
   ): StoreOperation {
-    requireKnownOptions(options, optionNames);
+    requireKnownOptions(options, optionNames, INTERNAL_OPTIONS);
     const timeoutMs = durationOption("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1);
     return { action, endMs: this.environment.clock.monotonicMs() + timeoutMs };
   }

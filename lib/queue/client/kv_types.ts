@@ -1,5 +1,6 @@
 /** This module declares the interface of the key-value store, which `client.kv` implements. */
 
+import type { RevisionSet } from "../../base/revision_set.ts";
 import type { BytesOrText } from "./outgoing.ts";
 
 /** Options of every request to the store. */
@@ -23,6 +24,12 @@ export interface KvWriteOptions extends KvRequestOptions {
    * with `revision_differs`.
    */
   readonly ifRevision?: number | undefined;
+  /**
+   * The revisions that the key may have, instead of `ifRevision`.
+   *
+   * @internal
+   */
+  readonly ifRevisionIn?: RevisionSet | undefined;
   /** A lock that must still be held. Otherwise the write rejects with `fenced`. */
   readonly fence?: KvFence | undefined;
   /**
@@ -69,6 +76,12 @@ export interface KvListOptions extends KvRequestOptions {
   readonly after?: BytesOrText | undefined;
   /** The maximum number of entries. By default, all are returned. */
   readonly limit?: number | undefined;
+  /**
+   * Whether the list also ends after about 1 MiB, so that it is read at one revision.
+   *
+   * @internal
+   */
+  readonly isOnePart?: boolean | undefined;
 }
 
 /** The result of `list`. */

@@ -8,6 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { formatDuration, formatSize } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
+import type { RevisionSet } from "../../base/revision_set.ts";
 import type { KeyValue, WatchedChange } from "../protocol/store_format.ts";
 import { jobValue } from "./job_message.ts";
 import type { KvChange, KvEntry, KvWriteOptions } from "./kv_types.ts";
@@ -61,17 +62,19 @@ export function timeToLiveOption(ttlMs: number): number {
 
 /** The conditions of a write, as commands store them. */
 export interface WriteConditions {
-  readonly ifRevision: number | null;
+  readonly ifRevision: number | RevisionSet | null;
   readonly fenceKey: Uint8Array | null;
   readonly fenceRevision: number;
 }
 
-export function conditionsOf({ ifRevision, fence }: KvWriteOptions): WriteConditions {
+export function conditionsOf({ ifRevision, ifRevisionIn, fence }: KvWriteOptions): WriteConditions {
   if (fence !== undefined && (typeof fence !== "object" || fence === null)) {
     throw new TrilogError("invalid_argument", "Cannot use option fence: it is not a lock");
   }
   return {
-    ifRevision: ifRevision === undefined ? null : integerOption("ifRevision", ifRevision, 0),
+    ifRevision: ifRevision === undefined
+      ? ifRevisionIn ?? null
+      : integerOption("ifRevision", ifRevision, 0),
     fenceKey: fence === undefined ? null : keyBytes(fence.key, "the key of the fence"),
     fenceRevision: fence === undefined ? 0 : integerOption("fence.token", fence.token, 1),
   };

@@ -78,11 +78,17 @@ export function addressesOption(name: string, addresses: readonly string[]): rea
  * Throws `invalid_argument` if an options object has a property that is not in `names`. A misspelt
  * option such as `delay` would otherwise be ignored.
  */
-export function requireKnownOptions(options: object, names: readonly string[]): void {
+export function requireKnownOptions(
+  options: object,
+  names: readonly string[],
+  unlisted: readonly string[] = [],
+): void {
   if (typeof options !== "object" || options === null) {
     throw new TrilogError("invalid_argument", "Cannot use options: they are not an object");
   }
-  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  const unknown = Object.keys(options).find((name) =>
+    !names.includes(name) && !unlisted.includes(name)
+  );
   if (unknown === undefined) return;
   const reason = `it is unknown. The options are ${names.join(", ")}`;
   throw new TrilogError("invalid_argument", `Cannot use option ${visible(unknown)}: ${reason}`);

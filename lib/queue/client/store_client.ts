@@ -57,7 +57,8 @@ const MAX_WAIT_MS = 1_400;
 /** The time that a node has to respond after the long poll has ended. */
 const RESPONSE_MS = 1_000;
 
-class NodeBackend extends RemoteBackend {
+/** A transport to the nodes of `trilog kv`. */
+export class NodeBackend extends RemoteBackend {
   watch(prefix: Uint8Array, after: number, waitMs: number): Promise<Packable> {
     const holdMs = Math.min(waitMs, MAX_WAIT_MS);
     const params = [prefix, after, holdMs];

@@ -4,11 +4,12 @@
  */
 
 import { limits } from "../../base/limits.ts";
+import type { KeyValueStore } from "../client/kv_types.ts";
 import { Registrations } from "../registrations/cache.ts";
 import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
 import { producerHandlers } from "../registrations/producer_routes.ts";
 import { clusterHandlers } from "./cluster.ts";
-import type { Declaration } from "./declaration.ts";
+import type { Declaration, Declarations } from "./declaration.ts";
 import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
 import { groupHandlers } from "./group_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
@@ -16,16 +17,17 @@ import { messageHandlers } from "./message_routes.ts";
 import { type Observation, observationHandlers } from "./observation.ts";
 import { openApiDocument } from "./openapi.ts";
 import { MAX_BATCH_VALUES } from "./parameters.ts";
-import { REFERENCE, type RouteName, ROUTES } from "./reference.ts";
+import { REFERENCE, type RouteName, ROUTES, SUBJECTS } from "./reference.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
 import { scheduleHandlers } from "./schedule_routes.ts";
+import { type ServedStore, storeHandlers } from "./store_routes.ts";
 import { topicHandlers } from "./topic_routes.ts";
 import { longPollMs, workHandlers } from "./work_routes.ts";
 
 type DerivedOptions = "name" | "clock" | "newIdentity" | "routes";
 
 export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> {
-  readonly queue: Queue;
+  readonly queue: Queue & { readonly kv: KeyValueStore };
   readonly observation: Observation;
 }
 
@@ -47,6 +49,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "GET /health/ready": { open: true },
   "POST /topics/{topic}/messages": BATCH,
   "PUT /topics/{topic}/schedules/{name}": BATCH,
+  "PUT /kv/{key}": BATCH,
   "POST /topics/{topic}/groups/{group}/take": {
     extraMs: (parameters) => longPollMs(parameters.optionalWhole("wait_seconds") ?? 0),
   },
@@ -61,9 +64,8 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
 
 export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
-    const { queue, observation } = options;
+    const { queue, observation, admission: { access } } = options;
     const registrations = new Registrations(queue);
-    let openApi: string | undefined;
     // The router handles the session route itself.
     const handlers: Handlers<Omit<typeof ROUTES, "POST /session">> = {
       ...topicHandlers(queue),
@@ -71,20 +73,38 @@ export class HttpApi extends HttpRouter {
       ...workHandlers(queue),
       ...groupHandlers(queue),
       ...scheduleHandlers(queue),
+      ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),
       ...producerHandlers(queue, registrations),
       ...new ConsumerRoutes(queue, registrations).handlers,
       ...clusterHandlers(queue),
       ...observationHandlers(queue, observation, () => this.counts.families()),
-      "GET /": () => Promise.resolve(success({ routes: REFERENCE })),
-      "GET /openapi.json": () => {
-        openApi ??= `${JSON.stringify(openApiDocument(isOpen))}\n`;
-        return Promise.resolve(text(openApi, "application/json"));
-      },
+      ...descriptionHandlers(SUBJECTS),
     };
     const routes = Object.entries(handlers).map(([name, run]) => routeOf(name as RouteName, run));
     const newIdentity = () => queue.newRequestId();
     super({ ...options, name: observation.name, clock: queue.clock, newIdentity, routes });
   }
+}
+
+/** Returns the routes of a server that has only a key-value store. */
+export function storeRoutes(store: ServedStore): Route[] {
+  const subjects = { reference: SUBJECTS.reference, store: SUBJECTS.store };
+  const handlers = { ...descriptionHandlers(subjects), ...storeHandlers(store) };
+  return Object.entries(handlers).map(([name, run]) => routeOf(name as RouteName, run));
+}
+
+/** Returns the handlers that describe the routes of `subjects`. */
+function descriptionHandlers(subjects: Readonly<Record<string, Declarations>>) {
+  const names = Object.values(subjects).flatMap(Object.keys);
+  const routes = Object.fromEntries(names.map((name) => [name, REFERENCE[name]]));
+  let openApi: string | undefined;
+  return {
+    "GET /": () => Promise.resolve(success({ routes })),
+    "GET /openapi.json": () => {
+      openApi ??= `${JSON.stringify(openApiDocument(subjects, isOpen))}\n`;
+      return Promise.resolve(text(openApi, "application/json"));
+    },
+  };
 }
 
 /** Returns a route that validates its parameters before it calls the handler. */

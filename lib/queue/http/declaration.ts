@@ -10,11 +10,17 @@ export interface Declaration {
   readonly does: string;
   /** The parameters in the path. */
   readonly path?: Fields;
+  /** The request headers that the handler reads. They are described, but not validated. */
+  readonly headers?: Fields;
   /** The parameters in the body or the query string. */
   readonly takes?: Fields;
   readonly rules?: Rules;
   /** The fields of a successful response in addition to `status`, or its type if it is not JSON. */
   readonly answers: Fields | MediaType;
+  /** Marks a route whose successful response has the header `ETag`. */
+  readonly hasEntityTag?: true;
+  /** The meanings of the statuses that are particular to this route. */
+  readonly statuses?: Readonly<Record<number, string>>;
   /** The fields of a failure in addition to `status`, `code` and `message`. */
   readonly failure?: Fields;
   /**

@@ -30,6 +30,8 @@ export interface HttpRequest {
     readonly "accept-language"?: string | undefined;
     readonly cookie?: string | undefined;
     readonly "last-event-id"?: string | string[] | undefined;
+    readonly "if-match"?: string | undefined;
+    readonly "if-none-match"?: string | undefined;
     readonly "x-amz-date"?: string | undefined;
     readonly "x-amz-target"?: string | undefined;
     readonly "x-forwarded-proto"?: string | undefined;
@@ -82,14 +84,18 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   no_such_group: 404,
   no_such_job: 404,
   no_such_schedule: 404,
+  no_such_key: 404,
   no_such_route: 404,
   topic_exists: 409,
   group_not_empty: 409,
+  changes_forgotten: 410,
+  revision_differs: 412,
   unauthorized: 401,
   not_authorized: 403,
   refused_origin: 403,
   too_many_attempts: 429,
   message_too_large: 413,
+  value_too_large: 413,
   // These errors are not retryable, but they are not the request's fault either.
   overloaded: 503,
   unavailable: 503,

@@ -11,7 +11,6 @@ import {
   record,
   required,
 } from "./object_schema.ts";
-import { SUBJECTS } from "./reference.ts";
 import { type Components, type Schema, text, word } from "./schema.ts";
 
 const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and event streams. " +
@@ -35,11 +34,18 @@ const OTHER_FAILURES = {
   429: "Too many wrong passwords have come from the caller's address.",
 };
 
-/** Returns the document. `isOpen` tells whether a route needs no login. */
-export function openApiDocument(isOpen: (route: string) => boolean): JsonFields {
+const ENTITY_TAG = {
+  ETag: { description: "The revision of the key, in double quotes.", schema: { type: "string" } },
+};
+
+/** Returns the document for the routes of `subjects`. `isOpen` tells whether one needs no login. */
+export function openApiDocument(
+  subjects: Readonly<Record<string, Declarations>>,
+  isOpen: (route: string) => boolean,
+): JsonFields {
   const components: Components = new Map();
   const paths: Record<string, JsonFields> = {};
-  for (const [tag, routes] of Object.entries<Declarations>(SUBJECTS)) {
+  for (const [tag, routes] of Object.entries(subjects)) {
     for (const [name, route] of Object.entries(routes)) {
       const [method, path] = name.split(" ");
       const operation = {
@@ -57,7 +63,7 @@ export function openApiDocument(isOpen: (route: string) => boolean): JsonFields 
   return {
     openapi: "3.1.0",
     info: { title: "trilog", version: VERSION, description: DESCRIPTION },
-    tags: Object.keys(SUBJECTS).map((name) => ({ name })),
+    tags: Object.keys(subjects).map((name) => ({ name })),
     // The empty requirement stands for a cluster that needs no login.
     security: [{ token: [] }, { user: [] }, {}],
     paths,
@@ -72,7 +78,7 @@ export function openApiDocument(isOpen: (route: string) => boolean): JsonFields 
 }
 
 function describeRequest(method: string, route: Declaration, components: Components): JsonFields {
-  const { path = {}, takes, rules } = route;
+  const { path = {}, headers = {}, takes, rules } = route;
   const describe = (place: string, fields: Fields) =>
     Object.entries(fields).map(([name, field]) => ({
       name,
@@ -81,15 +87,15 @@ function describeRequest(method: string, route: Declaration, components: Compone
       description: field.description,
       schema: describeField(field, components),
     }));
-  const inPath = describe("path", path);
+  const inHead = [...describe("path", path), ...describe("header", headers)];
   // Many clients and proxies drop the body of these methods.
   if (takes === undefined || method === "GET" || method === "DELETE") {
-    return { parameters: [...inPath, ...describe("query", takes ?? {})] };
+    return { parameters: [...inHead, ...describe("query", takes ?? {})] };
   }
   const schema = object(titleOf(route, "Request"), takes, rules).describe(components);
   const content = { "application/json": { schema } };
   const isNeeded = Object.values(takes).some(isRequired) || rules?.needsOneOf !== undefined;
-  return { parameters: inPath, requestBody: { required: isNeeded, content } };
+  return { parameters: inHead, requestBody: { required: isNeeded, content } };
 }
 
 function describeResponses(route: Declaration, isOpen: boolean, components: Components) {
@@ -100,13 +106,14 @@ function describeResponses(route: Declaration, isOpen: boolean, components: Comp
   const content = typeof answers === "string"
     ? { [answers]: { schema: { type: answers === "application/json" ? "object" : "string" } } }
     : asJson(successSchema(route, answers));
-  const failures = Object.entries({ ...COMMON_FAILURES, ...isOpen ? {} : OTHER_FAILURES })
-    .map(([status, description]) => [status, {
-      description,
-      content: asJson(failureSchema(route)),
-    }]);
-  const success = { description: "The request has succeeded.", content };
-  return { 200: success, ...Object.fromEntries(failures) };
+  const statuses = { ...COMMON_FAILURES, ...isOpen ? {} : OTHER_FAILURES, ...route.statuses };
+  const others = Object.entries(statuses).map(([status, description]) => {
+    const body = status === "304" ? {} : { content: asJson(failureSchema(route)) };
+    return [status, { description, ...body }];
+  });
+  const headers = route.hasEntityTag && { headers: ENTITY_TAG };
+  const success = { description: "The request has succeeded.", ...headers, content };
+  return { 200: success, ...Object.fromEntries(others) };
 }
 
 export function successSchema(route: Declaration, answers: Fields): Schema<unknown> {

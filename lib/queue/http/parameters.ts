@@ -47,7 +47,7 @@ export class Parameters {
    */
   static of(
     request: Pick<HttpRequest, "query" | "body">,
-    inPath: Iterable<[string, string]> = [],
+    inPath: Iterable<[string, unknown]> = [],
     maxValues = MAX_VALUES,
   ): Parameters {
     const inUrl = [...inPath, ...queryOf(request.query)];

@@ -10,6 +10,7 @@ import { GROUP_ROUTES } from "./declarations/groups.ts";
 import { MESSAGE_ROUTES } from "./declarations/messages.ts";
 import { REGISTRATION_ROUTES } from "./declarations/registrations.ts";
 import { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
+import { STORE_ROUTES } from "./declarations/store.ts";
 import { TOPIC_ROUTES } from "./declarations/topics.ts";
 import { WORKER_ROUTES } from "./declarations/workers.ts";
 import type { Field } from "./object_schema.ts";
@@ -22,6 +23,7 @@ export const SUBJECTS = {
   workers: WORKER_ROUTES,
   groups: GROUP_ROUTES,
   schedules: SCHEDULE_ROUTES,
+  store: STORE_ROUTES,
   registrations: REGISTRATION_ROUTES,
   cluster: CLUSTER_ROUTES,
 };
@@ -34,6 +36,7 @@ export const ROUTES = {
   ...WORKER_ROUTES,
   ...GROUP_ROUTES,
   ...SCHEDULE_ROUTES,
+  ...STORE_ROUTES,
   ...REGISTRATION_ROUTES,
   ...CLUSTER_ROUTES,
 };

@@ -25,6 +25,7 @@ import {
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
+import { matchesRoute, parametersInPath } from "./route_paths.ts";
 import { Sessions } from "./sessions.ts";
 import { Histogram, histogramSamples, type MetricFamily } from "../../base/metrics.ts";
 
@@ -86,7 +87,7 @@ export class HttpRouter {
   }
 
   private methodsAt(path: string): ReadonlyMap<string, Route> | undefined {
-    const matches = (route: string) => parametersInPath(route, path) !== null;
+    const matches = (route: string) => matchesRoute(route, path);
     return this.routes.get(path) ?? this.routes.get(this.routes.keys().find(matches) ?? path);
   }
 
@@ -147,7 +148,7 @@ export class HttpRouter {
     principal: Principal,
   ): Promise<HttpResponse> {
     const { admission, managers, clock } = this.options;
-    const inPath = parametersInPath(route.path, request.path) ?? [];
+    const inPath = parametersInPath(route.path, request.path);
     const parameters = Parameters.of(request, inPath, route.maxValues);
     admission.check(principal, route.method, route.path, parameters);
     const login = new AuthenticatedLogin(admission.access, principal);
@@ -222,23 +223,6 @@ function methodsOf(methods: ReadonlyMap<string, Route>): string[] {
 /** Returns whether a browser is requesting the start page. */
 function isStartPageRequest({ method, path, headers }: HttpRequest): boolean {
   return method === "GET" && path === "/" && (headers.accept ?? "").includes("text/html");
-}
-
-/**
- * Returns the values of path parameters such as `{topic}`, or null if the path does not match the
- * route.
- */
-function parametersInPath(route: string, path: string): [string, string][] | null {
-  const [expected, actual] = [route.split("/"), path.split("/")];
-  if (expected.length !== actual.length) return null;
-  const parameters: [string, string][] = [];
-  for (const [at, part] of expected.entries()) {
-    // Valid names need no percent-encoding, so the value is not decoded. An escape is later refused
-    // as an invalid name.
-    if (part.startsWith("{") && actual[at] !== "") parameters.push([part.slice(1, -1), actual[at]]);
-    else if (part !== actual[at]) return null;
-  }
-  return parameters;
 }
 
 interface RouteCounts {

@@ -390,7 +390,8 @@ export class HttpServer {
     if (socket !== null) this.recordSending(socket, bytes);
     response.writeHead(status, {
       ...headers,
-      "content-length": bytes.length,
+      // In a 304, this header would state the length of the content that is not sent.
+      ...status !== 304 && { "content-length": bytes.length },
       "cache-control": "no-store",
     });
     response.end(bytes);

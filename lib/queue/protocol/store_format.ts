@@ -17,6 +17,7 @@ import {
 } from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { errorCode, type Fields, Form, type Variant, Variants } from "../../base/variants.ts";
+import { expectedRevision } from "../../base/revision_set.ts";
 
 /** The number and the fields of a write. The stored command has a request id before the fields. */
 interface WriteFormat<F extends Fields> {
@@ -28,7 +29,7 @@ interface WriteFormat<F extends Fields> {
 /** The conditions of a write. A condition that is null always holds. */
 const conditions = {
   /** The revision that the key must have. 0 means that the key must not exist. */
-  ifRevision: nullable(whole),
+  ifRevision: nullable(expectedRevision),
   /** The key of a lock, which must exist and have the revision `fenceRevision`. */
   fenceKey: nullable(binary),
   fenceRevision: whole,
@@ -76,6 +77,11 @@ export const queryForms = {
   requests: new Form(5, {}),
   /** Like `list`, but for at most `limit` keys, and the response includes the store's revision. */
   page: new Form(6, { prefix: binary, after: binary, limit: whole }),
+  /**
+   * Like `list`, but with only the beginning of each value. With `hasFolders`, the keys that share a
+   * part up to the next slash after `prefix` are one item.
+   */
+  outline: new Form(20, { prefix: binary, after: binary, limit: whole, hasFolders: flag }),
 };
 
 export const keyValue = record({
@@ -97,6 +103,15 @@ const watchedChange = record({
 });
 export type WatchedChange = Readonly<Decoded<typeof watchedChange>>;
 
+const outlineItem = record({
+  key: binary,
+  /** The key's entry, or null if `key` is a folder. */
+  entry: nullable(
+    record({ preview: binary, sizeBytes: whole, revision: whole, expiresAtMs: nullable(whole) }),
+  ),
+});
+export type OutlineItem = Readonly<Decoded<typeof outlineItem>>;
+
 export const responseForms = {
   refused: new Form(0, { code: errorCode }),
   /** `revision` is the key's revision after the command. */
@@ -110,6 +125,7 @@ export const responseForms = {
   changes: new Form(6, { changes: list(watchedChange), upTo: whole }),
   requests: new Form(7, { requests: whole }),
   page: new Form(8, { items: list(keyValue), more: flag, revision: whole }),
+  outline: new Form(20, { items: list(outlineItem), more: flag }),
 };
 
 export const storeCommands = new Variants("op", commandForms);

@@ -12,11 +12,13 @@ import { Camera, writeIndex } from "./camera.ts";
 import { course, failures } from "./course.ts";
 import { lessons } from "./lessons.ts";
 import { disks, operator } from "./operator.ts";
+import { store } from "./store.ts";
 
 const FOLDER = join(import.meta.dirname!, "..", "..", "..", "dist", "states");
 const PARTS: Readonly<Record<string, (harness: Harness, camera: Camera) => Promise<void>>> = {
   operator,
   disks,
+  store,
   lessons,
   course,
   failures,

@@ -68,8 +68,11 @@ Deno.test("the reference lists every route, and each route takes what it says", 
     const needsOne = (ROUTES[line as RouteName] as Declaration).rules?.needsOneOf !== undefined;
     const isAboutJobs = / \/groups|\/schedules| \/topics\/\{topic\}$/.test(line);
     if (line === "GET /metrics" || (isAboutJobs && needsNone && !needsOne)) continue;
+    // The response is a stream, which store_watch_test.ts reads.
+    if (line === "GET /watch") continue;
     const response = await api.ask(line.replaceAll(/\{\w+\}/g, "missing"));
-    if (line.includes("{topic}") && needsNone && !needsOne) {
+    if (line === "GET /kv/{key}") assertEquals(response.code, "no_such_key");
+    else if (line.includes("{topic}") && needsNone && !needsOne) {
       assertEquals(response.code, "no_such_topic", line);
     } else if (needsNone && !needsOne) assertEquals(response.http, 200, line);
     else {

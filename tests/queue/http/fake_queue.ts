@@ -52,6 +52,7 @@ import { serveDelegated } from "../../../lib/queue/access/delegation.ts";
 import { serve } from "../../../lib/queue/protocol/calls.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { type Cluster, clusterOf, emptyLeaderMemory } from "../metadata/fixture.ts";
+import { MemoryStore } from "./memory_store.ts";
 
 /** The fake queue has no coordinator partitions. */
 const positions = new CommittedOffsets(null, () => 1);
@@ -121,6 +122,7 @@ class FakePartition {
 }
 
 export class FakeQueue implements Queue {
+  readonly kv = new MemoryStore(systemClock).kv;
   readonly cluster: Cluster = clusterOf(3);
   readonly managers: Queue["managers"];
   /** The users whose permissions apply to delegated requests. */

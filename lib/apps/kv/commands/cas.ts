@@ -10,7 +10,7 @@ import type { Store } from "../store.ts";
 import { bytesFrom, keyText } from "../texts.ts";
 import { setResponse, setValue } from "./set.ts";
 
-const USAGE = "cas KEY OLD|--absent NEW";
+const USAGE = "cas KEY OLD|--absent NEW [--ttl 10s]";
 
 export const cas = change({
   ...writeFormats.cas,

@@ -7,6 +7,7 @@ import type { Packable } from "../../../base/msgpack.ts";
 import { counted } from "../../../base/units.ts";
 import type { FieldsOf } from "../../../base/variants.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
+import { hasRevision } from "../../../base/revision_set.ts";
 import { commandForms, type writeFormats } from "../../../queue/protocol/store_format.ts";
 import { refuse, validationRefusal } from "../refusals.ts";
 import type { Store } from "../store.ts";
@@ -32,8 +33,9 @@ function conditionRefusal({ entries }: Store, command: DeleteIf): Packable | nul
   if (fenceKey !== null && entries.get(keyOf(fenceKey))?.revision !== fenceRevision) {
     return refuse("fenced");
   }
-  if (ifRevision === null || (entries.get(keyOf(key))?.revision ?? 0) === ifRevision) return null;
-  return refuse("revision_differs");
+  if (ifRevision === null) return null;
+  const revision = entries.get(keyOf(key))?.revision ?? 0;
+  return hasRevision(ifRevision, revision) ? null : refuse("revision_differs");
 }
 
 export const setIf = {

@@ -9,6 +9,7 @@ import { Overview } from "./overview.js";
 import { Jobs } from "./jobs.js";
 import { Topics } from "./topics.js";
 import { Groups } from "./groups.js";
+import { Keys } from "./keys.js";
 import { Raft } from "./raft.js";
 import { History } from "./history.js";
 import { Operations } from "./operations.js";
@@ -24,6 +25,7 @@ const VIEWS = {
   history: { title: "History", View: History },
   topics: { title: "Topics", View: Topics },
   groups: { title: "Groups", View: Groups },
+  store: { title: "Store", View: Keys },
   raft: { title: "Raft", View: Raft },
   operations: { title: "Operations", View: Operations },
   servers: { title: "Server", View: Server, within: "" },

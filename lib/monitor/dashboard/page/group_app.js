@@ -1,11 +1,12 @@
 // This module is the page of a bank or key-value node. It shows a diagnosis of the node's Raft
-// group (the findings), and that group's internal state.
+// group (the findings), and that group's internal state. A key-value node also shows its keys.
 
 import { html, render, useEffect } from "./preact.js";
 import { checkToken, store, useStore } from "./store.js";
 import { useResponse, Waiting } from "./parts.js";
 import { SignIn, ThemeButton } from "./frame.js";
 import { Findings } from "./findings.js";
+import { Keys } from "./keys.js";
 import { Raft } from "./raft.js";
 
 const POLL_INTERVAL_MS = 1_000;
@@ -42,6 +43,7 @@ function App() {
           <${Raft} segments=${[]} subjects=${[
             response.group,
           ]} />
+          ${response.group === "kv" && html`<${Keys} />`}
         `}
     </main>
   `;

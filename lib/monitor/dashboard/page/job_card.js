@@ -114,7 +114,8 @@ function Details({ job }) {
   `;
 }
 
-function Body({ text, base64 }) {
+/** Shows text, as indented JSON if it is JSON, or bytes in hexadecimal. */
+export function Body({ text, base64, title = "Body" }) {
   const [isRaw, setRaw] = useState(false);
   const [showsAll, setShowsAll] = useState(false);
   const isText = typeof text === "string";
@@ -131,7 +132,7 @@ function Body({ text, base64 }) {
     );
   }, [text, base64, isRaw, isCut]);
   return html`
-    <div class="row"><h3>Body</h3>
+    <div class="row"><h3>${title}</h3>
       ${tokens !== null &&
         html`<label class="small soft push"><input type="checkbox" checked=${isRaw}
         onChange=${() => setRaw(!isRaw)} /> As sent</label>`}</div>

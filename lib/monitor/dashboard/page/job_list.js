@@ -140,7 +140,7 @@ function BulkButtons({ queue: { group, counts }, filter, actions }) {
     ${button("cancel", "Cancel %")}</span>`;
 }
 
-function Pages({ starts, next, setStarts, isFrozen }) {
+export function Pages({ starts, next, setStarts, isFrozen }) {
   return html`<div class="row pages">
     ${
     isFrozen && html`<span class="small soft">The list is not updated while a job is open.</span>`

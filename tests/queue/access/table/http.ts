@@ -133,6 +133,22 @@ const jobRows: readonly Row[] = [
   row(PRODUCE, "DELETE /topics/{topic}/schedules/{name}", schedule),
 ];
 
+const entry = { key: "app/mode" };
+const prefix = { prefix: "app/" };
+const wholePrefix = { note: "the whole prefix" };
+const fenced = { note: "`consume` for the key of a fence" };
+
+const storeRows: readonly Row[] = [
+  row("consume kv:app/*", "GET /kv", prefix, wholePrefix),
+  row("consume kv:app/mode", "GET /kv/{key}", entry),
+  row("produce kv:app/mode", "PUT /kv/{key}", { ...entry, value: "on" }, fenced),
+  row("produce kv:app/mode", "PATCH /kv/{key}", { ...entry, ttl_seconds: 60 }, fenced),
+  row("produce kv:app/mode", "DELETE /kv/{key}", entry, fenced),
+  row("consume kv:app/*", "GET /watch", prefix, wholePrefix),
+  row("login", "GET /dashboard/locks", {}, { note: "shows the locks that the user may read" }),
+  row("login", "GET /dashboard/keys", {}, { note: "shows the keys that the user may read" }),
+];
+
 const dashboardRows: readonly Row[] = [
   row("nothing", DASHBOARD_FILES, {}, { note: "also its scripts and styles" }),
   row("login", "GET /dashboard/events"),
@@ -167,4 +183,4 @@ const dashboardRows: readonly Row[] = [
   operationRow(CONSUME, "reset_group", { topic, group: "empty", to: "latest" }),
 ];
 
-export const httpRows: readonly Row[] = [...apiRows, ...jobRows, ...dashboardRows];
+export const httpRows: readonly Row[] = [...apiRows, ...jobRows, ...storeRows, ...dashboardRows];
