@@ -171,18 +171,22 @@ export class FetchService {
     }
   }
 
-  /** Reads the batches that are available now. Returns the total bytes found in all partitions. */
+  /**
+   * Reads the batches that are available now. Returns the total bytes found in all partitions. Only
+   * the first batch of a response may exceed a size limit (KIP-74).
+   */
   private readAvailable(readers: readonly BatchReader[], { maxBytes }: FetchLimits): number {
-    let bytes = 0;
+    let bytes = readers.reduce((sum, reader) => sum + reader.bytes, 0);
+    let isFull = false;
     for (const reader of readers) {
       reader.attempt(() => {
         reader.partition.requireLeader("fetch from");
-        if (bytes < maxBytes && reader.partition.replica.divergence.mayExposeState) {
-          reader.readAvailable();
-        }
-        bytes += reader.bytes;
-        // Only the first batch of a response may exceed its size limit.
-        if (bytes === 0 && reader.deferredBytes > 0) maxBytes = 0;
+        if (isFull || !reader.partition.replica.divergence.mayExposeState) return;
+        const otherBytes = bytes - reader.bytes;
+        reader.readAvailable(otherBytes === 0 ? null : maxBytes - otherBytes);
+        bytes = otherBytes + reader.bytes;
+        const isCutOff = reader.isComplete && maxBytes - otherBytes <= reader.maxBytes;
+        isFull = isCutOff || reader.deferredBytes > 0 || (bytes > 0 && bytes >= maxBytes);
       });
     }
     this.budget.charge(bytes);
@@ -274,8 +278,10 @@ export class BatchReader {
   defersLargeBatch = false;
   /** The size of the first batch if the reader has stopped at it, and 0 otherwise. */
   deferredBytes = 0;
-  /** Whether the reader has met a large batch, so that waiting cannot enlarge its result. */
+  /** Whether the reader has met a batch that does not fit, so that waiting is of no use. */
   isComplete = false;
+  /** The bytes that other partitions have left of the response, or null if they have no batches. */
+  private allowedBytes: number | null = null;
 
   constructor(
     readonly partition: ServedPartition,
@@ -289,6 +295,15 @@ export class BatchReader {
 
   get end(): number {
     return endOffsetFor(this.partition, this.isolation);
+  }
+
+  private get limitBytes(): number {
+    return Math.min(this.maxBytes, this.allowedBytes ?? Infinity);
+  }
+
+  /** Whether the next batch is the first of the response, which may have any size. */
+  private get isAtFirstBatch(): boolean {
+    return this.bytes === 0 && this.allowedBytes === null;
   }
 
   get hasMore(): boolean {
@@ -347,13 +362,17 @@ export class BatchReader {
    * Reads the available batches up to `maxBytes`, but always at least one batch of any size. Other
    * replicas may have committed entries while this broker's disk was full. Such entries cannot be
    * read until this broker has stored them.
+   *
+   * `allowedBytes` is given if other partitions have already contributed to the response. No batch
+   * may then exceed a limit.
    */
-  readAvailable(): void {
+  readAvailable(allowedBytes: number | null = null): void {
     const { machine } = this.partition;
+    this.allowedBytes = allowedBytes;
     while (!this.isComplete && this.hasMore && (this.bytes < this.maxBytes || this.bytes === 0)) {
       const location = machine.locate(this.nextOffset);
       if (location === null) return;
-      const remainingBytes = Math.max(0, this.maxBytes - this.bytes);
+      const remainingBytes = Math.max(0, this.limitBytes - this.bytes);
       const entries = this.read(location.index, remainingBytes);
       if (entries.length === 0 || !this.addBatches(entries)) return;
     }
@@ -383,7 +402,8 @@ export class BatchReader {
       const { baseOffset, count } = location;
       const largeHeader = largeHeaderIn(entry.data);
       if (largeHeader !== null) return this.hasMore && this.addLarge(entry, location, largeHeader);
-      const full = this.bytes > 0 && this.bytes + entry.data.length > this.maxBytes;
+      const full = !this.isAtFirstBatch && this.bytes + entry.data.length > this.limitBytes;
+      if (full && this.hasMore && this.allowedBytes !== null) this.isComplete = true;
       if (full || !this.hasMore) return false;
       const view = batchWithOffset(this.partition, entry, baseOffset);
       // A view keeps the whole read buffer in memory. In a compacted log most of that buffer may be
@@ -405,9 +425,9 @@ export class BatchReader {
       // The piece has used up the size limit of this read, although the result is small.
       return false;
     }
-    const fits = !this.isolatesLargeBatch && this.bytes + header.sizeBytes <= this.maxBytes;
+    const fits = !this.isolatesLargeBatch && this.bytes + header.sizeBytes <= this.limitBytes;
     this.isComplete = !fits;
-    if (this.bytes > 0 && !fits) return false;
+    if (!this.isAtFirstBatch && !fits) return false;
     if (this.defersLargeBatch && header.sizeBytes > MAX_RESPONSE_BYTES) {
       this.deferredBytes = header.sizeBytes;
       return false;

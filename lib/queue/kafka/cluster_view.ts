@@ -191,6 +191,17 @@ export class ClusterView implements TopicIds {
     });
   }
 
+  /**
+   * Returns the broker with this replica id without waiting for the managers. If it is not cached,
+   * returns undefined and refreshes the cache for later calls.
+   */
+  cachedNode(replicaId: string, origin: ClientOrigin): KafkaNode | undefined {
+    const cached = this.cached([]);
+    const node = cached && this.nodes(cached, origin).find((node) => node.replicaId === replicaId);
+    if (!node) this.backgroundRefresh.start(() => this.fetchMetadata([]));
+    return node ?? undefined;
+  }
+
   /** Returns the name of the broker with the given node id, or undefined if there is none. */
   nameOf(nodeId: number): string | undefined {
     return [...this.nodeIds].find(([, number]) => number === nodeId)?.[0];

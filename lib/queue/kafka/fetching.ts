@@ -37,8 +37,7 @@ export class UnreadResponses {
   private bytes = 0;
 
   /**
-   * The maximum bytes of messages in the next response. The last partition that is added may exceed
-   * the limit.
+   * The maximum bytes of messages in the next response. Only its first batch may exceed the limit.
    */
   get maxResponseBytes(): number {
     return this.bytes < UNREAD_BYTES_THRESHOLD ? limits.peerFrameBytes : limits.messageBytes / 4;

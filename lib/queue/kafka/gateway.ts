@@ -37,6 +37,7 @@ import {
   describeTopicPartitionsHandler,
   metadataHandler,
 } from "./metadata.ts";
+import { withFetchHints, withProduceHints } from "./leader_hints.ts";
 import { offsetHandlers } from "./list_offsets.ts";
 import { ProduceOrder } from "./time_slicing.ts";
 import { TopicConfigs } from "./topic_configs.ts";
@@ -90,8 +91,8 @@ export class KafkaGateway implements OtherProtocol {
     const metadata = metadataHandler(host, view, configs);
     this.dispatcher = new Dispatcher(
       {
-        Produce: produceHandler(host, configs),
-        Fetch: fetchHandler(host, this.unreadResponses),
+        Produce: withProduceHints(host, view, produceHandler(host, configs)),
+        Fetch: withFetchHints(host, view, fetchHandler(host, this.unreadResponses)),
         ...offsetHandlers(host),
         Metadata: metadata,
         DescribeTopicPartitions: describeTopicPartitionsHandler(metadata),

@@ -25,6 +25,14 @@ import { applyTopicSettings } from "./topic_rules.ts";
 const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
+/**
+ * The errors that are sent with the partition's start offset, from which a producer can tell whether
+ * retention has deleted its last batch.
+ */
+const SEQUENCE_ERRORS: readonly number[] = [
+  kafkaError.outOfOrderSequenceNumber,
+  kafkaError.invalidProducerEpoch,
+];
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -96,9 +104,10 @@ async function append(
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
   const incoming = { peer: context.peer, topicRef, index, batch: records ?? EMPTY_BYTES };
+  let partition: ServedPartition | undefined;
   try {
     const topic = topicNameOf(host, topicRef, index);
-    const partition = partitionFor(host, context, "produce", topic, index);
+    partition = partitionFor(host, context, "produce", topic, index);
     if (records === null) {
       throw new TrilogError("invalid_batch", "Cannot produce: the request contains no records");
     }
@@ -123,7 +132,9 @@ async function append(
     const recordErrors =
       (thrown instanceof MissingKeysError ? thrown.indexes.slice(0, MAX_RECORD_ERRORS) : [])
         .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "The record has no key." }));
-    return { index, errorCode: kafkaErrorOf(thrown), errorMessage, recordErrors, baseOffset: -1 };
+    const errorCode = kafkaErrorOf(thrown);
+    const logStartOffset = SEQUENCE_ERRORS.includes(errorCode) ? partition?.startOffset : -1;
+    return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
 }
 
@@ -148,7 +159,8 @@ function batchTicketOf(
   };
 }
 
-function findName(
+/** Returns the name of a topic, or undefined if this broker has no replica of the id's partition. */
+export function findName(
   host: KafkaHost,
   { name, topicId }: TopicRef,
   partition: number,

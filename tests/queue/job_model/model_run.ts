@@ -190,9 +190,7 @@ export class ModelRun {
       await this.sleep(200);
       if (ending === "abort") throw abort;
     }).then(() => "stored" as const, (thrown) => {
-      // The coordinator of the transaction may still have the routes of a deleted topic.
-      const isFenced = thrown.code === "producer_fenced" && this.isNewTopic(jobs[0].sent.fromMs);
-      if (thrown === abort || isFenced) return "aborted";
+      if (thrown === abort) return "aborted";
       this.excuse(jobs[0], thrown);
       return ending === "abort" ? "aborted" : "unknown";
     });

@@ -150,9 +150,10 @@ function serveQueries(
   handle(
     verifyParticipantMethod,
     async (coordinatorPartition, { partitionRef: topicPartition, ...producer }) => {
-      await transactionCoordinatorOf(coordinatorPartition);
+      const coordinator = await transactionCoordinatorOf(coordinatorPartition);
       const { replica } = coordinatorPartition;
       await replica.readBarrier();
+      await coordinator.joinRecreated(producer, topicPartition);
       const latest = { term: replica.raft.term, index: replica.appliedIndex };
       const ended = coordinatorPartition.machine.transactions.outcomeFor(
         producer,

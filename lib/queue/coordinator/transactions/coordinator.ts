@@ -125,6 +125,25 @@ export class TransactionCoordinator {
     this.checkTimer.reschedule();
   }
 
+  /**
+   * Adds a partition to the producer's open transaction if that includes a partition of the same
+   * name in another Raft group. Producers add partitions by name, and the cached metadata that
+   * resolved the name may have described a deleted topic. If the transaction ends meanwhile, the
+   * state machine refuses the command, because it names no closed transaction.
+   */
+  async joinRecreated(producer: ProducerIdentity, partitionRef: PartitionRef): Promise<void> {
+    const { producerId, producerEpoch } = producer;
+    const existing = this.options.machine.transactions.ofProducer(producerId);
+    if (existing?.state !== "open" || existing.producerEpoch !== producerEpoch) return;
+    const namesakes = existing.partitionRefs.filter(({ topic, partition }) =>
+      topic === partitionRef.topic && partition === partitionRef.partition
+    );
+    const isMissing = namesakes.every(({ raftGroupId }) => raftGroupId !== partitionRef.raftGroupId);
+    if (namesakes.length === 0 || !isMissing) return;
+    const command = { id: existing.id, producerId, producerEpoch, closed: null, ticket: null };
+    await this.change({ kind: "join_transaction", ...command, partitionRefs: [partitionRef] });
+  }
+
   /** Commits or aborts a transaction. If `renew` is true, the producer gets a new epoch. */
   async end(
     { id, ticket = null, ...end }: EndTransactionRequest,

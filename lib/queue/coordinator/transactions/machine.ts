@@ -76,6 +76,10 @@ export class TransactionTable {
     return this.ids.get(id);
   }
 
+  ofProducer(producerId: number): Transaction | undefined {
+    return this.ids.get(this.idsOfProducers.get(producerId) ?? "");
+  }
+
   all(): Iterable<Transaction> {
     return this.ids.values();
   }
@@ -96,7 +100,7 @@ export class TransactionTable {
     raftGroupId: string,
     latest: Decision,
   ): EndedTransaction | null {
-    const existing = this.ids.get(this.idsOfProducers.get(producerId) ?? "");
+    const existing = this.ofProducer(producerId);
     const isOpen = existing?.state === "open" && existing.producerEpoch === producerEpoch;
     if (
       isOpen &&

@@ -6,6 +6,15 @@ import { api } from "../api.ts";
 import * as t from "../schema.ts";
 import { throttleTimeMs } from "./common.ts";
 
+/** The types of the leader hints (KIP-951). */
+const currentLeader = t.struct({ leaderId: t.int32, leaderEpoch: t.int32 });
+const nodeEndpoints = t.array({
+  nodeId: t.int32,
+  host: t.string,
+  port: t.int32,
+  rack: t.nullable(t.string),
+});
+
 export const Produce = api({
   key: 0,
   versions: [0, 13],
@@ -35,9 +44,11 @@ export const Produce = api({
           [],
         ),
         errorMessage: t.since(8, t.nullable(t.string), null),
+        currentLeader: t.tagged(0, 10, currentLeader),
       }),
     }),
     throttleTimeMs: t.since(1, t.int32, 0),
+    nodeEndpoints: t.tagged(0, 10, nodeEndpoints),
   },
 });
 
@@ -103,8 +114,10 @@ export const Fetch = api({
         ),
         preferredReadReplica: t.since(11, t.int32, -1),
         records: t.nullable(t.records),
+        currentLeader: t.tagged(1, 12, currentLeader),
       }),
     }),
+    nodeEndpoints: t.tagged(0, 16, nodeEndpoints),
   },
 });
 

@@ -35,6 +35,7 @@ func (d Difference) Is(kafka, trilog any) bool {
 var keyFields = []string{
 	"Topic", "TopicID", "Partition", "Name", "Group", "GroupID", "MemberID", "InstanceID", "Key",
 	"ApiKey", "ResourceType", "ResourceName", "TransactionalID", "User", "Principal", "Source",
+	"ProducerID",
 }
 
 type comparison struct {
