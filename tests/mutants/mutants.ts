@@ -23,6 +23,7 @@ import { restMutants } from "./rest.ts";
 import { sqsActionMutants } from "./sqs_actions.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
+import { kafkaDataMutants } from "./kafka_data.ts";
 import { largeBatchMutants } from "./large_batches.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...ticketMutants,
+  ...kafkaDataMutants,
   ...largeBatchMutants,
   ...workerMutants,
   ...lockMutants,

@@ -54,7 +54,10 @@ class LeaderHints {
     const node = isUseful ? view.cachedNode(leader, this.context.peer.origin) : undefined;
     if (node === undefined) return response;
     this.nodes.set(node.nodeId, node);
-    return { ...response, currentLeader: { leaderId: node.nodeId, leaderEpoch: replica.raft.term } };
+    return {
+      ...response,
+      currentLeader: { leaderId: node.nodeId, leaderEpoch: replica.raft.term },
+    };
   }
 }
 

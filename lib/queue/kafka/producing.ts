@@ -4,9 +4,9 @@
  * are split (`large_batches.ts`).
  */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
+import { BATCH_PREFIX_BYTES, type BatchHeader, field, producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
@@ -25,14 +25,6 @@ import { applyTopicSettings } from "./topic_rules.ts";
 const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
-/**
- * The errors that are sent with the partition's start offset, from which a producer can tell whether
- * retention has deleted its last batch.
- */
-const SEQUENCE_ERRORS: readonly number[] = [
-  kafkaError.outOfOrderSequenceNumber,
-  kafkaError.invalidProducerEpoch,
-];
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -133,9 +125,23 @@ async function append(
       (thrown instanceof MissingKeysError ? thrown.indexes.slice(0, MAX_RECORD_ERRORS) : [])
         .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "The record has no key." }));
     const errorCode = kafkaErrorOf(thrown);
-    const logStartOffset = SEQUENCE_ERRORS.includes(errorCode) ? partition?.startOffset : -1;
+    const logStartOffset = reportsStartOffset(errorCode, incoming.batch)
+      ? partition?.startOffset
+      : -1;
     return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
+}
+
+/**
+ * Returns whether Kafka sends the partition's start offset with this error. From that offset, a
+ * producer can tell whether retention has deleted its last batch.
+ */
+function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
+  const { outOfOrderSequenceNumber, invalidProducerEpoch, invalidRecord } = kafkaError;
+  if (errorCode === outOfOrderSequenceNumber || errorCode === invalidProducerEpoch) return true;
+  // Kafka refuses anything but a single batch before it looks up the partition.
+  return errorCode === invalidRecord && records.length >= BATCH_PREFIX_BYTES &&
+    viewOf(records).getInt32(field.length) === records.length - BATCH_PREFIX_BYTES;
 }
 
 /**

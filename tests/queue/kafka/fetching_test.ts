@@ -73,3 +73,19 @@ withClient.test("unread responses are not overwritten by later fetches", async (
     assertEquals(crc32c(value!), crc32c(values[at % values.length]));
   }
 });
+
+Deno.test("only the first batch of a response exceeds its size limit", async () => {
+  const world = new PartitionWorld();
+  for (let at = 0; at < 3; at += 1) world.append(1_000);
+  const [{ length }] = await fetcherOf(world, 1)(0);
+  const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadResponses());
+  const batchCounts = async (maxBytes: number, partitionMaxBytes: number) => {
+    const options = { maxBytes, partitionMaxBytes, partitions: [0, 1, 2] };
+    const request = { ...fetchRequest(0, options), sessionId: 0 };
+    const response = await handler(request as never, { version: 11, clientId: null, peer: PEER });
+    return response!.responses[0].partitions.map(({ records }) => records!.length);
+  };
+  assertEquals(await batchCounts(0, length), [1, 0, 0]);
+  assertEquals(await batchCounts(10 * length, 1), [1, 0, 0]);
+  assertEquals(await batchCounts(4.5 * length, 10 * length), [3, 1, 0]);
+});

@@ -19,7 +19,11 @@ Deno.test("a follower names the leader and its address, unless it cannot reach i
   await using world = await KafkaWorld.start(3);
   const client = await world.client("b2");
   const request = { topics: [{ name: "g" }], allowAutoTopicCreation: false };
-  const { brokers, topics: [{ partitions: [partition] }] } = await client.ask("Metadata", 9, request);
+  const { brokers, topics: [{ partitions: [partition] }] } = await client.ask(
+    "Metadata",
+    9,
+    request,
+  );
   const errorCode = kafkaError.notLeaderOrFollower;
   assertEquals(await produce(client, 10), {
     errorCode,

@@ -138,7 +138,9 @@ export class TransactionCoordinator {
     const namesakes = existing.partitionRefs.filter(({ topic, partition }) =>
       topic === partitionRef.topic && partition === partitionRef.partition
     );
-    const isMissing = namesakes.every(({ raftGroupId }) => raftGroupId !== partitionRef.raftGroupId);
+    const isMissing = namesakes.every(({ raftGroupId }) =>
+      raftGroupId !== partitionRef.raftGroupId
+    );
     if (namesakes.length === 0 || !isMissing) return;
     const command = { id: existing.id, producerId, producerEpoch, closed: null, ticket: null };
     await this.change({ kind: "join_transaction", ...command, partitionRefs: [partitionRef] });
