@@ -180,6 +180,10 @@ export const limits = {
   topicsPerCoordinator: 1_024,
   /** The number of partitions that one group assigns to its members. */
   groupPartitions: 4_096,
+  /** From feature level 3 on, this replaces the two limits above. */
+  largeGroupPartitions: 10_000,
+  /** The total length of the names of one member's topics, which are stored in one log entry. */
+  subscriptionBytes: 512 * KIB,
   /**
    * The number of assigned partitions in all groups. Every manager holds them in memory and in its
    * snapshots.

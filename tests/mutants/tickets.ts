@@ -74,9 +74,9 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "stale-member-epoch-accepted",
-    file: "lib/queue/kafka/groups/offsets.ts",
-    find: " || generationId < grant.generation",
-    put: "",
+    file: "lib/queue/kafka/groups/consumer_commits.ts",
+    find: "member !== undefined && epoch < generation",
+    put: "false",
     breaks: "A consumer commits the offsets of an assignment that it has lost meanwhile.",
     killers: [OFFSETS],
   },

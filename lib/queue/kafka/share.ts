@@ -1,5 +1,5 @@
 /**
- * This module handles ShareGroupHeartbeat, ShareFetch and ShareAcknowledge (KIP-932). A share group
+ * This module handles ShareFetch and ShareAcknowledge (KIP-932). A share group
  * is Kafka's name for a work group. Its members acquire individual messages of any partition from
  * the group's coordinator, and acknowledge each one. Any broker can serve any partition, because
  * the coordinator reads the messages.
@@ -11,19 +11,16 @@
 
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { RecentMap } from "../../base/lru.ts";
-import { BatchBuilder } from "../batch/batch_writer.ts";
+import { BatchBuilder, headersSize } from "../batch/batch_writer.ts";
 import { patchBaseOffset } from "../batch/batch_header.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
-  type Delivery,
   UNCHANGED_SETTINGS,
   type WorkJob,
   workMethod,
   type WorkRequest,
   type WorkResponse,
-  type WorkResult,
 } from "../protocol/work.ts";
 import {
   type Handler,
@@ -44,11 +41,18 @@ import {
 import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import {
+  type Acknowledgements,
+  applyAcknowledgements,
+  hasAcknowledgements,
+} from "./share_acknowledgements.ts";
+import { HEARTBEAT_INTERVAL_MS, shareHeartbeatHandler } from "./share_heartbeats.ts";
+import {
   type AcquiredMessage,
   applyRenewals,
   CLOSE_EPOCH,
   DELIVERY_ENDS,
-  type DeliveryEnd,
+  isValidMemberId,
+  OPEN_EPOCH,
   partitionKey,
   type ShareSession,
   ShareSessions,
@@ -57,7 +61,6 @@ import {
 } from "./share_sessions.ts";
 import { initialSettings, NO_JOBS } from "./share_settings.ts";
 
-const HEARTBEAT_INTERVAL_MS = 5_000;
 const MAX_WAIT_MS = 30_000;
 /**
  * Kafka's default lock duration, which applies until the coordinator has reported the group's
@@ -66,97 +69,17 @@ const MAX_WAIT_MS = 30_000;
 const DEFAULT_LEASE_MS = 30_000;
 const MAX_RECORDS = 1_000;
 const MAX_BYTES = 1024 * 1024;
-/**
- * The maximum number of members that a broker caches. A member that is evicted from the cache must
- * join again.
- */
-const MAX_CACHED_MEMBERS = 10_000;
 
-/**
- * The outcome for each of Kafka's acknowledge types: gap, accept, release, reject and renew. A gap
- * is an offset without a message.
- */
-const ACKNOWLEDGED_ENDS: readonly (DeliveryEnd | null)[] = [
-  DELIVERY_ENDS.accepted,
-  DELIVERY_ENDS.accepted,
-  DELIVERY_ENDS.released,
-  DELIVERY_ENDS.rejected,
-  null,
-];
-const GAP = 0;
-const RENEW = 4;
-
-type AcknowledgedTopics = KafkaRequest<"ShareAcknowledge">["topics"];
 type FetchedPartition = KafkaResponse<"ShareFetch">["responses"][number]["partitions"][number];
-
-interface Member {
-  readonly topics: readonly string[];
-  /** The last assignment that was sent to the member, as JSON. */
-  readonly assigned: string;
-  /** The epoch of that assignment. It increases whenever the assignment changes. */
-  readonly epoch: number;
-  /**
-   * The epoch in the member's last heartbeat. This value stays lower than `epoch` until the member
-   * receives the assignment.
-   */
-  readonly previousEpoch: number;
-}
 
 export function shareHandlers(host: GroupsHost): Handlers {
   const shareRequests = new ShareRequests(host);
   return {
-    ShareGroupHeartbeat: heartbeatHandler(host),
+    ShareGroupHeartbeat: shareHeartbeatHandler(host),
     ShareFetch: shareRequests.fetch,
     ShareAcknowledge: shareRequests.acknowledge,
   };
 }
-
-/**
- * Returns the handler of ShareGroupHeartbeat. Every member is assigned every partition, so the
- * managers do not need to track members.
- */
-function heartbeatHandler(host: GroupsHost): Handler<"ShareGroupHeartbeat"> {
-  const members = new RecentMap<string, Member>(MAX_CACHED_MEMBERS);
-  const assignmentOf = async (topics: readonly string[]) => {
-    const ids = await host.topicIds.idsOf(topics);
-    return await Promise.all([...ids].map(async ([name, topicId]) => {
-      // The topic may just have been deleted. The next heartbeat corrects the assignment.
-      const { partitions } = await host.queue.topic(name).catch(() => ({ partitions: [] }));
-      return { topicId, partitions: partitions.map(({ partition }) => partition) };
-    }));
-  };
-  return async ({ groupId, memberId, memberEpoch, subscribedTopicNames }, context) => {
-    const name = JSON.stringify([memberId, groupId]);
-    const response = (errorCode: number, epoch = memberEpoch, assignment: Assignment = null) => ({
-      errorCode,
-      memberId,
-      memberEpoch: epoch,
-      heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,
-      assignment,
-    });
-    if (storedGroupName(groupId) === null) return response(kafkaError.invalidGroupId);
-    if (memberEpoch === CLOSE_EPOCH) {
-      members.delete(name);
-      return response(kafkaError.none);
-    }
-    const existing = members.get(name);
-    if (memberEpoch > 0 && existing === undefined) return response(kafkaError.unknownMemberId);
-    const isKnownEpoch = [0, existing?.epoch, existing?.previousEpoch].includes(memberEpoch);
-    if (!isKnownEpoch) return response(kafkaError.fencedMemberEpoch);
-    const topics = subscribedTopicNames ?? existing?.topics;
-    if (topics === undefined) return response(kafkaError.invalidRequest);
-    if (!mayConsume(context, topics)) return response(kafkaError.topicAuthorizationFailed);
-    const topicPartitions = await assignmentOf(topics);
-    const assigned = JSON.stringify(topicPartitions);
-    const epoch = (existing?.epoch ?? 0) + (existing?.assigned === assigned ? 0 : 1);
-    members.set(name, { topics, assigned, epoch, previousEpoch: memberEpoch });
-    // A member resends its topics after an error. It may have used another broker in the meantime,
-    // so the assignment is sent again too.
-    const sendsAssignment = memberEpoch !== epoch || subscribedTopicNames !== null;
-    return response(kafkaError.none, epoch, sendsAssignment ? { topicPartitions } : null);
-  };
-}
-type Assignment = KafkaResponse<"ShareGroupHeartbeat">["assignment"];
 
 class ShareRequests {
   private readonly sessions: ShareSessions;
@@ -185,21 +108,31 @@ class ShareRequests {
   }
 
   readonly fetch: Handler<"ShareFetch"> = async (request, context) => {
-    const session = this.sessions.sessionFor(context.peer, request);
     const refused = { acquisitionLockTimeoutMs: 0, responses: [] };
+    const group = storedGroupName(request.groupId ?? "");
+    if (group === null || !isValidFetch(request)) {
+      return { errorCode: kafkaError.invalidRequest, ...refused };
+    }
+    const session = this.sessions.sessionFor(context.peer, request);
     if (typeof session === "number") return { errorCode: session, ...refused };
     updateSessionPartitions(session, request);
-    const group = storedGroupName(request.groupId ?? "");
-    if (group === null) return { errorCode: kafkaError.invalidGroupId, ...refused };
     const errorCodes = await this.sendAcknowledgements(session, group, request, context);
     const isClosing = request.shareSessionEpoch === CLOSE_EPOCH;
-    const shouldAcquire = !isClosing && !request.isRenewAck && request.maxRecords !== 0;
+    const shouldAcquire = !isClosing && request.maxRecords > 0;
+    const missing = shouldAcquire
+      ? await this.missingPartitions(request)
+      : new Map<string, number>();
     let acquiredJobs: ReadonlyMap<string, WorkJob[]> | null = null;
     let isDenied = false;
     try {
       if (shouldAcquire) acquiredJobs = await this.acquire(session, group, request, context);
     } catch (thrown) {
-      if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
+      const { code, message: errorMessage } = toTrilogError(thrown);
+      // A consumer group may have taken the name since the member joined.
+      if (code === "invalid_argument") {
+        return { errorCode: kafkaError.groupIdNotFound, errorMessage, ...refused };
+      }
+      if (code !== "not_authorized") throw thrown;
       isDenied = true;
     }
     // If the client's password has changed, this throws and closes the connection. The acquired
@@ -210,7 +143,9 @@ class ShareRequests {
       : new Set<string>();
     const partitionResponse = (key: string): FetchedPartition => ({
       partitionIndex: Number(key.split("/")[1]),
-      errorCode: deniedPartitions.has(key) ? kafkaError.topicAuthorizationFailed : kafkaError.none,
+      errorCode: deniedPartitions.has(key)
+        ? kafkaError.topicAuthorizationFailed
+        : missing.get(key) ?? kafkaError.none,
       acknowledgeErrorCode: errorCodes.get(key) ?? kafkaError.none,
       ...recordsOf(acquiredJobs?.get(key) ?? []),
     });
@@ -218,6 +153,7 @@ class ShareRequests {
       ...errorCodes.keys(),
       ...acquiredJobs?.keys() ?? [],
       ...deniedPartitions,
+      ...missing.keys(),
     ]);
     const topics = Map.groupBy(keys, topicIdIn);
     return {
@@ -231,10 +167,15 @@ class ShareRequests {
   };
 
   readonly acknowledge: Handler<"ShareAcknowledge"> = async (request, context) => {
-    const session = this.sessions.sessionFor(context.peer, request);
-    if (typeof session === "number") return { errorCode: session, responses: [] };
     const group = storedGroupName(request.groupId ?? "");
-    if (group === null) return { errorCode: kafkaError.invalidGroupId, responses: [] };
+    if (group === null || !isValidMemberId(request.memberId)) {
+      return { errorCode: kafkaError.invalidRequest, responses: [] };
+    }
+    // Only a fetch can open a session.
+    const session = request.shareSessionEpoch === OPEN_EPOCH
+      ? kafkaError.invalidShareSessionEpoch
+      : this.sessions.sessionFor(context.peer, request);
+    if (typeof session === "number") return { errorCode: session, responses: [] };
     const errorCodes = await this.sendAcknowledgements(session, group, request, context);
     return {
       errorCode: kafkaError.none,
@@ -248,6 +189,30 @@ class ShareRequests {
       })),
     };
   };
+
+  /** Returns an error code for each partition that a request adds and that does not exist. */
+  private async missingPartitions(
+    { topics }: KafkaRequest<"ShareFetch">,
+  ): Promise<Map<string, number>> {
+    const { topicIds } = this.host;
+    // A partition with acknowledgements is not new, and looking it up would delay every fetch.
+    const added = topics.flatMap(({ topicId, partitions }) =>
+      partitions.filter(({ acknowledgementBatches }) => acknowledgementBatches.length === 0)
+        .map(({ partitionIndex }) => ({ topicId, partitionIndex }))
+    );
+    const missing = new Map<string, number>();
+    if (added.length === 0) return missing;
+    const names = await topicIds.namesOf(added.map(({ topicId }) => topicId));
+    const existing = await topicIds.raftGroupsOf([...names.values()]);
+    for (const { topicId, partitionIndex } of added) {
+      const partitions = existing.get(names.get(topicId) ?? "");
+      if (partitions?.[partitionIndex] !== undefined) continue;
+      const { unknownTopicId, unknownTopicOrPartition } = kafkaError;
+      const errorCode = partitions === undefined ? unknownTopicId : unknownTopicOrPartition;
+      missing.set(partitionKey(topicId, partitionIndex), errorCode);
+    }
+    return missing;
+  }
 
   /**
    * Returns the session's partitions that the client has no permission to fetch. `isAllDenied` is
@@ -277,15 +242,15 @@ class ShareRequests {
   private async sendAcknowledgements(
     session: ShareSession,
     group: string,
-    request: { readonly topics: AcknowledgedTopics; readonly shareSessionEpoch: number },
+    request: Acknowledgements & { readonly shareSessionEpoch: number },
     context: RequestContext,
   ): Promise<Map<string, number>> {
     const nowMs = this.host.clock.monotonicMs();
     const results = takeExpired(session, nowMs, DELIVERY_ENDS.lockExpired);
     const { codes: errorCodes, finished, renewed } = applyAcknowledgements(
       session,
-      request.topics,
-      nowMs,
+      request,
+      nowMs + (session.leaseMs ?? DEFAULT_LEASE_MS),
     );
     results.push(...finished, ...session.unconfirmed.splice(0));
     await this.refuseForbidden(errorCodes, context);
@@ -341,6 +306,11 @@ class ShareRequests {
     context: RequestContext,
   ): Promise<ReadonlyMap<string, WorkJob[]> | null> {
     const { clock, topicIds } = this.host;
+    const waitMs = Math.max(0, Math.min(maxWaitMs, MAX_WAIT_MS));
+    // Wait before an empty response, because the client would otherwise fetch again immediately.
+    const waitForNothing = () =>
+      sleep(clock, Math.min(waitMs, HEARTBEAT_INTERVAL_MS)).then(() => null);
+    if (maxBytes <= 0) return await waitForNothing();
     session.sequence += 1;
     const acquiredDeliveries = () =>
       [...session.acquired.values()].flatMap((entry) => [...entry.values()]).map((entry) =>
@@ -352,7 +322,7 @@ class ShareRequests {
       sequence: session.sequence,
       maxJobs: Math.min(maxRecords, MAX_RECORDS),
       maxBytes: Math.min(maxBytes, MAX_BYTES),
-      maxWaitMs: Math.min(maxWaitMs, MAX_WAIT_MS),
+      maxWaitMs: waitMs,
     };
     let response: WorkResponse | null;
     try {
@@ -365,12 +335,8 @@ class ShareRequests {
       await topicIds.allNames();
       return null;
     }
-    if (response === null) {
-      // The session has no partition that the client may consume. Wait before responding, because
-      // the client would otherwise fetch again immediately.
-      await sleep(clock, Math.min(work.maxWaitMs, HEARTBEAT_INTERVAL_MS));
-      return null;
-    }
+    // The session has no partition that the client may consume.
+    if (response === null) return await waitForNothing();
     session.needsResync = false;
     const ids = await topicIds.idsOf(topicsIn(response.jobs));
     if (context.peer.signal.aborted) {
@@ -423,7 +389,10 @@ class ShareRequests {
     const partitionRefs = [...session.partitions].flatMap(([id, partitions]) => {
       const topic = names.get(id);
       if (topic === undefined || !topics.includes(topic)) return [];
-      return [...partitions].map((partition) => ({ topic, partition }));
+      return [...partitions].filter((partition) => partition >= 0).map((partition) => ({
+        topic,
+        partition,
+      }));
     });
     if (topics.length === 0) return null;
     const isFirstRequest = session.leaseMs === null;
@@ -459,37 +428,12 @@ function topicIdIn(key: string): string {
   return key.split("/")[0];
 }
 
-/**
- * Applies a member's acknowledgements to its session. `codes` has an error code for each partition
- * that had acknowledgements.
- */
-function applyAcknowledgements(session: ShareSession, topics: AcknowledgedTopics, nowMs: number) {
-  const errorCodes = new Map<string, number>();
-  const finished: WorkResult[] = [];
-  const renewed: Delivery[] = [];
-  const untilMs = nowMs + (session.leaseMs ?? DEFAULT_LEASE_MS);
-  for (const { topicId, partitions } of topics) {
-    for (const { partitionIndex, acknowledgementBatches } of partitions) {
-      if (acknowledgementBatches.length === 0) continue;
-      const key = partitionKey(topicId, partitionIndex);
-      const acquired = session.acquired.get(key) ?? new Map<number, AcquiredMessage>();
-      errorCodes.set(key, kafkaError.none);
-      for (const [offset, type] of acknowledgedOffsets(acknowledgementBatches)) {
-        const delivery = acquired.get(offset)?.delivery;
-        const end = ACKNOWLEDGED_ENDS[type] ?? null;
-        if (delivery === undefined) {
-          if (type !== GAP) errorCodes.set(key, kafkaError.invalidRecordState);
-        } else if (type === RENEW) {
-          acquired.set(offset, { delivery, untilMs });
-          renewed.push(delivery);
-        } else if (end !== null) {
-          acquired.delete(offset);
-          finished.push(workResultOf(delivery, end));
-        }
-      }
-    }
-  }
-  return { codes: errorCodes, finished, renewed };
+/** A new session has nothing to acknowledge, and a request that renews locks must not fetch. */
+function isValidFetch(request: KafkaRequest<"ShareFetch">): boolean {
+  const { memberId, shareSessionEpoch, maxWaitMs, minBytes, maxBytes, maxRecords } = request;
+  const fetches = [maxWaitMs, minBytes, maxBytes, maxRecords].some((limit) => limit !== 0);
+  return isValidMemberId(memberId) && !(request.isRenewAck && fetches) &&
+    !(shareSessionEpoch === OPEN_EPOCH && hasAcknowledgements(request));
 }
 
 /**
@@ -512,21 +456,6 @@ function updateSessionPartitions(
 }
 
 /**
- * Yields each acknowledged offset with its acknowledge type. A single type can apply to a whole
- * range.
- */
-function* acknowledgedOffsets(
-  batches: AcknowledgedTopics[number]["partitions"][number]["acknowledgementBatches"],
-): Generator<readonly [offset: number, type: number], void, void> {
-  for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
-    const end = Math.min(lastOffset, firstOffset + MAX_RECORDS * 10);
-    for (let offset = firstOffset; offset <= end; offset += 1) {
-      yield [offset, acknowledgeTypes[offset - firstOffset] ?? acknowledgeTypes[0] ?? GAP];
-    }
-  }
-}
-
-/**
  * Packs messages into batches of consecutive offsets, and returns them with their delivery counts.
  */
 function recordsOf(
@@ -541,7 +470,7 @@ function recordsOf(
     let to = from;
     for (; to < sorted.length; to += 1) {
       const { offset, key, value, timestampMs, headers } = sorted[to];
-      const bytes = (key?.length ?? 0) + (value?.length ?? 0);
+      const bytes = (key?.length ?? 0) + (value?.length ?? 0) + headersSize(headers);
       const continuesBatch = offset === firstOffset + to - from && sorted[to].attempt === attempt;
       if (!continuesBatch || (to > from && !builder.hasCapacityFor(bytes))) break;
       builder.add(key, value, timestampMs, headers);

@@ -17,12 +17,19 @@ import type { RequestOf, resetWorkMethod } from "../protocol/mod.ts";
 import { groupOperations } from "./authorized_operations.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { coordinatorAccessFor, type GroupsHost, mayConsume } from "./groups/host.ts";
+import {
+  coordinatorAccessFor,
+  type GroupsHost,
+  mayConsume,
+  readGroupView,
+  topicsIn,
+} from "./groups/host.ts";
 import { listingBroker, matchesFilter } from "./groups/mod.ts";
 import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
+import { outcomeAndResultOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
+import { memberIdOf } from "./share_sessions.ts";
 import { changeShareGroup, requireName } from "./share_settings.ts";
 
 /**
@@ -33,10 +40,8 @@ const EPOCH = 1;
 
 export function shareAdministrationHandlers(host: GroupsHost): Handlers {
   return {
-    ShareGroupDescribe: async ({ groupIds, includeAuthorizedOperations }, context) => ({
-      groups: await Promise.all(
-        groupIds.map((groupId) => describe(host, groupId, context, includeAuthorizedOperations)),
-      ),
+    ShareGroupDescribe: async (request, context) => ({
+      groups: await Promise.all(request.groupIds.map((id) => describe(host, id, request, context))),
     }),
     DescribeShareGroupOffsets: async ({ groups }, context) => ({
       groups: await Promise.all(groups.map((group) => offsetsOf(host, group, context))),
@@ -102,31 +107,37 @@ function stateOf(workers: number): string {
 async function describe(
   host: GroupsHost,
   groupId: string,
+  request: KafkaRequest<"ShareGroupDescribe">,
   context: RequestContext,
-  withOperations: boolean,
 ): Promise<KafkaResponse<"ShareGroupDescribe">["groups"][number]> {
-  const common = { groupId, groupEpoch: EPOCH, assignmentEpoch: EPOCH, assignorName: "simple" };
   const [outcome, group] = await outcomeAndResultOf(
     () => requireShareGroup(host, groupId, context),
     null,
   );
-  if (group === null) return { ...common, ...outcome, groupState: "", members: [] };
+  if (group === null) {
+    const emptyFields = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "" };
+    return { groupId, ...outcome, ...emptyFields, members: [] };
+  }
   const topicPartitions = await withIds(host, partitionsOf(group));
-  const members = group.workers.map(({ worker, client, host }) => ({
-    memberId: worker,
+  const workers = new Map(group.workers.map((entry) => [memberIdOf(entry.worker), entry]));
+  const members = [...workers].map(([memberId, { client, host }]) => ({
+    memberId,
     memberEpoch: EPOCH,
     clientId: client,
     clientHost: `/${host.replace(/:\d+$/, "")}`,
     subscribedTopicNames: topicPartitions.map(({ topicName }) => topicName),
     assignment: { topicPartitions },
   }));
-  const authorizedOperations = groupOperations(context.peer, group.lanes.map(({ topic }) => topic));
   return {
-    ...common,
+    groupId,
     ...outcome,
     groupState: stateOf(members.length),
+    groupEpoch: EPOCH,
+    assignmentEpoch: EPOCH,
+    assignorName: "simple",
     members,
-    ...withOperations && { authorizedOperations },
+    ...request.includeAuthorizedOperations &&
+      { authorizedOperations: groupOperations(context.peer, topicsIn(group.lanes)) },
   };
 }
 
@@ -139,12 +150,16 @@ async function offsetsOf(
     () => requireShareGroup(host, groupId, context),
     null,
   );
-  if (group === null) return { groupId, topics: [], ...outcome };
-  const requested = await withIds(host, topics ?? partitionsOf(group));
+  // As in Kafka, a group that does not exist has no offsets.
+  if (group === null && outcome.errorCode !== kafkaError.groupIdNotFound) {
+    return { groupId, topics: [], ...outcome };
+  }
+  const sharePartitions = group?.lanes ?? [];
+  const requested = await withIds(host, topics ?? partitionsOf({ lanes: sharePartitions }));
   const found = requested.map((topicWithIds) => ({
     ...topicWithIds,
     partitions: topicWithIds.partitions.map((partitionIndex) => {
-      const sharePartition = group.lanes.find(({ topic, partition }) =>
+      const sharePartition = sharePartitions.find(({ topic, partition }) =>
         topic === topicWithIds.topicName && partition === partitionIndex
       );
       // `first` is the offset before which all messages are finished. `open` is the number of
@@ -160,14 +175,14 @@ async function offsetsOf(
       };
     }),
   }));
-  return { groupId, topics: found, ...outcome };
+  return { groupId, topics: found, errorCode: kafkaError.none };
 }
 
 /**
  * Returns the group's partitions by topic, in the sorted order in which the coordinator lists them.
  */
 function partitionsOf(
-  { lanes: sharePartitions }: DescribedWork,
+  { lanes: sharePartitions }: Pick<DescribedWork, "lanes">,
 ): { topicName: string; partitions: number[] }[] {
   return [...Map.groupBy(sharePartitions, ({ topic }) => topic)].map(([topicName, entries]) => ({
     topicName,
@@ -183,46 +198,74 @@ async function withIds<Topic extends { readonly topicName: string }>(
   return topics.map((topic) => ({ ...topic, topicId: ids.get(topic.topicName) ?? NO_UUID }));
 }
 
+const UNKNOWN_PARTITION = {
+  errorCode: kafkaError.unknownTopicOrPartition,
+  errorMessage: "Cannot change the offsets: the topic or the partition does not exist",
+};
+
 function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const topicWithIds = await withIds(host, topics);
-    const requested = topics.flatMap(({ topicName: topic, partitions }) =>
-      partitions.map((entry) => ({
-        topic,
-        partition: entry.partitionIndex,
-        offset: entry.startOffset,
-      }))
-    );
-    const outcome = await outcomeOf(async () => {
-      if (!mayConsume(context, topics.map(({ topicName }) => topicName))) {
-        throw permissionError(groupId);
+    const [outcome, responses] = await outcomeAndResultOf(async () => {
+      const group = requireName(groupId);
+      const names = topics.map(({ topicName }) => topicName);
+      if (!mayConsume(context, names)) throw permissionError(groupId);
+      const raftGroups = await host.topicIds.raftGroupsOf(names);
+      const partitionRefs = topics.flatMap(({ topicName: topic, partitions }) =>
+        partitions.flatMap(({ partitionIndex: partition, startOffset: offset }) => {
+          const raftGroupId = raftGroups.get(topic)?.[partition];
+          // A negative offset makes the group start as a new group does.
+          const start = offset < 0 ? null : offset;
+          return raftGroupId === undefined
+            ? []
+            : [{ topic, partition, raftGroupId, offset: start }];
+        })
+      );
+      const existing = await describeWork(coordinatorAccessFor(host, context.peer), group);
+      if (existing === null) await requireUnusedName(host, groupId);
+      // The offsets of a group may be set before its first member joins.
+      if (existing === null && partitionRefs.length > 0) await changeShareGroup(host, groupId, []);
+      if (existing !== null || partitionRefs.length > 0) {
+        await reset(host, groupId, partitionRefs, context);
       }
-      // Create the group if necessary, because its offsets may be set before the first member
-      // joins.
-      if (topicWithIds.some(({ topicId }) => topicId !== NO_UUID)) {
-        await changeShareGroup(host, groupId, []);
-      }
-      await reset(host, groupId, requested, context);
-    });
-    const responses = topicWithIds.map(({ partitions, ...topic }) => ({
-      ...topic,
-      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...outcome })),
-    }));
+      return (await withIds(host, topics)).map(({ partitions, ...topic }) => ({
+        ...topic,
+        partitions: partitions.map(({ partitionIndex }) =>
+          raftGroups.get(topic.topicName)?.[partitionIndex] === undefined
+            ? { partitionIndex, ...UNKNOWN_PARTITION }
+            : { partitionIndex, errorCode: kafkaError.none }
+        ),
+      }));
+    }, []);
     return { ...outcome, responses };
   };
 }
 
+async function requireUnusedName(host: GroupsHost, groupId: string): Promise<void> {
+  const view = await readGroupView(host, requireName(groupId));
+  if (view === null || view.state === "dead") return;
+  const message = `Cannot reset share group ${groupId}: it is a consumer group`;
+  throw new KafkaRefusal(kafkaError.groupIdNotFound, message);
+}
+
 function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const topicWithIds = await withIds(host, topics);
-    const outcome = await outcomeOf(async () => {
+    const [outcome, responses] = await outcomeAndResultOf(async () => {
       const { lanes: sharePartitions } = await requireShareGroup(host, groupId, context);
-      const names = new Set(topics.map(({ topicName }) => topicName));
-      const existing = sharePartitions.filter(({ topic }) => names.has(topic))
-        .map(({ topic, partition }) => ({ topic, partition, offset: null }));
-      await reset(host, groupId, existing, context);
-    });
-    return { ...outcome, responses: topicWithIds.map((topic) => ({ ...topic, ...outcome })) };
+      const raftGroups = await host.topicIds.raftGroupsOf(topics.map(({ topicName }) => topicName));
+      const partitionRefs = sharePartitions.flatMap(({ topic, partition }) => {
+        const raftGroupId = raftGroups.get(topic)?.[partition];
+        return raftGroupId === undefined ? [] : [{ topic, partition, raftGroupId, offset: null }];
+      });
+      await reset(host, groupId, partitionRefs, context);
+      const deleted = new Set(topicsIn(partitionRefs));
+      const errorMessage = "Cannot delete the offsets: the group has none in this topic";
+      return (await withIds(host, topics)).map((topic) =>
+        deleted.has(topic.topicName)
+          ? { ...topic, errorCode: kafkaError.none }
+          : { ...topic, ...UNKNOWN_PARTITION, errorMessage, topicId: NO_UUID }
+      );
+    }, []);
+    return { ...outcome, responses };
   };
 }
 
@@ -233,10 +276,7 @@ function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
 async function reset(
   host: GroupsHost,
   groupId: string,
-  requested: readonly Omit<
-    RequestOf<typeof resetWorkMethod>["partitionRefs"][number],
-    "raftGroupId"
-  >[],
+  partitionRefs: RequestOf<typeof resetWorkMethod>["partitionRefs"],
   context: RequestContext,
 ): Promise<void> {
   const { workers } = await requireShareGroup(host, groupId, context);
@@ -244,18 +284,7 @@ async function reset(
     const message = `Cannot reset share group ${groupId}: stop its members first`;
     throw new KafkaRefusal(kafkaError.nonEmptyGroup, message);
   }
-  const partitionRefs = await Promise.all(requested.map(async (target) => {
-    const { partitions } = await host.queue.topic(target.topic);
-    const existing = partitions.find(({ partition }) => partition === target.partition);
-    if (existing !== undefined) return { ...target, raftGroupId: existing.raftGroupId };
-    const message = `Cannot reset group ${groupId}: ${target.topic} has no such partition`;
-    throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
-  }));
-  await resetWork(
-    coordinatorAccessFor(host, context.peer),
-    storedGroupName(groupId)!,
-    partitionRefs,
-  );
+  await resetWork(coordinatorAccessFor(host, context.peer), requireName(groupId), partitionRefs);
 }
 
 /** Deletes a share group and returns an error code, or null if no share group has that name. */

@@ -10,7 +10,7 @@ import { kafkaError } from "./error_codes.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
 
 /** The special session epochs that open and close a session. */
-const OPEN_EPOCH = 0;
+export const OPEN_EPOCH = 0;
 export const CLOSE_EPOCH = -1;
 /** The maximum number of sessions per connection. A client has one for each of its consumers. */
 const MAX_SESSIONS = 64;
@@ -55,6 +55,24 @@ type SessionRequest = Pick<
   KafkaRequest<"ShareFetch">,
   "groupId" | "memberId" | "shareSessionEpoch"
 >;
+
+/** The length of a UUID with dashes, which is Kafka's limit for the id of a member. */
+const MAX_MEMBER_ID_CHARACTERS = 36;
+/** The name of a session's worker is the member id, this separator and a unique suffix. */
+const WORKER_SEPARATOR = "@";
+
+export function isValidMemberId(memberId: string | null): boolean {
+  return memberId !== null && memberId !== "" && memberId.length <= MAX_MEMBER_ID_CHARACTERS;
+}
+
+/**
+ * Returns the id of the member that a worker represents. A member has one worker for each broker
+ * that it fetches from. Any other worker counts as a member of its own.
+ */
+export function memberIdOf(worker: string): string {
+  const end = worker.lastIndexOf(WORKER_SEPARATOR);
+  return end > 0 ? worker.slice(0, end) : worker;
+}
 
 export function partitionKey(topicId: string, partition: number): string {
   return `${topicId}/${partition}`;
@@ -173,8 +191,12 @@ export class ShareSessions {
       const [oldest] = sessions.keys();
       if (session === undefined && sessions.size >= MAX_SESSIONS) sessions.delete(oldest);
       // A member that reopens its session keeps the messages that it has acquired.
-      const retained = session ??
-        { ...NEW_WORKER, worker: this.newWorker(), unconfirmed: [], acquired: new Map() };
+      const retained = session ?? {
+        ...NEW_WORKER,
+        worker: (memberId ?? "").replaceAll(/[^!-~]/g, "_") + WORKER_SEPARATOR + this.newWorker(),
+        unconfirmed: [],
+        acquired: new Map(),
+      };
       const opened = {
         ...retained,
         groupId: groupId ?? "",

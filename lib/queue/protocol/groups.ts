@@ -26,11 +26,11 @@ export type AssignmentStrategy = "range" | "round_robin";
 export const strategy: t.Codec<AssignmentStrategy> = t.word("range", "round_robin");
 
 /**
- * Lets callers omit the last field of a request, which was added at a later feature level and has a
- * default.
+ * Lets callers omit the last fields of a request, which were added at a later feature level and have
+ * defaults.
  */
-function withOptional<Request, Reply, Field extends keyof Request>(
-  _field: Field,
+export function withOptional<Request, Reply, Field extends keyof Request>(
+  _fields: Field | readonly Field[],
   baseMethod: Method<Request, Reply>,
 ): Method<Omit<Request, Field> & Partial<Pick<Request, Field>>, Reply> {
   return baseMethod as never;
@@ -54,8 +54,8 @@ export const joinGroupMethod = withOptional(
     /** The name of the application, for display. */
     client: t.label,
     /**
-     * The topics to consume, at most `limits.topicsPerCoordinator`. All must exist, unless the member is
-     * `returning`.
+     * The topics to consume, at most `limits.largeGroupPartitions`. All must exist, unless the
+     * member is `returning`.
      */
     topics: t.list(t.name),
     /**

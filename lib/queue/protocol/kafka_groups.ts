@@ -5,6 +5,8 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { withOptional } from "./groups.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 import { COORDINATOR_LEVEL } from "./work.ts";
 
@@ -27,31 +29,38 @@ const instance = t.nullable(t.text);
  * Joins or rejoins a group. If other members are still awaited after `maxWaitMs`, the response is
  * `pending` and the request must be repeated. A member that does not repeat it is removed.
  */
-export const joinKafkaGroupMethod = method("manager.join_kafka_group", {
-  group: t.name,
-  member: t.text,
-  /**
-   * Whether the member id was generated for this join. Otherwise it must belong to an existing
-   * member.
-   */
-  isNew: t.flag,
-  instance,
-  client: t.text,
-  host: t.text,
-  sessionTimeoutMs: t.whole,
-  rebalanceTimeoutMs: t.whole,
-  protocolType: t.text,
-  protocols: t.list(t.record({ name: t.text, metadata: t.binary })),
-  maxWaitMs: t.whole,
-}, {
-  refusal,
-  pending: t.flag,
-  generation: t.whole,
-  protocol: t.text,
-  leader: t.text,
-  /** The members, which only the group leader receives because it computes the assignment. */
-  members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
-});
+export const joinKafkaGroupMethod = withOptional(
+  "canSkipAssignment",
+  method("manager.join_kafka_group", {
+    group: t.name,
+    member: t.text,
+    /**
+     * Whether the member id was generated for this join. Otherwise it must belong to an existing
+     * member.
+     */
+    isNew: t.flag,
+    instance,
+    client: t.text,
+    host: t.text,
+    sessionTimeoutMs: t.whole,
+    rebalanceTimeoutMs: t.whole,
+    protocolType: t.text,
+    protocols: t.list(t.record({ name: t.text, metadata: t.binary })),
+    maxWaitMs: t.whole,
+    /** Whether the client understands `skipsAssignment`. */
+    canSkipAssignment: t.since(THIRD_LEVEL, t.flag, false),
+  }, {
+    refusal,
+    pending: t.flag,
+    generation: t.whole,
+    protocol: t.text,
+    leader: t.text,
+    /** The members, which only the group leader receives because it computes the assignment. */
+    members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
+    /** Whether the group leader must keep the current assignment (KIP-814). */
+    skipsAssignment: t.since(THIRD_LEVEL, t.flag, false),
+  }),
+);
 export type JoinKafkaGroupRequest = RequestOf<typeof joinKafkaGroupMethod>;
 export type JoinKafkaGroupResponse = ResponseOf<typeof joinKafkaGroupMethod>;
 
@@ -61,11 +70,17 @@ const member = { group: t.name, generation: t.whole, member: t.text, instance };
  * Submits the group leader's assignments and returns the member's own assignment. `pending` works
  * as for a join.
  */
-export const syncKafkaGroupMethod = method("manager.sync_kafka_group", {
-  ...member,
-  assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
-  maxWaitMs: t.whole,
-}, { refusal, pending: t.flag, assignment: t.binary });
+export const syncKafkaGroupMethod = withOptional(
+  ["protocolType", "protocol"],
+  method("manager.sync_kafka_group", {
+    ...member,
+    assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
+    maxWaitMs: t.whole,
+    /** The protocol that the member expects the group to use, or null if it does not say. */
+    protocolType: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+    protocol: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+  }, { refusal, pending: t.flag, assignment: t.binary }),
+);
 export type SyncKafkaGroupRequest = RequestOf<typeof syncKafkaGroupMethod>;
 export type SyncKafkaGroupResponse = ResponseOf<typeof syncKafkaGroupMethod>;
 
@@ -98,9 +113,12 @@ export type LeaveKafkaGroupRequest = RequestOf<typeof leaveKafkaGroupMethod>;
 export type LeaveKafkaGroupResponse = ResponseOf<typeof leaveKafkaGroupMethod>;
 
 /**
- * Describes groups for Kafka clients. Groups of trilog's own clients have the protocol type
- * `trilog`.
+ * The protocol type in the description of a group whose partitions the coordinator assigns. The
+ * members are trilog's own clients or use the consumer protocol of KIP-848.
  */
+export const NATIVE_PROTOCOL_TYPE = "trilog";
+
+/** Describes groups for Kafka clients. */
 export const kafkaGroupsMethod = readMethod("manager.kafka_groups", {
   /** The groups to describe, or null to list all groups without their members. */
   groups: t.nullable(t.list(t.text)),

@@ -17,6 +17,8 @@ import { PEER } from "./peer.ts";
 const ACCEPT = 1;
 const RELEASE = 2;
 const RENEW = 4;
+/** A request that renews locks must not fetch. */
+const RENEWAL = { isRenewAck: true, maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxRecords: 0 };
 const topicId = "id";
 
 /** Sets up one message in the topic `jobs`, and a share group `g` that starts before it. */
@@ -38,7 +40,7 @@ async function shareWorld() {
     topicIds: {
       namesOf: (ids: string[]) =>
         Promise.resolve(new Map([...topics].filter(([id]) => ids.includes(id)))),
-      raftGroupsOf: () => Promise.resolve(new Map()),
+      raftGroupsOf: () => Promise.resolve(new Map([["jobs", ["p"]]])),
       idsOf: () => Promise.resolve(new Map([...topics].map(([id, name]) => [name, id]))),
     },
   } as unknown as GroupsHost;
@@ -63,6 +65,7 @@ async function shareWorld() {
       const response = await settle(ShareFetch!({
         ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs: 200, minBytes: 1 },
         ...{ maxBytes: 1_000, maxRecords: 9, batchSize: 9, shareAcquireMode: 0, isRenewAck: false },
+        ...(type === RENEW ? RENEWAL : {}),
         topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
         forgottenTopicsData: forgets ? [{ topicId, partitions: [0] }] : [],
       }, context));
@@ -79,7 +82,7 @@ async function shareWorld() {
       const response = await ShareFetch!({
         ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs, minBytes: 1 },
         ...{
-          maxBytes: 9_000,
+          maxBytes: 90_000,
           maxRecords: 99,
           batchSize: 99,
           shareAcquireMode: 0,
@@ -234,8 +237,8 @@ Deno.test("a share session counts its requests, and ends with its connection", (
     return typeof taken === "number" ? taken : taken.worker;
   };
   assertEquals(take(1), kafkaError.shareSessionNotFound);
-  assertEquals([take(0), take(1), take(2)], ["worker", "worker", "worker"]);
+  assertEquals([take(0), take(1), take(2)], ["m@worker", "m@worker", "m@worker"]);
   assertEquals(take(2), kafkaError.invalidShareSessionEpoch);
   assertEquals(take(3, { ...PEER }), kafkaError.shareSessionNotFound);
-  assertEquals([take(-1), take(3)], ["worker", kafkaError.shareSessionNotFound]);
+  assertEquals([take(-1), take(3)], ["m@worker", kafkaError.shareSessionNotFound]);
 });

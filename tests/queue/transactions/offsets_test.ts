@@ -76,7 +76,7 @@ class Member {
       rebalanceTimeoutMs: 30_000,
       subscribedTopicNames: [TOPIC],
       serverAssignor: null,
-      topicPartitions,
+      topicPartitions: memberEpoch === 0 ? [] : topicPartitions,
     });
   }
 }

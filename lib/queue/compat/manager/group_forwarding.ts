@@ -81,6 +81,7 @@ export class GroupForwarder {
       logger,
       leadership: this.newLeadership(),
       serve: this.serve,
+      isWorkGroup: () => false,
       canReceiveHeartbeats: () => true,
       refreshTopics: () => Promise.resolve(),
     };

@@ -30,6 +30,7 @@ import {
   type JoinKafkaGroupResponse,
   type KafkaGroupRefusal,
   kafkaGroupsMethod,
+  type KafkaGroupView,
   kafkaHeartbeatMethod,
   type KafkaHeartbeatRequest,
   type KafkaHeartbeatResponse,
@@ -45,14 +46,16 @@ import type { GroupContext, ServeGroups } from "./context.ts";
 import { GroupLiveness, type GroupSessions } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import {
+  canKeepAssignment,
+  chosenProtocol,
   ClassicRebalance,
   metadataOf,
   sameAs,
-  sameMetadata,
-  sharedProtocol,
+  sameProtocols,
   sizeOf,
   withoutMatching,
 } from "./classic_rebalance.ts";
+import { PendingSyncs } from "./pending_syncs.ts";
 
 export interface ClassicGroupCoordinatorOptions extends GroupContext {
   readonly responseThrottle: ResponseThrottle;
@@ -63,6 +66,8 @@ interface CommonFields {
   readonly term: number;
   readonly group: string;
 }
+
+type MemberIdentity = Pick<JoinedKafkaMember, "id" | "instance">;
 
 /** The interval at which the coordinator checks for expired sessions and rebalance timeouts. */
 const CHECK_INTERVAL_MS = 100;
@@ -77,6 +82,7 @@ export class ClassicGroupCoordinator {
   /** The join and sync requests that are waiting for other members. */
   private readonly changes: ChangeNotifier;
   private readonly rebalances = new Map<string, ClassicRebalance>();
+  private readonly pendingSyncs = new PendingSyncs();
   private readonly memory = new GroupMemory(storedSizeOf);
   private readonly checkTimer: PeriodicTask;
 
@@ -86,6 +92,7 @@ export class ClassicGroupCoordinator {
     leadership.onChange(() => {
       this.liveness.reset();
       this.rebalances.clear();
+      this.pendingSyncs.clear();
       this.changes.notify();
       this.checkTimer.reschedule();
     });
@@ -98,7 +105,8 @@ export class ClassicGroupCoordinator {
     serveBrokers(kafkaGroupsMethod, async ({ groups }, call) => {
       await leadership.barrier(call);
       if (this.isExpensiveToDescribe(groups)) await responseThrottle.acquire(call);
-      return { groups: kafkaGroupViews(machine.state, groups) };
+      const views = kafkaGroupViews(machine.state, groups);
+      return { groups: views.map((view) => this.withRebalance(view)) };
     });
     const { rebalances } = this;
     const hasGroups = () => machine.state.kafkaGroups.size + rebalances.size > 0;
@@ -122,23 +130,48 @@ export class ClassicGroupCoordinator {
     return names.reduce((sum, name) => sum + bytesOf(name), 0) > EXPENSIVE_DESCRIPTION_BYTES;
   }
 
+  /** Adds a rebalance that exists only in memory to the description of a group with members. */
+  private withRebalance(view: KafkaGroupView): KafkaGroupView {
+    const { name, protocol, members } = view;
+    if (!this.rebalances.has(name) || this.membersOf(name).length === 0) return view;
+    // A list of all groups omits their members.
+    const latest = members.length === 0 ? [] : this.latestMembersOf(name);
+    const assignments = new Map(members.map(({ id, assignment }) => [id, assignment]));
+    return {
+      ...view,
+      state: "rebalancing",
+      members: latest.map((member) => ({
+        ...member,
+        metadata: metadataOf(member, protocol),
+        assignment: assignments.get(member.id) ?? EMPTY_BYTES,
+      })),
+    };
+  }
+
   private async join(request: JoinKafkaGroupRequest, call: Call): Promise<JoinKafkaGroupResponse> {
     const { leadership } = this.options;
     const { group, maxWaitMs } = request;
     leadership.require(`join group ${group}`);
     const member = joinedMember(request);
     const refusal = this.joinRefusal(request, member);
-    if (refusal !== "none") return { ...waitingToJoin, refusal, pending: false };
+    if (refusal !== "none") return refusedJoin(refusal);
     const former = this.replaceableMember(request, member);
-    if (former !== null) return await this.replaceStaticMember(group, former, member);
+    if (former !== null) return await this.replaceStaticMember(request, former, member);
     // There must be no await before the member is added to the rebalance, because the next join is
     // validated against it.
     this.recordHeartbeat(group, member.id);
     if (!this.isInCurrentGeneration(group, member)) {
-      this.rebalance(group, request.protocolType).join(detachedCopy(member), this.nowMs);
+      const rebalance = this.rebalance(group, request.protocolType);
+      rebalance.join(detachedCopy(member), this.nowMs);
+      // The waiting join of another process with this instance id must be refused.
+      if (member.instance !== null) this.changes.notify();
       this.completeRebalanceIfReady(group);
       const isOver = () => leadership.term === null || !this.rebalances.get(group)?.has(member.id);
       await this.changes.wait(isOver, Math.min(maxWaitMs, call.deadlineMs / 2));
+      if (rebalance.wasRemoved(member.id)) {
+        const isFenced = rebalance.members.some(sameAs(member));
+        return refusedJoin(isFenced ? "fenced_instance" : "unknown_member");
+      }
       this.recordHeartbeat(group, member.id);
     }
     await leadership.barrier(call);
@@ -157,24 +190,19 @@ export class ClassicGroupCoordinator {
     member: JoinedKafkaMember,
   ): KafkaGroupRefusal {
     const { state } = this.options.machine;
-    const { id, instance } = member;
-    const current = this.membersOf(group);
     const rebalance = this.rebalances.get(group);
-    const isMember = current.some((candidate) => candidate.id === id) ||
-      (rebalance?.has(id) ?? false);
-    if (!isNew && !isMember) return this.nonMemberRefusal(group, instance);
-    const joining = rebalance?.members ?? [];
-    const others = [...withoutMatching(current, joining), ...joining]
-      .filter((candidate) => !sameAs(candidate)(member));
+    const others = this.latestMembersOf(group).filter((candidate) => !sameAs(candidate)(member));
     const type = rebalance?.protocolType ?? state.kafkaGroups.get(group)?.protocolType;
     const hasOtherProtocolType = others.length > 0 && type !== protocolType;
     const nativeMembers = state.groups.get(group)?.members.length ?? 0;
     if (
-      nativeMembers > 0 || hasOtherProtocolType ||
-      sharedProtocol(member, [member, ...others]) === null
+      nativeMembers > 0 || hasOtherProtocolType || this.options.isWorkGroup(group) ||
+      chosenProtocol(member, [member, ...others]) === null
     ) {
       return "inconsistent_protocol";
     }
+    const identityRefusal = isNew ? "none" : this.identityRefusal(group, member);
+    if (identityRefusal !== "none") return identityRefusal;
     const sizeBytes = [member, ...others].reduce((sum, candidate) => sum + sizeOf(candidate), 0);
     const exceedsGroupLimit = !state.groups.has(group) &&
       state.groups.size >= shareOf(state, limits.groups);
@@ -196,12 +224,12 @@ export class ClassicGroupCoordinator {
     const former = this.membersOf(group).find(({ instance }) => instance === joined.instance);
     const isStable = kafkaGroup.state === "stable" && !this.rebalances.has(group);
     if (former === undefined || former.id === joined.id || !isStable) return null;
-    return sameMetadata(former, joined, kafkaGroup.protocol) ? former.id : null;
+    return canKeepAssignment(kafkaGroup, former, joined) ? former.id : null;
   }
 
   /** Gives a restarted static member the assignment of its predecessor, without a rebalance. */
   private async replaceStaticMember(
-    group: string,
+    { group, canSkipAssignment }: JoinKafkaGroupRequest,
     former: string,
     joined: JoinedKafkaMember,
   ): Promise<JoinKafkaGroupResponse> {
@@ -210,9 +238,13 @@ export class ClassicGroupCoordinator {
     // Another process with the same instance id may have joined first, or the leadership may have
     // changed.
     if (this.memberOf(group, joined.id) === undefined) return waitingToJoin;
-    // The response names the predecessor as the group leader, so that the new member does not
-    // compute an assignment.
-    return { ...this.joined(group, joined.id), leader: former, members: [] };
+    const response = this.joined(group, joined.id);
+    if (response.leader !== joined.id) return response;
+    // The group leader must not compute an assignment. If it cannot be told so (KIP-814), the
+    // response names its predecessor as the group leader.
+    return canSkipAssignment
+      ? { ...response, skipsAssignment: true }
+      : { ...response, leader: former, members: [] };
   }
 
   /**
@@ -223,9 +255,7 @@ export class ClassicGroupCoordinator {
     const kafkaGroup = this.kafkaGroup(group);
     if (kafkaGroup === undefined || this.isRebalancing(group)) return false;
     const existing = this.memberOf(group, member.id)?.joined;
-    if (existing === undefined || !sameMetadata(existing, member, kafkaGroup.protocol)) {
-      return false;
-    }
+    if (existing === undefined || !sameProtocols(existing, member)) return false;
     // The group leader rejoins in order to trigger a rebalance, for example after partitions were
     // added.
     return kafkaGroup.state === "assigning" || kafkaGroup.leader !== member.id;
@@ -246,6 +276,7 @@ export class ClassicGroupCoordinator {
       protocol,
       leader,
       members: leader === member ? all : [],
+      skipsAssignment: false,
     };
   }
 
@@ -253,9 +284,9 @@ export class ClassicGroupCoordinator {
     const { leadership } = this.options;
     const { group, member, generation, assignments, maxWaitMs } = request;
     leadership.require(`assign partitions of group ${group}`);
-    if (
-      this.memberRefusal(request, true) === "none" && this.kafkaGroup(group)?.state === "assigning"
-    ) {
+    const isAccepted = this.syncRefusal(request) === "none";
+    if (isAccepted) this.pendingSyncs.recordSync(group, member);
+    if (isAccepted && this.kafkaGroup(group)?.state === "assigning") {
       if (this.kafkaGroup(group)?.leader === member) {
         if (this.isTooLargeWith(request)) return { ...UNASSIGNED, refusal: "group_full" };
         await this.options.refreshTopics(this.topicsIn(request));
@@ -273,12 +304,21 @@ export class ClassicGroupCoordinator {
     }
     await leadership.barrier(call);
     leadership.require(`assign partitions of group ${group}`);
-    const refusal = this.memberRefusal(request, true);
+    const refusal = this.syncRefusal(request);
     const kafkaGroup = this.kafkaGroup(group);
     if (refusal !== "none") return { ...UNASSIGNED, refusal };
     this.recordHeartbeat(group, member);
     const assignment = this.memberOf(group, member)?.assignment ?? EMPTY_BYTES;
     return { refusal, pending: kafkaGroup?.state === "assigning", assignment };
+  }
+
+  private syncRefusal(request: SyncKafkaGroupRequest): KafkaGroupRefusal {
+    const refusal = this.memberRefusal(request, true);
+    if (refusal !== "none" && refusal !== "rebalance_in_progress") return refusal;
+    const { protocolType, protocol } = this.kafkaGroup(request.group)!;
+    const isConsistent = (request.protocolType ?? protocolType) === protocolType &&
+      (request.protocol ?? protocol) === protocol;
+    return isConsistent ? refusal : "inconsistent_protocol";
   }
 
   private topicsIn({ group, assignments }: SyncKafkaGroupRequest): readonly string[] {
@@ -344,18 +384,32 @@ export class ClassicGroupCoordinator {
     { group, generation, member, instance }: Omit<KafkaHeartbeatRequest, "commits">,
     rejoins: boolean,
   ): KafkaGroupRefusal {
-    if (this.memberOf(group, member) === undefined) return this.nonMemberRefusal(group, instance);
+    const refusal = this.identityRefusal(group, { id: member, instance });
+    if (refusal !== "none") return refusal;
+    if (this.memberOf(group, member) === undefined) return "unknown_member";
     const current = this.options.machine.state.groups.get(group)?.generation;
     if (current !== generation) return "illegal_generation";
     return rejoins && this.isRebalancing(group) ? "rebalance_in_progress" : "none";
   }
 
-  /** Returns the refusal for a caller that is not a member. */
-  private nonMemberRefusal(group: string, instance: string | null): KafkaGroupRefusal {
-    const isInstanceInUse = this.membersOf(group).some((candidate) =>
-      candidate.instance === instance
-    );
-    return instance !== null && isInstanceInUse ? "fenced_instance" : "unknown_member";
+  /** Returns `none` if a member has this id and, unless it is null, this instance id. */
+  private identityRefusal(group: string, { id, instance }: MemberIdentity): KafkaGroupRefusal {
+    const found = this.findMember(group, { id, instance });
+    if (found === undefined) return "unknown_member";
+    return found.id === id ? "none" : "fenced_instance";
+  }
+
+  /**
+   * Finds a member by its instance id or, if that is null, by its id. A static member that is
+   * waiting to join takes precedence over its predecessor.
+   */
+  private findMember(
+    group: string,
+    { id, instance }: MemberIdentity,
+  ): JoinedKafkaMember | undefined {
+    const matches = (member: JoinedKafkaMember) =>
+      instance === null ? member.id === id : member.instance === instance;
+    return this.rebalances.get(group)?.members.find(matches) ?? this.membersOf(group).find(matches);
   }
 
   private isRebalancing(group: string): boolean {
@@ -366,27 +420,27 @@ export class ClassicGroupCoordinator {
     { group, members }: LeaveKafkaGroupRequest,
   ): Promise<LeaveKafkaGroupResponse> {
     this.options.leadership.require(`leave group ${group}`);
-    const rebalance = this.rebalances.get(group);
-    const leaving: string[] = [];
-    const refusals = members.map(({ id, instance }): KafkaGroupRefusal => {
-      const found = this.kafkaGroup(group)?.members.find(({ joined }) =>
-        instance === null ? joined.id === id : joined.instance === instance
-      )?.joined;
-      const isNew = rebalance?.has(id) ?? false;
-      rebalance?.leave(id);
-      if (found === undefined) return isNew ? "none" : "unknown_member";
-      if (id !== "" && found.id !== id) return "fenced_instance";
-      leaving.push(found.id);
+    const leaving = new Set<string>();
+    const refusals = members.map((identity): KafkaGroupRefusal => {
+      const found = this.findMember(group, identity);
+      if (found === undefined || leaving.has(found.id)) return "unknown_member";
+      if (identity.id !== "" && found.id !== identity.id) return "fenced_instance";
+      leaving.add(found.id);
+      // If the member is waiting to replace its predecessor, the predecessor is removed too.
+      const stored = this.membersOf(group).find(sameAs(found));
+      if (stored !== undefined && identity.instance !== null) leaving.add(stored.id);
       return "none";
     });
-    if (leaving.length > 0) await this.remove(group, leaving);
+    if (leaving.size > 0) await this.remove(group, [...leaving]);
     return { refusals };
   }
 
   /** Removes members from a group. The remaining members have to rejoin. */
   private async remove(group: string, members: readonly string[]): Promise<void> {
     for (const member of members) this.rebalances.get(group)?.leave(member);
-    await this.run(removeKafkaMembers, group, { members });
+    this.changes.notify();
+    const isStored = members.some((member) => this.memberOf(group, member) !== undefined);
+    if (isStored) await this.run(removeKafkaMembers, group, { members });
     this.completeRebalanceIfReady(group);
   }
 
@@ -400,18 +454,30 @@ export class ClassicGroupCoordinator {
       if (kafkaGroup.state === "rebalancing" && kafkaGroup.members.length > 0) {
         this.rebalance(name, protocolType);
       }
+      // An earlier leader may have received the other members' SyncGroup requests.
+      if (kafkaGroup.state === "assigning") this.expectSyncs(name, [kafkaGroup.leader]);
     }
     for (const group of this.rebalances.keys()) this.completeRebalanceIfReady(group);
     if (!this.options.canReceiveHeartbeats()) return;
     const timedOut = this.liveness.expiredMembers(this.sessions(), this.nowMs);
-    for (const [group, timedOutInGroup] of Map.groupBy(timedOut, ({ group }) => group)) {
-      const members = timedOutInGroup.map(({ member }) => member);
+    const expelled = this.pendingSyncs.takeLate(state, this.nowMs);
+    for (const { group, member } of timedOut) {
+      expelled.set(group, [...expelled.get(group) ?? [], member]);
+    }
+    for (const [group, members] of expelled) {
       this.options.logger.info("expelling members of a Kafka consumer group", {
         group,
         members: members.join(","),
       });
       this.remove(group, members).catch((thrown) => this.logFailure(group, thrown));
     }
+  }
+
+  private expectSyncs(group: string, members: readonly string[]): void {
+    const kafkaGroup = this.kafkaGroup(group);
+    if (kafkaGroup?.state !== "assigning" || this.rebalances.has(group)) return;
+    const { generation } = this.options.machine.state.groups.get(group)!;
+    this.pendingSyncs.expect(kafkaGroup, generation, members, this.nowMs);
   }
 
   /** Returns the members of all groups, including those that are still waiting to join. */
@@ -433,6 +499,7 @@ export class ClassicGroupCoordinator {
     if (existing !== undefined) return existing;
     const started = new ClassicRebalance(protocolType, this.nowMs);
     this.rebalances.set(group, started);
+    this.pendingSyncs.cancel(group);
     this.changes.notify();
     this.checkTimer.reschedule();
     return started;
@@ -449,20 +516,22 @@ export class ClassicGroupCoordinator {
     ) {
       return;
     }
-    const { members, protocolType } = rebalance;
+    const { members: joined, protocolType } = rebalance;
+    const members = [...joined, ...rebalance.absentStaticMembers(kafkaGroup)];
     const former = this.membersOf(group).map(({ id }) => id);
     const isEmpty = members.length === 0;
     if (isEmpty && former.length === 0) return void this.rebalances.delete(group);
     const leader = isEmpty ? null : rebalance.leader(kafkaGroup);
-    const protocol = leader === null ? null : sharedProtocol(leader, members);
+    const protocol = leader === null ? null : chosenProtocol(leader, members);
     rebalance.isCompleting = true;
     const forming = leader === null || protocol === null
       ? this.run(removeKafkaMembers, group, { members: former })
       : this.run(formKafkaGroup, group, { protocolType, protocol, leader: leader.id, members });
     forming.catch((thrown) => this.logFailure(group, thrown)).finally(() => {
       if (this.rebalances.get(group) === rebalance) this.rebalances.delete(group);
+      this.expectSyncs(group, members.map(({ id }) => id));
       this.changes.notify();
-      const departed = members.map(({ id }) => id).filter((id) => !rebalance.has(id));
+      const departed = joined.map(({ id }) => id).filter((id) => !rebalance.has(id));
       if (departed.length === 0 || leadership.term === null) return;
       // These members left after the command was proposed. Unless they are removed, the group waits
       // for them.
@@ -495,6 +564,12 @@ export class ClassicGroupCoordinator {
     return this.kafkaGroup(group)?.members.map(({ joined }) => joined) ?? [];
   }
 
+  /** Returns the members that are waiting to join, and the others of the current generation. */
+  private latestMembersOf(group: string): JoinedKafkaMember[] {
+    const joining = this.rebalances.get(group)?.members ?? [];
+    return [...withoutMatching(this.membersOf(group), joining), ...joining];
+  }
+
   private memberOf(group: string, id: string): KafkaGroup["members"][number] | undefined {
     return this.kafkaGroup(group)?.members.find(({ joined }) => joined.id === id);
   }
@@ -516,7 +591,12 @@ const waitingToJoin: JoinKafkaGroupResponse = {
   protocol: "",
   leader: "",
   members: [],
+  skipsAssignment: false,
 };
+
+function refusedJoin(refusal: KafkaGroupRefusal): JoinKafkaGroupResponse {
+  return { ...waitingToJoin, refusal, pending: false };
+}
 
 function joinedMember(request: JoinKafkaGroupRequest): JoinedKafkaMember {
   const { member: id, instance, client, host, protocols } = request;

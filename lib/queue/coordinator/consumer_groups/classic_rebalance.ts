@@ -5,6 +5,7 @@
  */
 
 import { equalBytes } from "../../../base/bytes.ts";
+import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { JoinedKafkaMember, KafkaGroup } from "./state/group_records.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 
@@ -16,6 +17,8 @@ const MAX_INITIAL_DELAY_MS = 3_000;
 export class ClassicRebalance {
   /** The members that have joined, in the order of their first join request. */
   private readonly joined = new Map<string, JoinedKafkaMember>();
+  /** The members that had joined and were then removed. Their waiting joins must be refused. */
+  private readonly removed = new Set<string>();
   private lastNewMemberMs: number;
   private cachedBytes: number | null = null;
   /** Whether the command that starts the next generation is in flight. */
@@ -41,21 +44,26 @@ export class ClassicRebalance {
     return this.joined.has(member);
   }
 
+  wasRemoved(member: string): boolean {
+    return this.removed.has(member);
+  }
+
   /** Adds a member, or updates its protocols if it has already joined. */
   join(member: JoinedKafkaMember, nowMs: number): void {
     if (!this.joined.has(member.id)) this.lastNewMemberMs = nowMs;
     if (member.instance !== null) {
       for (const { id, instance } of this.joined.values()) {
-        if (instance === member.instance && id !== member.id) this.joined.delete(id);
+        if (instance === member.instance && id !== member.id) this.leave(id);
       }
     }
     this.joined.set(member.id, member);
+    this.removed.delete(member.id);
     this.cachedBytes = null;
   }
 
   leave(member: string): void {
     this.cachedBytes = null;
-    this.joined.delete(member);
+    if (this.joined.delete(member)) this.removed.add(member);
   }
 
   /**
@@ -73,8 +81,16 @@ export class ClassicRebalance {
       this.joined.has(id) ||
       (instance !== null && members.some((member) => member.instance === instance));
     if (former.every(({ joined }) => hasRejoined(joined))) return true;
+    // Static members stay until their sessions expire, but one member must join to be the leader.
+    if (members.length === 0 && this.absentStaticMembers(group).length > 0) return false;
     const timeouts = former.map(({ joined }) => joined.rebalanceTimeoutMs);
     return nowMs - this.startedMs >= Math.max(...timeouts);
+  }
+
+  /** Returns the static members that have not rejoined. They remain in the next generation. */
+  absentStaticMembers(group: KafkaGroup | undefined): JoinedKafkaMember[] {
+    const former = group?.members.map(({ joined }) => joined) ?? [];
+    return withoutMatching(former, this.members).filter(({ instance }) => instance !== null);
   }
 
   /**
@@ -87,17 +103,23 @@ export class ClassicRebalance {
 }
 
 /**
- * Returns the first protocol of the member `preferringMember` that all members support, or null if there is
- * none.
+ * Returns the protocol that most members prefer among those that all members support, or null if
+ * there is none. The order of the protocols of `leader` decides a tie.
  */
-export function sharedProtocol(
-  preferringMember: JoinedKafkaMember,
+export function chosenProtocol(
+  leader: JoinedKafkaMember,
   members: readonly JoinedKafkaMember[],
 ): string | null {
-  const shared = preferringMember.protocols.find(({ name }) =>
+  const shared = leader.protocols.map(({ name }) => name).filter((name) =>
     members.every(({ protocols }) => protocols.some((protocol) => protocol.name === name))
   );
-  return shared?.name ?? null;
+  const votes = new Map(shared.map((name) => [name, 0]));
+  for (const { protocols } of members) {
+    const preferred = protocols.find(({ name }) => votes.has(name))?.name;
+    if (preferred !== undefined) votes.set(preferred, votes.get(preferred)! + 1);
+  }
+  const most = Math.max(...votes.values());
+  return shared.find((name) => votes.get(name) === most) ?? null;
 }
 
 /** Returns a member's metadata for a protocol. */
@@ -132,12 +154,29 @@ export function withoutMatching(
   );
 }
 
-/** Returns whether two members have the same metadata for a protocol. */
-export function sameMetadata(
-  left: JoinedKafkaMember,
-  right: JoinedKafkaMember,
-  protocol: string,
+/** Returns whether two members offer the same protocols with the same metadata. */
+export function sameProtocols(left: JoinedKafkaMember, right: JoinedKafkaMember): boolean {
+  return left.protocols.length === right.protocols.length &&
+    left.protocols.every(({ name, metadata }) =>
+      right.protocols.some((other) => other.name === name && equalBytes(other.metadata, metadata))
+    );
+}
+
+/**
+ * Returns whether a restarted static member can keep the assignment of its predecessor. Its
+ * metadata usually differs, because the metadata includes the partitions that a member owns.
+ */
+export function canKeepAssignment(
+  { members, leader, protocol, protocolType }: KafkaGroup,
+  former: JoinedKafkaMember,
+  restarted: JoinedKafkaMember,
 ): boolean {
-  return equalBytes(metadataOf(left, protocol), metadataOf(right, protocol)) &&
-    right.protocols.some(({ name }) => name === protocol);
+  const after = members.map(({ joined }) => joined.id === former.id ? restarted : joined);
+  // A tie is no reason to change the protocol.
+  const { protocols } = after.find(({ id }) => id === leader) ?? restarted;
+  const current = protocols.filter(({ name }) => name === protocol);
+  const tieBreaker = { ...restarted, protocols: [...current, ...protocols] };
+  const topicsOf = (member: JoinedKafkaMember) =>
+    subscribedTopics(protocolType, metadataOf(member, protocol)).toSorted().join();
+  return chosenProtocol(tieBreaker, after) === protocol && topicsOf(former) === topicsOf(restarted);
 }

@@ -70,6 +70,8 @@ export interface GroupContext {
   readonly logger: Logger;
   readonly leadership: GroupLeadership;
   readonly serve: ServeGroups;
+  /** Returns whether a work group has this name, so that no consumer group can be given it. */
+  readonly isWorkGroup: (group: string) => boolean;
   /** Returns whether heartbeats can reach this server. No session expires while they cannot. */
   readonly canReceiveHeartbeats: () => boolean;
   /**

@@ -11,7 +11,7 @@ import { ResponseThrottle } from "../../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Batcher } from "../../../base/batcher.ts";
 import { FIRST_LEVEL, SECOND_LEVEL } from "../../../base/levels.ts";
-import { isValidName } from "../../../base/limits.ts";
+import { isValidName, limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import { type Call, RpcServer } from "../../../consensus/net/rpc.ts";
@@ -23,10 +23,12 @@ import { ClassicGroupCoordinator } from "./classic_group_coordinator.ts";
 import { decodeCommandResult, encodeCommand as encodeChange } from "../../metadata/command.ts";
 import type { ConsumerGroup } from "./state/group_records.ts";
 import type { GroupCommand } from "./state/group_state.ts";
+import { addGroupTopic } from "./state/groups.ts";
 import { serve } from "../../protocol/calls.ts";
 import { groupsImportedMethod, joinGroupMethod, metadataUpdateMethod } from "../../protocol/mod.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
+import { splitIntoChunks } from "./command_chunks.ts";
 import { partitionIdsOf } from "./membership_state.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
 
@@ -114,6 +116,8 @@ export class MembershipService {
       logger,
       leadership: this.newLeadership(),
       serve: (method, run, allowedCallers) => serve(this.rpc, method, run, allowedCallers),
+      // Earlier releases let a classic group take the name of a work group.
+      isWorkGroup: (name) => machine.group(name) !== undefined && !machine.members.groups.has(name),
       canReceiveHeartbeats: () =>
         clock.monotonicMs() - this.lastManagerResponseMs < MANAGER_CONTACT_TIMEOUT_MS,
       refreshTopics: async (topics) => void await this.lookups.add(topics),
@@ -151,6 +155,20 @@ export class MembershipService {
       }
       return handler(request, call);
     });
+  }
+
+  /**
+   * Records that a group has an offset in a topic. A member may commit for a topic that the group
+   * has never been assigned, and descriptions and backups find offsets by the group's topics.
+   */
+  async recordTopic(group: string, topic: string): Promise<void> {
+    const { members } = this.options.machine;
+    const topics = members.groups.get(group)?.topics;
+    if (topics === undefined || topics.length >= limits.largeGroupPartitions) return;
+    if (topics.includes(topic)) return;
+    await this.ready();
+    await this.lookups.add([topic]);
+    await this.run(addGroupTopic, { group, topic });
   }
 
   /** Ends the leadership. Waiting callers are released and must retry at the next leader. */
@@ -261,7 +279,9 @@ export class MembershipService {
         return (stored && partitionIdsOf(stored).join()) !== partitions?.join();
       });
     const { version } = metadata;
-    if (topics.length > 0) await this.propose({ kind: "topics", version, topics });
+    for (const chunk of splitIntoChunks(topics, ({ name }) => name, () => 0)) {
+      await this.propose({ kind: "topics", version, topics: chunk });
+    }
     this.version = version;
     this.groups.check();
   }

@@ -65,6 +65,8 @@ export class MembershipState implements GroupsState {
   /** The version of the cluster metadata from which `topics` was copied. */
   version = 0;
   placementVersion = 0;
+  /** It is set by the first command that is applied at feature level 3. */
+  allowsLargeGroups = false;
   private readonly partitionsById = new Map<string, { topic: GroupTopic; partition: number }>();
   private readonly added = new AddedPartitions();
   private readonly grantsCache = new WeakMap<ConsumerGroup, ReadonlyMap<string, GroupPartition>>();
@@ -76,6 +78,7 @@ export class MembershipState implements GroupsState {
 
   /** Applies a group command, and returns its encoded result or refusal. */
   run(bytes: Uint8Array, context: ApplyContext): Uint8Array {
+    this.allowsLargeGroups ||= levelOf(context) >= THIRD_LEVEL;
     try {
       const [requestId, name, fields] = unpack(bytes) as readonly [string, string, Packable];
       const command = commands.get(name);
@@ -97,6 +100,7 @@ export class MembershipState implements GroupsState {
     level: number = FIRST_LEVEL,
   ): void {
     if (version < this.version) return;
+    this.allowsLargeGroups ||= level >= THIRD_LEVEL;
     // The first `topics` command lists the topics that imported groups already consumed, so none of
     // the partitions in that command counts as added.
     if (level >= THIRD_LEVEL && this.version > 0) {
@@ -243,6 +247,7 @@ export class MembershipState implements GroupsState {
       ),
       requests: this.requests.stored(),
       added: this.added.store(),
+      allowsLargeGroups: this.allowsLargeGroups,
     });
   }
 
@@ -254,6 +259,7 @@ export class MembershipState implements GroupsState {
     members.epoch = stored.epoch;
     members.requests.load(stored.requests);
     members.added.load(stored.added);
+    members.allowsLargeGroups = stored.allowsLargeGroups;
     return members;
   }
 }
@@ -272,4 +278,5 @@ const storedMembers = t.record({
   groups: t.list(t.binary),
   requests: t.list(storedRequest),
   added: t.since(THIRD_LEVEL, storedAddedPartitions, null),
+  allowsLargeGroups: t.since(THIRD_LEVEL, t.flag, false),
 });

@@ -224,7 +224,11 @@ export class NativeGroupCoordinator {
 
   private async join(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
     const { group } = request;
-    refuseTopicCount(this.options.machine.state, request);
+    // The state machine applies the limit of its feature level, which may rise with this join.
+    refuseTopicCount({
+      groupsShare: this.options.machine.state.groupsShare,
+      allowsLargeGroups: true,
+    }, request);
     this.options.leadership.require(`join group ${group}`);
     if (this.joiningBytes > MAX_JOINING_BYTES) {
       const state = "too many members are joining at the same time; try again";
@@ -364,6 +368,8 @@ export class NativeGroupCoordinator {
   private isNewestHeartbeat(group: string, id: string, generation: number): boolean {
     const member = this.membersOf(group).find((candidate) => candidate.id === id)!;
     if (generation < (this.acknowledgedGenerations.get(member) ?? 0)) return false;
+    // A generation that was never issued would make all later heartbeats look out of date.
+    if (generation > this.options.machine.state.groups.get(group)!.generation) return false;
     this.acknowledgedGenerations.set(member, generation);
     return true;
   }
@@ -442,7 +448,9 @@ export class NativeGroupCoordinator {
 
   private requireMember({ group: groupName, member, instance, suspends }: Heartbeat) {
     const group = this.options.machine.state.groups.get(groupName);
-    const existing = group?.members.find(({ id }) => id === member);
+    const existing = group?.members.find((one) =>
+      one.id === member && (instance === null || one.instance === instance)
+    );
     // A suspended member (a static member that has stopped) has to join again, because another
     // process may take its partitions at any moment.
     if (existing !== undefined && (suspends || !existing.isSuspended)) return group!;

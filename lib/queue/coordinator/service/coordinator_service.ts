@@ -173,6 +173,11 @@ export class CoordinatorService {
       handle: this.handle.bind(this),
       transactionCoordinatorOf: async (coordinatorPartition) =>
         (await this.leadership(coordinatorPartition)).transactions,
+      recordTopic: async (coordinatorPartition, group, topic) => {
+        if (coordinatorPartition.replica.level < THIRD_LEVEL) return;
+        const { groupCoordinator } = await this.leadership(coordinatorPartition);
+        await groupCoordinator.recordTopic(group, topic);
+      },
     });
   }
 
@@ -759,7 +764,14 @@ function offsetsIn(
           return groupResponse.encode({ offset: null });
         }
       }
-      return await changeOffset(leadership.offsetManager, partitionRef, command);
+      const response = await changeOffset(leadership.offsetManager, partitionRef, command);
+      if (command.kind === "keep_offset" && coordinatorPartition.replica.level >= THIRD_LEVEL) {
+        // This throws if the commit was refused.
+        const { offset } = groupResponse.decode(response);
+        const { groupCoordinator } = leadership;
+        if (offset !== null) await groupCoordinator.recordTopic(command.group, partitionRef.topic);
+      }
+      return response;
     },
   };
 }

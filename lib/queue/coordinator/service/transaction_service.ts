@@ -55,6 +55,12 @@ export interface TransactionOptions {
   readonly transactionCoordinatorOf: (
     coordinatorPartition: CoordinatorPartition,
   ) => Promise<TransactionCoordinator>;
+  /** Records that a group has an offset in a topic. */
+  readonly recordTopic: (
+    coordinatorPartition: CoordinatorPartition,
+    group: string,
+    topic: string,
+  ) => Promise<void>;
 }
 
 const MAX_ID_LENGTH = 1_000;
@@ -66,7 +72,7 @@ export function serveTransactions(options: TransactionOptions): void {
 }
 
 function serveChanges(
-  { access, queue, handle, transactionCoordinatorOf }: TransactionOptions,
+  { access, queue, handle, transactionCoordinatorOf, recordTopic }: TransactionOptions,
   owners: TransactionOwners,
 ): void {
   handle(
@@ -119,6 +125,9 @@ function serveChanges(
     const { principal } = effectiveCall(call, request.asker, transactionOffsetsMethod.name);
     for (const { partitionRef: topicPartition } of request.offsets) {
       access.authorize(principal, "consume", topicPartition.topic);
+    }
+    for (const topic of new Set(request.offsets.map(({ partitionRef }) => partitionRef.topic))) {
+      await recordTopic(coordinatorPartition, request.group, topic);
     }
     const offsetsStored = (await transactionCoordinatorOf(coordinatorPartition)).holdOffsets(
       request,

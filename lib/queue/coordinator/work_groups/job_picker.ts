@@ -14,7 +14,7 @@ import { classesOfQueues, QUEUE_COUNT } from "./job_states.ts";
 import { needsOwnResponse } from "./message_cache.ts";
 import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
 import type { Rotation } from "./rotation.ts";
-import { hasRoom, type JobRequest, type Round } from "./round.ts";
+import { fits, hasRoom, type JobRequest, type Round, sizeOfJob } from "./round.ts";
 import { jobOf } from "./workers.ts";
 
 const SUSPECT_QUEUES = classesOfQueues("suspect");
@@ -71,12 +71,13 @@ export class JobPicker {
       if (record === null) return;
       const isAlone = isSuspect || needsOwnResponse(record);
       if (isAlone && jobs.length > 0) return;
+      if (!fits(pending, record)) return;
       rotation.advance(queues, number);
       const queue = this.candidates[number].at(-1)!;
       const { sharePartition } = queue.owner;
       const kind = jobs.length < immediate ? "take" : "prefetch";
       this.round.changes.add(sharePartition.number, kind, record.offset, record.offset + 1);
-      pending.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
+      pending.bytes += sizeOfJob(record);
       jobs.push(jobOf(sharePartition, record, isSuspect));
       queue.servedAt = servedAt;
       queue.due.shift();

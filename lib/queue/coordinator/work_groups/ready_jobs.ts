@@ -86,6 +86,8 @@ const REFILL_THRESHOLD = 256;
 /** Prefetching stops while this many jobs are waiting for their keys. */
 const MAX_BLOCKED_JOBS = 10_000;
 
+type JobFilter = (record: BatchRecord) => boolean;
+
 export class ReadyJobs {
   private readonly due = new BinaryHeap<DueRange>((left, right) =>
     left.untilMs - right.untilMs || left.from - right.from
@@ -141,16 +143,18 @@ export class ReadyJobs {
 
   /**
    * Returns the next ready job, or null if there is none. Records the change for that job and for
-   * any skipped jobs.
+   * any skipped jobs. It also returns null if `fits` refuses the next job, which stays the next.
    */
-  take(nowMs: number, recordChange: RecordChange): BatchRecord | null {
+  take(
+    nowMs: number,
+    recordChange: RecordChange,
+    fits: JobFilter = () => true,
+  ): BatchRecord | null {
     for (const { offset, kind } of this.missing.splice(0)) recordChange(kind, offset, offset + 1);
     if (this.keysRecoveredTo < this.keyRecoveryEnd || this.isUnknownKeyRunning()) return null;
-    for (
-      let record = this.dueRecords.shift();
-      record !== undefined;
-      record = this.dueRecords.shift()
-    ) {
+    while (this.dueRecords.length > 0) {
+      if (!fits(this.dueRecords[0])) return null;
+      const record = this.dueRecords.shift()!;
       if (this.isWaiting(record.offset, nowMs) && this.tryDeliver(record, nowMs, recordChange)) {
         return record;
       }
@@ -160,7 +164,7 @@ export class ReadyJobs {
       this.wasFull = true;
       return null;
     }
-    return this.takeNew(nowMs, recordChange);
+    return this.takeNew(nowMs, recordChange, fits);
   }
 
   private isUnknownKeyRunning(): boolean {
@@ -171,12 +175,10 @@ export class ReadyJobs {
     return false;
   }
 
-  private takeNew(nowMs: number, recordChange: RecordChange): BatchRecord | null {
-    for (
-      let record = this.newRecords.shift();
-      record !== undefined;
-      record = this.newRecords.shift()
-    ) {
+  private takeNew(nowMs: number, recordChange: RecordChange, fits: JobFilter): BatchRecord | null {
+    while (this.newRecords.length > 0) {
+      if (!fits(this.newRecords[0])) return null;
+      const record = this.newRecords.shift()!;
       const { offset } = record;
       this.skipGap(offset, recordChange);
       this.next = offset + 1;

@@ -15,7 +15,7 @@ import {
 } from "./job_supply.ts";
 import { READ_RETRY_DELAY_MS } from "./partition_scan.ts";
 import { ReadyJobs } from "./ready_jobs.ts";
-import { hasRoom, type JobRequest, type Round } from "./round.ts";
+import { fits, hasRoom, type JobRequest, type Round, sizeOfJob } from "./round.ts";
 import { jobOf } from "./workers.ts";
 
 interface BufferedPartition {
@@ -41,9 +41,9 @@ export class SecondLevelSupply implements JobSource {
       while (hasRoom(pending, maxJobs)) {
         const record = ready.take(nowMs, (kind, from, to, untilMs = 0) => {
           changes.add(sharePartition.number, kind, from, to, { untilMs });
-        });
+        }, (next) => fits(pending, next));
         if (record === null) break;
-        pending.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
+        pending.bytes += sizeOfJob(record);
         pending.jobs.push(jobOf(sharePartition, record, false));
       }
       ready.fill(nowMs);

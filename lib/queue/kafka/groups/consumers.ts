@@ -1,5 +1,5 @@
 /**
- * This module handles ConsumerGroupHeartbeat and ConsumerGroupDescribe, the consumer protocol in
+ * This module handles ConsumerGroupHeartbeat, the request of the consumer protocol in
  * which the server assigns partitions (KIP-848). The group coordinator treats these consumers like
  * members that use trilog's own client, so their groups have the protocol type "trilog". A
  * partition moves to another member only after its current owner has released it. A commit is
@@ -7,30 +7,28 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
-import { describedTopics, visibleDescription } from "../../access/group_visibility.ts";
 import {
-  type AssignedPartition,
   type AssignmentStrategy,
-  describeGroupMethod,
   type GroupAssignment,
-  type GroupDescription,
   groupHeartbeatMethod,
   joinGroupMethod,
   leaveGroupMethod,
 } from "../../protocol/mod.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
-import { groupOperations } from "../authorized_operations.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { NamePattern } from "../name_pattern.ts";
-import { mapInSlices, TimeSlice } from "../time_slicing.ts";
+import { TimeSlice } from "../time_slicing.ts";
 import {
   groupErrorOf,
   type GroupsHost,
+  heartbeatError,
+  isAtThirdLevel,
+  isServerAssigned,
+  isShareGroup,
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
@@ -50,6 +48,8 @@ const STATIC_LEAVE_EPOCH = -2;
 /** Kafka's default session timeout for these groups. Members cannot change it. */
 const SESSION_TIMEOUT_MS = 45_000;
 const HEARTBEAT_INTERVAL_MS = 2_000;
+/** The default of `max.poll.interval.ms`, which applies until a member has sent its own value. */
+const DEFAULT_REBALANCE_TIMEOUT_MS = 300_000;
 /**
  * The maximum number of members for which a broker caches the subscription and the last response.
  */
@@ -83,6 +83,10 @@ interface LastResponse {
    * this epoch, so its next request cannot have a lower epoch.
    */
   readonly previousEpoch: number;
+  /** How long the member may take to release a revoked partition. */
+  readonly rebalanceTimeoutMs: number;
+  /** When the member was first asked to release each revoked partition, by Raft group id. */
+  readonly revokedAtMs: ReadonlyMap<string, number>;
 }
 
 /** Tracks the members that send heartbeats to this broker, and the last assignment sent to each. */
@@ -105,36 +109,31 @@ export class ConsumerMembers {
     return this.lastResponses.get(`${member} ${group}`) !== undefined;
   }
 
+  /** Returns the epoch that this broker last sent to a member, if it has sent any. */
+  epochOf(group: string, member: string): number | undefined {
+    return this.lastResponses.get(`${member} ${group}`)?.epoch;
+  }
+
   readonly heartbeat: Handler<"ConsumerGroupHeartbeat"> = async (request, context) => {
-    const memberId = request.memberId === "" && request.memberEpoch === JOIN_EPOCH
-      ? this.host.newRequestId()
-      : request.memberId;
-    const heartbeatRequest = { ...request, memberId };
-    const refusal = validateHeartbeat(heartbeatRequest);
+    const refusal = validateHeartbeat(request, context.version);
     if (refusal !== null) return refusal;
+    const heartbeatRequest = {
+      ...request,
+      memberId: request.memberId === "" ? this.host.newRequestId() : request.memberId,
+      // Instance ids may be any text, and are escaped like the names of groups.
+      instanceId: request.instanceId === null ? null : storedGroupName(request.instanceId),
+    };
     try {
       return await this.handleHeartbeat(heartbeatRequest, context);
     } catch (thrown) {
-      return responseTo(heartbeatRequest, codeOf(thrown), toTrilogError(thrown).message);
+      return heartbeatError(codeOf(thrown), toTrilogError(thrown).message);
     }
   };
 
-  /**
-   * Returns the partitions assigned to a member, keyed by `TOPIC/PARTITION`. Rejects if the group
-   * has no such member.
-   */
-  async grants(
-    group: string,
-    member: string,
-    { peer }: RequestContext,
-  ): Promise<ReadonlyMap<string, AssignedPartition>> {
+  /** Returns the partitions assigned to a member. Rejects if the group has no such member. */
+  assignmentOf(group: string, member: string, { peer }: RequestContext): Promise<GroupAssignment> {
     const query = { ...ASSIGNMENT_QUERY, group, member };
-    const { partitions } = await peer.groups.request(
-      groupHeartbeatMethod,
-      query,
-      REQUEST_TIMEOUT_MS,
-    );
-    return new Map(partitions.map((entry) => [`${entry.topic}/${entry.partition}`, entry]));
+    return peer.groups.request(groupHeartbeatMethod, query, REQUEST_TIMEOUT_MS);
   }
 
   private async handleHeartbeat(
@@ -157,13 +156,20 @@ export class ConsumerMembers {
       const message =
         `Member epoch ${memberEpoch} is not the current epoch of ${member}. The member must ` +
         "rejoin the group.";
-      return responseTo(heartbeatRequest, kafkaError.fencedMemberEpoch, message);
+      return heartbeatError(kafkaError.fencedMemberEpoch, message);
     }
     const { generation: epoch, partitions } = await this.release(
       heartbeatRequest,
       current,
       context,
     );
+    const revocations = this.revocationsOf(heartbeatRequest, partitions, previous);
+    if (revocations === null) {
+      await this.leave({ ...heartbeatRequest, memberEpoch: LEAVE_EPOCH }, context);
+      const message = `Member ${member} was removed, because it did not release its revoked ` +
+        "partitions within its rebalance timeout.";
+      return heartbeatError(kafkaError.unknownMemberId, message);
+    }
     const topicIdsByName = await this.host.topicIds.idsOf(topicsIn(partitions));
     const owned = partitions.filter(({ topic, revoked }) => !revoked && topicIdsByName.has(topic));
     const topicPartitions = [...Map.groupBy(owned, ({ topic }) => topic)].map((
@@ -173,14 +179,40 @@ export class ConsumerMembers {
       partitions: entries.map(({ partition }) => partition).sort((left, right) => left - right),
     }));
     const assigned = JSON.stringify(topicPartitions);
-    this.lastResponses.set(key, { assigned, epoch, previousEpoch: memberEpoch });
+    this.lastResponses.set(key, { assigned, epoch, previousEpoch: memberEpoch, ...revocations });
     // If the epochs differ, the member has missed the last response or has since used another
     // broker, so the assignment must be sent again.
     const hasAssignment = previous?.assigned === assigned && previous.epoch === memberEpoch;
     const assignment = hasAssignment && !isFullRequest(heartbeatRequest)
       ? null
       : { topicPartitions };
-    return { ...responseTo(heartbeatRequest, kafkaError.none), memberEpoch: epoch, assignment };
+    const response = { memberId: member, memberEpoch: epoch, assignment };
+    return { errorCode: kafkaError.none, heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS, ...response };
+  }
+
+  /**
+   * Returns since when the member has been asked to release its revoked partitions, or null if it
+   * has exceeded its rebalance timeout.
+   */
+  private revocationsOf(
+    { memberEpoch, rebalanceTimeoutMs: requestedMs }: Heartbeat,
+    partitions: GroupAssignment["partitions"],
+    previous: LastResponse | undefined,
+  ): Pick<LastResponse, "rebalanceTimeoutMs" | "revokedAtMs"> | null {
+    const nowMs = this.host.clock.monotonicMs();
+    const rebalanceTimeoutMs = requestedMs >= 0
+      ? requestedMs
+      : previous?.rebalanceTimeoutMs ?? DEFAULT_REBALANCE_TIMEOUT_MS;
+    // A member with any other epoch has used another broker since, so the times are out of date.
+    const isUpToDate = [previous?.epoch, previous?.previousEpoch].includes(memberEpoch);
+    const revokedAtMs = new Map(
+      partitions.filter(({ revoked }) => revoked).map(({ raftGroupId }) => [
+        raftGroupId,
+        (isUpToDate ? previous!.revokedAtMs.get(raftGroupId) : undefined) ?? nowMs,
+      ]),
+    );
+    const isLate = revokedAtMs.values().some((atMs) => nowMs - atMs > rebalanceTimeoutMs);
+    return isLate ? null : { rebalanceTimeoutMs, revokedAtMs };
   }
 
   /**
@@ -227,22 +259,17 @@ export class ConsumerMembers {
   ): Promise<HeartbeatResponse> {
     const { groupId: group, memberId: member, memberEpoch } = heartbeatRequest;
     this.lastResponses.delete(`${member} ${group}`);
-    // For a static member, the broker first sends the coordinator a heartbeat that marks the member
-    // as stopped. The coordinator refuses this heartbeat if another member has taken over the
+    // The broker first sends the coordinator a heartbeat, which marks a static member as stopped.
+    // The coordinator refuses it if the member is unknown, or if another member has taken over the
     // instance id.
-    const suspension = {
-      ...assignmentQueryOf(heartbeatRequest),
-      generation: 0,
-      suspends: this.storesSuspensions,
-    };
-    if (heartbeatRequest.instanceId !== null) {
-      await groups.request(groupHeartbeatMethod, suspension, REQUEST_TIMEOUT_MS);
-    }
+    const suspends = heartbeatRequest.instanceId !== null && this.storesSuspensions;
+    const lastHeartbeat = { ...assignmentQueryOf(heartbeatRequest), generation: 0, suspends };
+    await groups.request(groupHeartbeatMethod, lastHeartbeat, REQUEST_TIMEOUT_MS);
     if (memberEpoch === LEAVE_EPOCH) {
       this.memberSubscriptions.delete(`${member} ${group}`);
       await groups.request(leaveGroupMethod, { group, member }, REQUEST_TIMEOUT_MS);
     }
-    return responseTo(heartbeatRequest, kafkaError.none);
+    return { ...heartbeatError(kafkaError.none), memberId: member, memberEpoch };
   }
 
   /**
@@ -250,7 +277,7 @@ export class ConsumerMembers {
    * not, so a new member with the same instance id always replaces the existing member.
    */
   private get storesSuspensions(): boolean {
-    return (this.host.level?.() ?? THIRD_LEVEL) >= THIRD_LEVEL;
+    return isAtThirdLevel(this.host);
   }
 
   /**
@@ -265,7 +292,6 @@ export class ConsumerMembers {
     const isJoining = heartbeatRequest.memberEpoch === JOIN_EPOCH;
     const previous = isJoining ? null : this.memberSubscriptions.get(key);
     if (names === null && pattern === null && !previous) {
-      if (isJoining) return responseTo(heartbeatRequest, kafkaError.invalidRequest);
       if (previous === null) return null;
       await context.peer.groups.request(
         groupHeartbeatMethod,
@@ -275,7 +301,7 @@ export class ConsumerMembers {
       // This broker does not have the member's subscription, which may include a pattern that the
       // member sent to another broker. After NOT_COORDINATOR, clients resend their full state.
       this.memberSubscriptions.set(key, null);
-      return responseTo(heartbeatRequest, kafkaError.notCoordinator);
+      return heartbeatError(kafkaError.notCoordinator);
     }
     const requested = {
       names: names ?? previous?.names ?? [],
@@ -302,15 +328,18 @@ export class ConsumerMembers {
   ): Promise<HeartbeatResponse | null> {
     const { groupId: group, memberId: member } = heartbeatRequest;
     if (!mayConsume(context, topics)) {
-      return responseTo(heartbeatRequest, kafkaError.topicAuthorizationFailed);
+      return heartbeatError(kafkaError.topicAuthorizationFailed);
     }
     const view = await readGroupView(this.host, group);
-    if (view === null) return responseTo(heartbeatRequest, kafkaError.coordinatorLoadInProgress);
-    const isClassic = view.members.length > 0 && view.protocolType !== "trilog";
+    if (view === null) return heartbeatError(kafkaError.coordinatorLoadInProgress);
+    const isClassic = view.members.length > 0 && !isServerAssigned(view);
     if (isClassic) {
       const message = `Group ${group} uses the classic protocol, in which the members assign the ` +
         "partitions.";
-      return responseTo(heartbeatRequest, kafkaError.groupIdNotFound, message);
+      return heartbeatError(kafkaError.groupIdNotFound, message);
+    }
+    if (view.state === "dead" && await isShareGroup(this.host, group)) {
+      return heartbeatError(kafkaError.groupIdNotFound, `Group ${group} is a share group.`);
     }
     const otherMembers = view.members.filter(({ id }) => id !== member);
     // A member that was removed must not rejoin silently, because other members may now own its
@@ -346,7 +375,7 @@ export class ConsumerMembers {
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);
       if (code !== "fenced") throw thrown;
-      return responseTo(heartbeatRequest, kafkaError.unreleasedInstanceId, message);
+      return heartbeatError(kafkaError.unreleasedInstanceId, message);
     }
   }
 }
@@ -376,128 +405,46 @@ function isFullRequest(heartbeatRequest: Heartbeat): boolean {
     heartbeatRequest.topicPartitions !== null;
 }
 
-function validateHeartbeat(heartbeatRequest: Heartbeat): HeartbeatResponse | null {
-  if (!isValidName(heartbeatRequest.groupId)) {
-    return responseTo(heartbeatRequest, kafkaError.invalidGroupId);
+function validateHeartbeat(request: Heartbeat, version: number): HeartbeatResponse | null {
+  const reason = whyInvalid(request, version);
+  if (reason !== null) {
+    return heartbeatError(kafkaError.invalidRequest, `Cannot process heartbeat: ${reason}`);
   }
-  if (!Object.hasOwn(ASSIGNORS, heartbeatRequest.serverAssignor ?? "uniform")) {
-    return responseTo(
-      heartbeatRequest,
-      kafkaError.unsupportedAssignor,
-      "The supported assignors are uniform and range.",
-    );
+  if (Object.hasOwn(ASSIGNORS, request.serverAssignor ?? "uniform")) return null;
+  const message = "The supported assignors are uniform and range.";
+  return heartbeatError(kafkaError.unsupportedAssignor, message);
+}
+
+function whyInvalid(request: Heartbeat, version: number): string | null {
+  const { groupId, memberId, memberEpoch, instanceId } = request;
+  // In version 0, the broker chooses the id of a new member.
+  const needsId = version === 0 && memberEpoch === JOIN_EPOCH && memberId === "";
+  if (!needsId && !/^[!-~]{1,249}$/.test(memberId)) {
+    return "a member id has 1 to 249 printable characters";
   }
-  const isValidMember = /^[!-~]{1,249}$/.test(heartbeatRequest.memberId) &&
-    heartbeatRequest.memberEpoch >= STATIC_LEAVE_EPOCH;
-  const isValidInstance = heartbeatRequest.instanceId === null
-    ? heartbeatRequest.memberEpoch !== STATIC_LEAVE_EPOCH
-    : isValidName(heartbeatRequest.instanceId);
-  return isValidMember && isValidInstance
+  if (!isValidName(groupId)) return "the group id is empty or too long";
+  if (instanceId !== null && storedGroupName(instanceId) === null) {
+    return "the instance id is empty or too long";
+  }
+  if (request.rackId === "") return "the rack id is empty";
+  if (memberEpoch < STATIC_LEAVE_EPOCH) return "the member epoch is invalid";
+  if (memberEpoch === STATIC_LEAVE_EPOCH && instanceId === null) {
+    return "only a member with an instance id may leave temporarily";
+  }
+  const isValidJoin = isFullRequest(request) && request.topicPartitions?.length === 0;
+  return memberEpoch !== JOIN_EPOCH || isValidJoin
     ? null
-    : responseTo(heartbeatRequest, kafkaError.invalidRequest);
+    : "a joining member sends its rebalance timeout, its subscription and no partitions";
 }
 
-function responseTo(
-  { memberId, memberEpoch }: Heartbeat,
-  errorCode: KafkaErrorCode,
-  errorMessage: string | null = null,
-): HeartbeatResponse {
-  const heartbeatIntervalMs = HEARTBEAT_INTERVAL_MS;
-  return { errorCode, errorMessage, memberId, memberEpoch, heartbeatIntervalMs, assignment: null };
-}
-
-function codeOf(
-  thrown: unknown,
-  missingGroupCode: KafkaErrorCode = kafkaError.unknownMemberId,
-): KafkaErrorCode {
+function codeOf(thrown: unknown): KafkaErrorCode {
   return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, {
     // This code makes a member that was removed join again.
     no_such_member: kafkaError.unknownMemberId,
-    no_such_group: missingGroupCode,
+    no_such_group: kafkaError.unknownMemberId,
     fenced: kafkaError.fencedInstanceId,
     too_many_groups: kafkaError.groupMaxSizeReached,
   });
-}
-
-/**
- * Returns the handler of ConsumerGroupDescribe. For classic groups, clients use DescribeGroups
- * instead.
- */
-export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"ConsumerGroupDescribe"> {
-  const describe = async (
-    groupId: string,
-    context: RequestContext,
-    withOperations: boolean,
-  ): Promise<DescribedGroup> => {
-    const group = storedGroupName(groupId);
-    if (group === null) return groupWithError(groupId, kafkaError.invalidGroupId);
-    try {
-      const description = await host.groups.request(
-        describeGroupMethod,
-        { group },
-        REQUEST_TIMEOUT_MS,
-      );
-      const visible = visibleDescription(description, (topic) => mayConsume(context, [topic]));
-      if (visible === null) return groupWithError(groupId, kafkaError.groupAuthorizationFailed);
-      const isEmptyOrClassic = description.members.length === 0 ||
-        description.group.strategy === "kafka";
-      if (isEmptyOrClassic) return groupWithError(groupId, kafkaError.groupIdNotFound);
-      const authorizedOperations = groupOperations(context.peer, describedTopics(description));
-      return {
-        ...await describedGroup(host, groupId, visible),
-        ...withOperations && { authorizedOperations },
-      };
-    } catch (thrown) {
-      return groupWithError(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
-    }
-  };
-  return async ({ groupIds, includeAuthorizedOperations }, context) => ({
-    groups: await mapInSlices(
-      host.clock,
-      [...new Set(groupIds)],
-      (id) => describe(id, context, includeAuthorizedOperations),
-    ),
-  });
-}
-type DescribedGroup = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];
-
-function groupWithError(groupId: string, errorCode: KafkaErrorCode): DescribedGroup {
-  const emptyFields = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "" };
-  return { errorCode, groupId, ...emptyFields, members: [] };
-}
-
-async function describedGroup(
-  { topicIds }: GroupsHost,
-  groupId: string,
-  { group, members, partitions }: GroupDescription,
-): Promise<DescribedGroup> {
-  const topicIdsByName = await topicIds.idsOf(topicsIn(partitions));
-  const assignment = (include: (entry: GroupDescription["partitions"][number]) => boolean) => ({
-    topicPartitions: [...Map.groupBy(partitions.filter(include), ({ topic }) => topic)]
-      .flatMap(([topicName, entries]) => {
-        const topicId = topicIdsByName.get(topicName);
-        const numbers = entries.map(({ partition }) => partition);
-        return topicId === undefined ? [] : [{ topicId, topicName, partitions: numbers }];
-      }),
-  });
-  return {
-    errorCode: kafkaError.none,
-    groupId,
-    groupState: group.state === "stable" ? "Stable" : "Reconciling",
-    groupEpoch: group.generation,
-    assignmentEpoch: group.generation,
-    assignorName: group.strategy === "range" ? "range" : "uniform",
-    members: members.map(({ id, instance, client, host, topics }) => ({
-      memberId: id,
-      instanceId: instance,
-      memberEpoch: group.generation,
-      clientId: client,
-      clientHost: `/${host ?? ""}`,
-      subscribedTopicNames: topics,
-      assignment: assignment(({ owner }) => owner === id),
-      targetAssignment: assignment(({ target }) => target === id),
-    })),
-  };
 }
 
 /** How long the list of topics is cached. A pattern matches a new topic after at most this time. */
@@ -531,7 +478,8 @@ class SubscriptionResolver {
   async topicsOf({ names, pattern }: Subscription, { peer }: RequestContext): Promise<string[]> {
     const matched = pattern === "" ? [] : await this.matched(pattern);
     const allowed = matched.filter((name) => peer.allows("consume", name));
-    return [...new Set([...names, ...allowed])].sort();
+    // No topic can ever have an invalid name, and the coordinator would refuse it.
+    return [...new Set([...names.filter(isValidName), ...allowed])].sort();
   }
 
   private async matched(text: string): Promise<string[]> {

@@ -4,6 +4,7 @@
  */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import {
@@ -11,15 +12,18 @@ import {
   type CoordinatorAccess,
   isCoordinatorTopicMissing,
 } from "../../client/coordinators.ts";
+import { settingsOfWork } from "../../client/work_groups.ts";
 import {
   kafkaGroupsMethod,
   type KafkaGroupView,
   type Method,
+  NATIVE_PROTOCOL_TYPE,
   type Requester,
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
 import type { KafkaHost } from "../host.ts";
+import type { KafkaResponse } from "../messages/mod.ts";
 import type { TopicIds } from "../topic_ids.ts";
 import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
 
@@ -158,6 +162,24 @@ export async function readGroupView(
   return response?.groups[0] ?? null;
 }
 
+/** Returns whether a group has members whose partitions the coordinator assigns. */
+export function isServerAssigned({ protocolType }: KafkaGroupView): boolean {
+  return protocolType === NATIVE_PROTOCOL_TYPE;
+}
+
+/**
+ * Returns whether a share group has this name. The answer only selects an error code, so it is
+ * false if the coordinator does not respond.
+ */
+export async function isShareGroup({ queue }: GroupsHost, group: string): Promise<boolean> {
+  return await settingsOfWork(queue, group).catch(() => null) !== null;
+}
+
+/** Returns whether all coordinators understand the request fields of feature level 3. */
+export function isAtThirdLevel({ level }: Pick<GroupsHost, "level">): boolean {
+  return (level?.() ?? THIRD_LEVEL) >= THIRD_LEVEL;
+}
+
 /**
  * Returns whether the client may consume all these topics. Groups have no permissions of their own,
  * so access to a group follows from the permissions for its topics.
@@ -182,6 +204,15 @@ export function transactionErrorOf(
     no_such_producer: kafkaError.invalidProducerIdMapping,
     not_authorized: kafkaError.transactionalIdAuthorizationFailed,
   });
+}
+
+/** Returns the response to a refused heartbeat of a consumer group or a share group. */
+export function heartbeatError(
+  errorCode: KafkaErrorCode,
+  errorMessage: string | null = null,
+): KafkaResponse<"ConsumerGroupHeartbeat"> {
+  const noMember = { memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null };
+  return { errorCode, errorMessage, ...noMember };
 }
 
 /** Returns the distinct topics of these partitions. */

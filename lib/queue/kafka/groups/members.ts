@@ -9,20 +9,32 @@ import { RecentMap } from "../../../base/lru.ts";
 import {
   joinKafkaGroupMethod,
   type JoinKafkaGroupRequest,
+  type JoinKafkaGroupResponse,
   type KafkaGroupRefusal,
   kafkaHeartbeatMethod,
   type KafkaHeartbeatRequest,
+  leaveGroupMethod,
   leaveKafkaGroupMethod,
   type Method,
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
+import { storedGroupName } from "../../protocol/group_names.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
-import type { KafkaRequest } from "../messages/mod.ts";
+import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import type { MembersHost, NamedMember } from "./permissions.ts";
-import { type GroupsHost, mayConsume, requestCoordinator } from "./host.ts";
+import {
+  groupErrorOf,
+  type GroupsHost,
+  isAtThirdLevel,
+  isServerAssigned,
+  mayConsume,
+  readGroupView,
+  REQUEST_TIMEOUT_MS,
+  requestCoordinator,
+} from "./host.ts";
 
 /**
  * The longest time for which the coordinator delays its response to a join. If the rebalance is not
@@ -42,6 +54,18 @@ const MAX_ISSUED_MEMBER_IDS = 10_000;
 const MAX_PROTOCOLS = 64;
 /** The first version of JoinGroup in which a client must first obtain a member id (KIP-394). */
 const MEMBER_ID_REQUIRED_MIN_VERSION = 4;
+/** The first version of JoinGroup that can tell the leader to keep the assignment (KIP-814). */
+const SKIP_ASSIGNMENT_MIN_VERSION = 9;
+/** The first versions of JoinGroup and SyncGroup that report the protocol type (KIP-559). */
+const JOIN_PROTOCOL_TYPE_MIN_VERSION = 7;
+const SYNC_PROTOCOL_TYPE_MIN_VERSION = 5;
+
+/** The member ids that this broker has issued and that have not joined yet, with their groups. */
+export type IssuedMemberIds = RecentMap<string, string>;
+
+export function newIssuedMemberIds(): IssuedMemberIds {
+  return new RecentMap(MAX_ISSUED_MEMBER_IDS);
+}
 
 const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
   none: kafkaError.none,
@@ -62,12 +86,16 @@ function codeOf(refusal: KafkaGroupRefusal | undefined): KafkaErrorCode {
 }
 
 /** Returns the error code for a JoinGroup request that is invalid for any group, or `none`. */
-function validateJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
+function validateJoin(
+  { groupId, sessionTimeoutMs, protocolType, protocols }: KafkaRequest<"JoinGroup">,
+): number {
   if (!isValidName(groupId)) return kafkaError.invalidGroupId;
   if (sessionTimeoutMs < MIN_SESSION_TIMEOUT_MS || sessionTimeoutMs > MAX_SESSION_TIMEOUT_MS) {
     return kafkaError.invalidSessionTimeout;
   }
-  if (protocols.length > MAX_PROTOCOLS) return kafkaError.inconsistentGroupProtocol;
+  if (protocolType === "" || protocols.length === 0 || protocols.length > MAX_PROTOCOLS) {
+    return kafkaError.inconsistentGroupProtocol;
+  }
   // Check the size before parsing. The coordinator would refuse oversized metadata anyway, and such
   // metadata may list a million topics.
   const metadataBytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
@@ -75,14 +103,17 @@ function validateJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"Jo
   return kafkaError.none;
 }
 
-export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
+export function joinGroupHandler(
+  host: MembersHost,
+  issuedMemberIds: IssuedMemberIds,
+): Handler<"JoinGroup"> {
   const { permissions } = host;
-  const issuedMemberIds = new RecentMap<string, true>(MAX_ISSUED_MEMBER_IDS);
   return async (request, context) => {
     const { version, clientId, peer } = context;
     const { groupId, sessionTimeoutMs, rebalanceTimeoutMs, groupInstanceId } = request;
     const refuse = (errorCode: number, memberId = request.memberId) => {
-      return { errorCode, protocolName: "", leader: "", memberId, members: [] };
+      const protocolName = version < JOIN_PROTOCOL_TYPE_MIN_VERSION ? "" : null;
+      return { errorCode, protocolName, leader: "", memberId, members: [] };
     };
     const validationError = validateJoin(request);
     if (validationError !== kafkaError.none) return refuse(validationError);
@@ -93,15 +124,17 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
     const refusal = await permissions.joinAccessError(context, groupId, identity, topics);
     if (refusal !== kafkaError.none) return refuse(refusal);
     const hasNoMemberId = request.memberId === "";
-    const member = hasNoMemberId ? newMemberId(clientId, host.newRequestId()) : request.memberId;
+    const member = hasNoMemberId
+      ? newMemberId(groupInstanceId ?? clientId, host.newRequestId())
+      : request.memberId;
     if (hasNoMemberId && version >= MEMBER_ID_REQUIRED_MIN_VERSION && groupInstanceId === null) {
-      issuedMemberIds.set(member, true);
+      issuedMemberIds.set(member, groupId);
       return refuse(kafkaError.memberIdRequired, member);
     }
     const join: JoinKafkaGroupRequest = {
       group: groupId,
       member,
-      isNew: hasNoMemberId || issuedMemberIds.get(member) === true,
+      isNew: hasNoMemberId || issuedMemberIds.get(member) === groupId,
       instance: groupInstanceId,
       client: clientId ?? "",
       host: peer.host,
@@ -110,6 +143,7 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
       protocolType: request.protocolType,
       protocols: request.protocols,
       maxWaitMs: Math.min(MAX_LONG_POLL_MS, Math.floor(sessionTimeoutMs / 3)),
+      canSkipAssignment: version >= SKIP_ASSIGNMENT_MIN_VERSION && isAtThirdLevel(host),
     };
     const response = await pollUntilComplete(host, peer.signal, joinKafkaGroupMethod, join);
     if (response === null || response.pending) {
@@ -126,20 +160,24 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
       return refuse(kafkaError.groupAuthorizationFailed);
     }
     permissions.rememberMember(peer, groupId, { id: member, instance: groupInstanceId });
-    return {
-      errorCode: kafkaError.none,
-      generationId: response.generation,
-      protocolType: request.protocolType,
-      protocolName: response.protocol,
-      leader: response.leader,
-      memberId: member,
-      members: response.members
-        .map(({ id, instance, metadata }) => ({
-          memberId: id,
-          groupInstanceId: instance,
-          metadata,
-        })),
-    };
+    return joinedResponse(join, response);
+  };
+}
+
+function joinedResponse(
+  { protocolType, member: memberId }: JoinKafkaGroupRequest,
+  { generation, protocol, leader, members, skipsAssignment }: JoinKafkaGroupResponse,
+): KafkaResponse<"JoinGroup"> {
+  return {
+    errorCode: kafkaError.none,
+    generationId: generation,
+    protocolType,
+    protocolName: protocol,
+    leader,
+    skipAssignment: skipsAssignment,
+    memberId,
+    members: members
+      .map(({ id, instance, metadata }) => ({ memberId: id, groupInstanceId: instance, metadata })),
   };
 }
 
@@ -170,10 +208,12 @@ async function asMember<Reply extends { readonly refusal: KafkaGroupRefusal }>(
 
 export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
   return async (request, context) => {
+    const { protocolType, protocolName } = request;
+    const expected = isAtThirdLevel(host) ? { protocolType, protocol: protocolName } : {};
     const { errorCode, response } = await asMember(host, request, context, async (identity) => {
       const assignments = request.assignments
         .map(({ memberId: member, assignment }) => ({ member, assignment }));
-      const sync = { ...identity, assignments, maxWaitMs: MAX_LONG_POLL_MS };
+      const sync = { ...identity, ...expected, assignments, maxWaitMs: MAX_LONG_POLL_MS };
       const response = await pollUntilComplete(
         host,
         context.peer.signal,
@@ -182,9 +222,16 @@ export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
       );
       return response?.pending ? null : response;
     });
-    if (response === null) return { errorCode, assignment: EMPTY_BYTES };
-    const { protocolType, protocolName } = request;
-    return { errorCode, protocolType, protocolName, assignment: response.assignment };
+    if (response?.refusal !== "none") return { errorCode, assignment: EMPTY_BYTES };
+    const isUnknown = context.version >= SYNC_PROTOCOL_TYPE_MIN_VERSION &&
+      (protocolType === null || protocolName === null);
+    const view = isUnknown ? await readGroupView(host, request.groupId) : null;
+    return {
+      errorCode,
+      protocolType: protocolType ?? view?.protocolType ?? null,
+      protocolName: protocolName ?? view?.protocol ?? null,
+      assignment: response.assignment,
+    };
   };
 }
 
@@ -203,13 +250,18 @@ export function heartbeat(
   });
 }
 
-export function leaveGroupHandler(host: MembersHost): Handler<"LeaveGroup"> {
+export function leaveGroupHandler(
+  host: MembersHost,
+  issuedMemberIds: IssuedMemberIds,
+): Handler<"LeaveGroup"> {
   return async ({ groupId, memberId, members }, context) => {
     const isSingleMember = context.version < 3;
     const leaving = isSingleMember ? [{ memberId, groupInstanceId: null }] : members;
+    if (!isValidName(groupId)) return { errorCode: kafkaError.invalidGroupId, members: [] };
     // The list is limited because each entry is searched for among the group's members.
-    const isValid = isValidName(groupId) && leaving.length <= limits.groupMembers;
-    if (!isValid) return { errorCode: kafkaError.unknownMemberId, members: [] };
+    if (leaving.length > limits.groupMembers) {
+      return { errorCode: kafkaError.unknownMemberId, members: [] };
+    }
     const identity = leaving.map((entry) => ({
       id: entry.memberId,
       instance: entry.groupInstanceId,
@@ -218,12 +270,50 @@ export function leaveGroupHandler(host: MembersHost): Handler<"LeaveGroup"> {
     if (refusal !== kafkaError.none) return { errorCode: refusal, members: [] };
     const response = await leave(host, groupId, identity);
     if (response === null) return { errorCode: kafkaError.coordinatorNotAvailable, members: [] };
-    const errorCodes = response.refusals.map(codeOf);
+    const classicCodes = response.refusals.map((refusal, index) => {
+      const { id } = identity[index];
+      if (issuedMemberIds.get(id) !== groupId) return codeOf(refusal);
+      issuedMemberIds.delete(id);
+      return kafkaError.none;
+    });
+    const errorCodes = classicCodes.every((code) => code === kafkaError.unknownMemberId)
+      ? await removeConsumers(host, groupId, identity, context)
+      : classicCodes;
+    if (typeof errorCodes === "number") return { errorCode: errorCodes, members: [] };
     return {
       errorCode: isSingleMember ? errorCodes[0] : kafkaError.none,
       members: leaving.map((member, index) => ({ ...member, errorCode: errorCodes[index] })),
     };
   };
+}
+
+/**
+ * Removes members whose partitions the coordinator assigns, which tools also do with LeaveGroup.
+ * Returns an error code for each member, or one for the whole request.
+ */
+async function removeConsumers(
+  host: GroupsHost,
+  group: string,
+  members: readonly NamedMember[],
+  { peer }: RequestContext,
+): Promise<KafkaErrorCode[] | KafkaErrorCode> {
+  const view = await readGroupView(host, group);
+  if (view === null) return kafkaError.coordinatorNotAvailable;
+  const consumers = isServerAssigned(view) ? view.members : [];
+  try {
+    return await Promise.all(members.map(async ({ id, instance }) => {
+      const found = consumers.find((member) =>
+        instance === null ? member.id === id : member.instance === (storedGroupName(instance) ?? "")
+      );
+      if (found === undefined) return kafkaError.unknownMemberId;
+      if (id !== "" && found.id !== id) return kafkaError.fencedInstanceId;
+      await peer.groups.request(leaveGroupMethod, { group, member: found.id }, REQUEST_TIMEOUT_MS);
+      return kafkaError.none;
+    }));
+  } catch (thrown) {
+    const specificCodes = { not_authorized: kafkaError.groupAuthorizationFailed };
+    return groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, specificCodes);
+  }
 }
 
 /** Repeats a request that waits for other members, until it completes or the client disconnects. */
@@ -247,9 +337,10 @@ function leave(host: GroupsHost, group: string, members: readonly NamedMember[])
 }
 
 /**
- * Returns a new member id in Kafka's format, which is the client id followed by a unique suffix.
+ * Returns a new member id in Kafka's format, which is the instance id or the client id followed by
+ * a unique suffix.
  */
-function newMemberId(clientId: string | null, unique: string): string {
-  const readable = (clientId ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100);
+function newMemberId(prefix: string | null, unique: string): string {
+  const readable = (prefix ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100);
   return `${readable}-${unique}`;
 }

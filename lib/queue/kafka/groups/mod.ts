@@ -3,7 +3,7 @@
  * DescribeGroups, ListGroups and DeleteGroups. `../DESIGN.md` explains how they work together.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
@@ -17,13 +17,21 @@ import { mapInSlices } from "../time_slicing.ts";
 import {
   groupErrorOf,
   type GroupsHost,
+  isServerAssigned,
   type LiveNode,
   REQUEST_TIMEOUT_MS,
   requestCoordinator,
 } from "./host.ts";
-import { consumerGroupDescribeHandler, ConsumerMembers } from "./consumers.ts";
+import { consumerGroupDescribeHandler } from "./consumer_descriptions.ts";
+import { ConsumerMembers } from "./consumers.ts";
 import { offsetFetchHandler } from "./offset_fetch.ts";
-import { heartbeat, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from "./members.ts";
+import {
+  heartbeat,
+  joinGroupHandler,
+  leaveGroupHandler,
+  newIssuedMemberIds,
+  syncGroupHandler,
+} from "./members.ts";
 import { MemberPermissions, visibleView } from "./permissions.ts";
 import { offsetCommitHandler, offsetDeleteHandler } from "./offsets.ts";
 import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
@@ -31,12 +39,13 @@ import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
 export function groupHandlers(broker: GroupsHost): Handlers {
   const consumers = new ConsumerMembers(broker);
   const host = { ...broker, permissions: new MemberPermissions(broker), consumers };
+  const issuedMemberIds = newIssuedMemberIds();
   return {
     FindCoordinator: findCoordinatorHandler(host),
-    JoinGroup: withStoredGroupName(joinGroupHandler(host)),
+    JoinGroup: withStoredGroupName(joinGroupHandler(host, issuedMemberIds)),
     SyncGroup: withStoredGroupName(syncGroupHandler(host)),
     Heartbeat: withStoredGroupName((request, context) => heartbeat(host, request, context, false)),
-    LeaveGroup: withStoredGroupName(leaveGroupHandler(host)),
+    LeaveGroup: withStoredGroupName(leaveGroupHandler(host, issuedMemberIds)),
     ConsumerGroupHeartbeat: withStoredGroupName(consumers.heartbeat),
     ConsumerGroupDescribe: consumerGroupDescribeHandler(host),
     OffsetCommit: withStoredGroupName(offsetCommitHandler(host)),
@@ -70,6 +79,7 @@ export function listingBroker(group: string, alive: readonly LiveNode[]): LiveNo
 const MULTI_KEY_MIN_VERSION = 4;
 /** The key type of a transactional id. */
 const TRANSACTION_KEY = 1;
+const GROUP_KEY = 0;
 
 /**
  * Returns the handler of FindCoordinator. Any broker can act as the coordinator of any group. The
@@ -101,6 +111,10 @@ function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
   };
   return async ({ key, keyType, coordinatorKeys }, context) => {
     const { version, peer } = context;
+    if (keyType !== GROUP_KEY && keyType !== TRANSACTION_KEY) {
+      const refusal = { errorCode: kafkaError.invalidRequest, nodeId: -1, host: "", port: -1 };
+      return { ...refusal, coordinators: coordinatorKeys.map((key) => ({ key, ...refusal })) };
+    }
     if (version >= MULTI_KEY_MIN_VERSION) {
       return { coordinators: await coordinators(coordinatorKeys, peer) };
     }
@@ -125,9 +139,9 @@ const STATES: Readonly<Record<KafkaGroupView["state"], string>> = {
 const GROUP_NOT_FOUND_MIN_VERSION = 6;
 
 function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
-  return async ({ groups: requested, includeAuthorizedOperations }, context) => {
+  return async (request, context) => {
     // Duplicates are removed, because the metadata of one group's members can take 256 KiB.
-    const groups = [...new Set(requested)];
+    const groups = [...new Set(request.groups)];
     const isWithinLimit = groups.length <= limits.groups;
     const stored = { groups: groups.map((group) => storedGroupName(group) ?? group) };
     const response = isWithinLimit
@@ -141,23 +155,16 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
           ? kafkaError.coordinatorNotAvailable
           : kafkaError.groupAuthorizationFailed;
         const isMissing = context.version >= GROUP_NOT_FOUND_MIN_VERSION && view?.state === "dead";
-        const errorCode = isMissing ? kafkaError.groupIdNotFound : kafkaError.none;
+        if (view === undefined) return { ...NO_DESCRIPTION, errorCode: failure, groupId };
+        const described = { ...describedGroup(view), groupId };
+        if (isMissing) {
+          const errorMessage = "The group does not exist.";
+          return { ...described, errorCode: kafkaError.groupIdNotFound, errorMessage };
+        }
         return {
-          errorCode: view === undefined ? failure : errorCode,
-          errorMessage: isMissing ? "The group does not exist." : null,
-          groupId,
-          groupState: view === undefined ? "" : STATES[view.state],
-          protocolType: view?.protocolType ?? "",
-          protocolData: view?.protocol ?? "",
-          members: view?.members.map((member) => ({
-            memberId: member.id,
-            groupInstanceId: member.instance,
-            clientId: member.client,
-            clientHost: `/${member.host}`,
-            memberMetadata: member.metadata,
-            memberAssignment: member.assignment,
-          })) ?? [],
-          ...includeAuthorizedOperations && view !== undefined && !isMissing &&
+          ...described,
+          errorCode: kafkaError.none,
+          ...request.includeAuthorizedOperations &&
             { authorizedOperations: groupOperations(context.peer, view.topics) },
         };
       }),
@@ -165,15 +172,37 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
   };
 }
 
-/** The first version of ListGroups that distinguishes classic groups from other group types. */
-const GROUP_TYPE_MIN_VERSION = 5;
+const NO_DESCRIPTION = { groupState: "", protocolType: "", protocolData: "", members: [] };
+
+/** As in Kafka, the protocol and the members' metadata are omitted until the group is stable. */
+function describedGroup(view: KafkaGroupView) {
+  const isStable = view.state === "stable";
+  return {
+    groupState: STATES[view.state],
+    protocolType: protocolTypeOf(view),
+    protocolData: isStable ? view.protocol : "",
+    members: view.members.map((member) => ({
+      memberId: member.id,
+      groupInstanceId: member.instance,
+      clientId: member.client,
+      clientHost: `/${member.host}`,
+      memberMetadata: isStable ? member.metadata : EMPTY_BYTES,
+      memberAssignment: member.assignment,
+    })),
+  };
+}
+
+/** Tools ignore a group unless its protocol type is `consumer` or empty. */
+function protocolTypeOf(view: KafkaGroupView): string {
+  return isServerAssigned(view) ? "consumer" : view.protocolType;
+}
 
 /**
  * Returns the handler of ListGroups. Clients query all brokers and merge the responses, some
  * without removing duplicates. Each group is therefore listed by exactly one broker.
  */
 function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
-  return async ({ statesFilter, typesFilter }, { version }) => {
+  return async ({ statesFilter, typesFilter }) => {
     const nodes = await host.nodes().catch(() => null);
     const response = await requestCoordinator(host, kafkaGroupsMethod, { groups: null });
     if (response === null || nodes === null) {
@@ -182,15 +211,14 @@ function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
     const { self, alive } = nodes;
     const isListedHere = ({ name }: KafkaGroupView) =>
       listingBroker(name, alive)?.nodeId === self.nodeId;
-    const groups = response.groups.filter(isListedHere).map(({ name, protocolType, state }) => {
-      const isServerAssigned = protocolType === "trilog" && version >= GROUP_TYPE_MIN_VERSION;
-      return {
-        groupId: displayGroupName(name),
-        protocolType: isServerAssigned ? "consumer" : protocolType,
-        groupState: STATES[state],
-        groupType: isServerAssigned ? "consumer" : "classic",
-      };
-    });
+    const groups = response.groups.filter(isListedHere).map((view) => ({
+      groupId: displayGroupName(view.name),
+      protocolType: protocolTypeOf(view),
+      groupState: isServerAssigned(view) && view.state === "rebalancing"
+        ? "Reconciling"
+        : STATES[view.state],
+      groupType: isServerAssigned(view) ? "consumer" : "classic",
+    }));
     return {
       errorCode: kafkaError.none,
       groups: groups.filter(({ groupState, groupType }) =>

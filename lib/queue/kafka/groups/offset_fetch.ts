@@ -4,13 +4,20 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import type { PartitionPin } from "../../client/access.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
-import { storedOffsetMethod } from "../../protocol/mod.ts";
+import { type KafkaGroupView, storedOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { mapInSlices, mapPartitions } from "../time_slicing.ts";
 import { withTopicNames } from "../topic_ids.ts";
-import { type GroupsHost, mayConsume, readGroupView, REQUEST_TIMEOUT_MS } from "./host.ts";
+import type { ConsumerMembers } from "./consumers.ts";
+import {
+  type GroupsHost,
+  isServerAssigned,
+  mayConsume,
+  readGroupView,
+  REQUEST_TIMEOUT_MS,
+} from "./host.ts";
 import {
   partitionError,
   type Partitions,
@@ -24,6 +31,10 @@ const MULTI_GROUP_MIN_VERSION = 8;
 
 type Request = KafkaRequest<"OffsetFetch">["groups"][number];
 type RequestedTopic = Pick<NonNullable<Request["topics"]>[number], "name" | "partitionIndexes">;
+
+interface FetchHost extends GroupsHost {
+  readonly consumers: ConsumerMembers;
+}
 
 interface TopicOffsets {
   readonly name: string;
@@ -39,32 +50,34 @@ interface GroupOffsets {
   readonly topics: readonly TopicOffsets[];
 }
 
-export function offsetFetchHandler(host: GroupsHost): Handler<"OffsetFetch"> {
+export function offsetFetchHandler(host: FetchHost): Handler<"OffsetFetch"> {
   return async ({ groupId, topics, groups, requireStable }, requestContext) => {
-    const context = { ...requestContext, requireStable };
+    const context = { ...requestContext, requireStable, memberId: null, memberEpoch: -1 };
     const { version, peer: { signal } } = requestContext;
     if (version < MULTI_GROUP_MIN_VERSION) return await offsetsOf(host, groupId, topics, context);
     // Duplicates are removed, because a group may have offsets in every partition of the cluster.
     const requested = [...new Map(groups.map((group) => [group.groupId, group])).values()];
     const found = await mapInSlices(host.clock, requested, async (group) => {
-      const { groupId, topics } = group;
-      const groupOffsets = version < TOPIC_IDS_MIN_VERSION
-        ? await offsetsOf(host, groupId, topics, context)
-        : await offsetsById(host, group, context);
-      return { groupId, ...groupOffsets };
+      const { groupId, topics, memberId, memberEpoch } = group;
+      const memberContext = { ...context, memberId, memberEpoch };
+      const found = version < TOPIC_IDS_MIN_VERSION
+        ? await offsetsOf(host, groupId, topics, memberContext)
+        : await offsetsById(host, group, memberContext);
+      const { errorCode } = found;
+      return { groupId, errorCode, topics: errorCode === kafkaError.none ? found.topics : [] };
     }, signal);
     return { groups: found };
   };
 }
 
-interface FetchContext extends RequestContext {
+interface FetchContext extends RequestContext, Pick<Request, "memberId" | "memberEpoch"> {
   /** Whether to withhold an offset that an open transaction may change (KIP-447). */
   readonly requireStable: boolean;
 }
 
 /** Returns the offsets of one group, for request versions that identify topics by id. */
 async function offsetsById(
-  host: GroupsHost,
+  host: FetchHost,
   { groupId, topics }: Request,
   context: FetchContext,
 ): Promise<GroupOffsets> {
@@ -93,7 +106,7 @@ async function offsetsById(
  * Returns the offsets of one group. If `requested` is null, returns all offsets that the group has.
  */
 async function offsetsOf(
-  host: GroupsHost,
+  host: FetchHost,
   group: string,
   requested: readonly RequestedTopic[] | null,
   context: FetchContext,
@@ -104,17 +117,17 @@ async function offsetsOf(
     ? kafkaError.invalidGroupId
     : view === null
     ? kafkaError.coordinatorLoadInProgress
-    : kafkaError.none;
+    : memberError(host, view, context);
   const allowedTopics = view?.topics.filter((topic) => mayConsume(context, [topic])) ?? [];
   const topics = requested ?? await allPartitions(host, allowedTopics);
-  if (!view || view.state === "dead") {
+  if (!view || view.state === "dead" || errorCode !== kafkaError.none) {
     return { errorCode, topics: topics.map((topic) => withoutOffsets(topic, errorCode)) };
   }
   // Each partition stores the offsets that groups commit for it. Passing the current generation to
   // a partition fences all earlier generations. Members of those generations can then no longer
   // change the offset at which the requesting consumer starts. `born` distinguishes the group from
   // a deleted group of the same name.
-  const isActive = view.members.length > 0 && view.protocolType !== "trilog";
+  const isActive = view.members.length > 0 && !isServerAssigned(view);
   const generation = isActive ? view.generation : null;
   const request = { group: groupId, born: view.born, generation };
   const queue = withFailFastTimeout(host.queue);
@@ -147,6 +160,19 @@ async function offsetsOf(
     partitions: partitions.filter(({ committedOffset }) => committedOffset !== NO_OFFSET),
   }));
   return { errorCode, topics: committed.filter(({ partitions }) => partitions.length > 0) };
+}
+
+/** Checks the member id and the epoch that a KIP-848 consumer sends. Tools send neither. */
+function memberError(
+  { consumers }: FetchHost,
+  view: KafkaGroupView,
+  { memberId, memberEpoch }: FetchContext,
+): number {
+  if (!isServerAssigned(view) || (memberId === null && memberEpoch < 0)) return kafkaError.none;
+  if (!view.members.some(({ id }) => id === memberId)) return kafkaError.unknownMemberId;
+  const lastEpoch = consumers.epochOf(view.name, memberId!) ?? 0;
+  const isCurrent = memberEpoch >= lastEpoch && memberEpoch <= view.generation;
+  return isCurrent ? kafkaError.none : kafkaError.staleMemberEpoch;
 }
 
 function noOffset(partitionIndex: number, errorCode: number): FetchedPartition {
@@ -195,7 +221,11 @@ async function readOffset(
 
 async function allPartitions(host: GroupsHost, topics: readonly string[]) {
   return await mapInSlices(host.clock, topics, async (name) => {
-    const { partitions } = await host.queue.topic(name);
+    const { partitions } = await host.queue.topic(name).catch((thrown) => {
+      // The coordinator may not know yet that the topic was deleted.
+      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+      return { partitions: [] };
+    });
     return { name, partitionIndexes: partitions.map(({ partition }) => partition) };
   });
 }

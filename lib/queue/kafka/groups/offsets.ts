@@ -8,6 +8,8 @@ import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
 import {
   COORDINATOR_LEVEL,
+  describeGroupMethod,
+  type KafkaGroupView,
   type RequestOf,
   reserveGenerationMethod,
   storeOffsetMethod,
@@ -21,11 +23,14 @@ import { withTopicNames } from "../topic_ids.ts";
 import {
   groupErrorOf,
   type GroupsHost,
+  isServerAssigned,
+  isShareGroup,
   isTemporary,
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
 } from "./host.ts";
+import { type Committer, consumerGrants, type Grant, type GrantOf } from "./consumer_commits.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { heartbeat } from "./members.ts";
 import type { MembersHost } from "./permissions.ts";
@@ -39,20 +44,16 @@ const SHORT_TIMEOUT_MS = 250;
 export const TOPIC_IDS_MIN_VERSION = 10;
 export type Partitions = Pick<GroupsHost["queue"], "partitionRequest">;
 type Commit = KafkaRequest<"OffsetCommit">;
-/** The fields with which a commit identifies its member. */
-type Committer = Pick<Commit, "groupId" | "generationId" | "memberId" | "groupInstanceId">;
-
 /**
- * The generation under which offsets are committed, or the error code if the commit is refused.
- * `born` distinguishes the group from a deleted group of the same name.
+ * The first version of OffsetCommit that KIP-848 consumers may send, and that reports a missing
+ * group as such.
  */
-type CommitGeneration =
-  | { readonly generation: number; readonly born: number; readonly member?: string }
-  | { readonly errorCode: KafkaErrorCode };
+const MEMBER_EPOCH_MIN_VERSION = 9;
+
+/** The generation under which offsets are committed, or the error code if the commit is refused. */
+type CommitGeneration = Grant | { readonly errorCode: KafkaErrorCode };
 /** One {@link CommitGeneration} for all partitions, or a function that returns it for each partition. */
-export type CommitGenerations =
-  | CommitGeneration
-  | ((topic: string, partition: number) => CommitGeneration);
+export type CommitGenerations = CommitGeneration | GrantOf;
 
 export interface CommitsHost extends MembersHost {
   readonly consumers: ConsumerMembers;
@@ -60,39 +61,9 @@ export interface CommitsHost extends MembersHost {
 
 export function offsetCommitHandler(host: CommitsHost): Handler<"OffsetCommit"> {
   return async (request, context) => {
-    const { groupId, topics } = request;
-    const memberGenerations = await commitGenerationsOf(host, request, context);
-    const queue = withFailFastTimeout(host.queue);
-    const timeSlice = new TimeSlice(host.clock);
+    const { topics } = request;
     const commit = (topics: Commit["topics"]) =>
-      mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
-        const commitGeneration: CommitGenerations = !mayConsume(context, [name])
-          ? { errorCode: kafkaError.topicAuthorizationFailed }
-          : memberGenerations ?? await reserveGeneration(host, groupId, name);
-        return {
-          name,
-          partitions: await mapInSlices(timeSlice, partitions, async (partition) => {
-            const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
-            const isOffset = committedOffset >= 0 || committedOffset === EARLIEST;
-            const offset = isOffset ? committedOffset : null;
-            const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
-            const partitionGeneration = typeof commitGeneration === "function"
-              ? commitGeneration(name, partitionIndex)
-              : commitGeneration;
-            const errorCode = utf8(metadata ?? "").length > limits.offsetMetadataBytes
-              ? kafkaError.offsetMetadataTooLarge
-              : await storeOffset(
-                queue,
-                groupId,
-                partitionGeneration,
-                name,
-                partitionIndex,
-                toStore,
-              );
-            return { partitionIndex, errorCode };
-          }),
-        };
-      });
+      commitOffsets(host, { ...request, topics }, context);
     if (context.version < TOPIC_IDS_MIN_VERSION) return { topics: await commit(topics) };
     const refuse = ({ name, partitions }: Commit["topics"][number]) => ({
       name,
@@ -102,6 +73,72 @@ export function offsetCommitHandler(host: CommitsHost): Handler<"OffsetCommit"> 
     });
     return { topics: await withTopicNames(host.topicIds, topics, commit, refuse) };
   };
+}
+
+async function commitOffsets(host: CommitsHost, request: Commit, context: RequestContext) {
+  const { groupId, topics } = request;
+  const memberGenerations = await commitGenerationsOf(host, request, context, false);
+  // A missing partition takes precedence over other errors. Storing an offset detects it, so the
+  // managers are not asked about a commit that is going to be stored.
+  const isAccepted = memberGenerations !== null && !("errorCode" in memberGenerations) &&
+    !topics.some(({ partitions }) => partitions.some(isTooLarge));
+  const exists = isAccepted ? () => true : await existingPartitions(host, topics);
+  const queue = withFailFastTimeout(host.queue);
+  const timeSlice = new TimeSlice(host.clock);
+  const commitPartition = async (
+    topic: string,
+    partition: Commit["topics"][number]["partitions"][number],
+    generations: CommitGenerations,
+  ): Promise<KafkaErrorCode> => {
+    const { partitionIndex: index, committedOffset, committedMetadata: metadata } = partition;
+    if (!mayConsume(context, [topic])) return kafkaError.topicAuthorizationFailed;
+    if (!exists(topic, index)) return kafkaError.unknownTopicOrPartition;
+    const isOfConsumer = typeof generations === "function";
+    const generation = isOfConsumer ? generations(topic, index) : generations;
+    if ("errorCode" in generation) return generation.errorCode;
+    if (isTooLarge(partition)) return kafkaError.offsetMetadataTooLarge;
+    const offset = committedOffset >= 0 || committedOffset === EARLIEST ? committedOffset : null;
+    const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
+    const code = await storeOffset(queue, groupId, generation, topic, index, toStore);
+    return isOfConsumer && code === kafkaError.illegalGeneration
+      ? kafkaError.staleMemberEpoch
+      : code;
+  };
+  return await mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
+    // A commit without a member creates the group, unless it has nothing to store.
+    const isUsable = mayConsume(context, [name]) &&
+      partitions.some(({ partitionIndex }) => exists(name, partitionIndex));
+    const generations = memberGenerations ??
+      (isUsable ? await reserveGeneration(host, groupId, name) : MISSING_PARTITION);
+    return {
+      name,
+      partitions: await mapInSlices(timeSlice, partitions, async (partition) => ({
+        partitionIndex: partition.partitionIndex,
+        errorCode: await commitPartition(name, partition, generations),
+      })),
+    };
+  });
+}
+
+/** Returns whether the metadata of a committed offset exceeds the limit. */
+export function isTooLarge(
+  { committedMetadata }: { readonly committedMetadata: string | null },
+): boolean {
+  return utf8(committedMetadata ?? "").length > limits.offsetMetadataBytes;
+}
+
+const MISSING_PARTITION = { errorCode: kafkaError.unknownTopicOrPartition };
+
+/**
+ * Returns a function that tells whether a partition of these topics exists. If the managers do not
+ * respond, every partition is assumed to exist.
+ */
+async function existingPartitions(
+  { topicIds }: GroupsHost,
+  topics: readonly { readonly name: string }[],
+): Promise<(topic: string, partition: number) => boolean> {
+  const found = await topicIds.raftGroupsOf(topics.map(({ name }) => name)).catch(() => null);
+  return (topic, partition) => found === null || found.get(topic)?.[partition] !== undefined;
 }
 
 /**
@@ -147,29 +184,30 @@ export async function commitGenerationsOf(
   host: CommitsHost,
   request: Committer,
   context: RequestContext,
+  isTransactional: boolean,
 ): Promise<CommitGenerations | null> {
   const { groupId, generationId, memberId } = request;
   if (!host.consumers.has(groupId, memberId)) {
     if (memberId === "" && generationId < 0) return null;
     const { errorCode, response } = await heartbeat(host, request, context, true);
-    if (response?.refusal === "none") return { generation: generationId, born: response.born };
+    // A producer cannot rejoin the group, so it may commit while the partitions are being assigned.
+    const isAccepted = response?.refusal === "none" ||
+      (isTransactional && response?.refusal === "rebalance_in_progress");
+    if (isAccepted) return { generation: generationId, born: response.born };
     if (response?.refusal !== "unknown_member") return { errorCode };
     if (generationId < 0) return null;
     // The member may be a KIP-848 consumer that sends its heartbeats to another broker.
   }
+  const knowsEpochs = !isTransactional && context.version >= MEMBER_EPOCH_MIN_VERSION;
   try {
-    const grants = await host.consumers.grants(groupId, memberId, context);
-    return (topic, partition) => {
-      const grant = grants.get(`${topic}/${partition}`);
-      // A member epoch from before the partition was assigned to the member refers to an earlier
-      // assignment, and another member may have owned the partition since then (KIP-1251).
-      const isStale = grant === undefined || generationId < grant.generation;
-      if (isStale) return { errorCode: kafkaError.staleMemberEpoch };
-      return { generation: grant.generation, born: grant.born, member: memberId };
-    };
+    const grants = await consumerGrants(host, request, context);
+    return knowsEpochs || isTransactional ? grants : { errorCode: kafkaError.unsupportedVersion };
   } catch (thrown) {
     if (isTemporary(thrown)) return { errorCode: kafkaError.coordinatorLoadInProgress };
-    return { errorCode: kafkaError.unknownMemberId };
+    const view = await readGroupView(host, groupId);
+    if (view?.state !== "dead") return { errorCode: kafkaError.unknownMemberId };
+    const isNotFound = knowsEpochs || await isShareGroup(host, groupId);
+    return { errorCode: isNotFound ? kafkaError.groupIdNotFound : kafkaError.illegalGeneration };
   }
 }
 
@@ -184,6 +222,10 @@ export async function reserveGeneration(
 ): Promise<CommitGeneration> {
   if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId };
   try {
+    // The coordinator does not check this, because a backup of an earlier release may have offsets
+    // under the name of a work group.
+    const isNew = (await readGroupView(host, group))?.state === "dead";
+    if (isNew && await isShareGroup(host, group)) return { errorCode: kafkaError.groupIdNotFound };
     const request = { requestId: host.newRequestId(), group, topic };
     return await host.managers.request(reserveGenerationMethod, request, REQUEST_TIMEOUT_MS);
   } catch (thrown) {
@@ -226,21 +268,42 @@ export function partitionError(thrown: unknown): KafkaErrorCode {
   return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, specificCodes);
 }
 
+/** Returns the topics that a group's members consume, or an error code if they are not known. */
+async function subscriptionsOf(
+  { groups }: GroupsHost,
+  view: KafkaGroupView,
+): Promise<ReadonlySet<string> | KafkaErrorCode> {
+  const { name: group, protocolType, members } = view;
+  if (!isServerAssigned(view)) {
+    if (members.length > 0 && protocolType !== "consumer") return kafkaError.nonEmptyGroup;
+    return new Set(members.flatMap(({ metadata }) => subscribedTopics(protocolType, metadata)));
+  }
+  try {
+    const described = await groups.request(describeGroupMethod, { group }, REQUEST_TIMEOUT_MS);
+    // A member that has unsubscribed still commits for the partitions that it has not released.
+    const owned = described.partitions.map(({ topic }) => topic);
+    return new Set([...described.members.flatMap(({ topics }) => topics), ...owned]);
+  } catch (thrown) {
+    const specificCodes = { no_such_group: kafkaError.groupIdNotFound };
+    return groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, specificCodes);
+  }
+}
+
 export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
   return async ({ groupId, topics }, context) => {
     const view = isValidName(groupId) ? await readGroupView(host, groupId) : undefined;
     if (view === undefined) return { errorCode: kafkaError.invalidGroupId, topics: [] };
     if (view === null) return { errorCode: kafkaError.coordinatorNotAvailable, topics: [] };
     if (view.state === "dead") return { errorCode: kafkaError.groupIdNotFound, topics: [] };
-    if (view.protocolType === "trilog") return { errorCode: kafkaError.nonEmptyGroup, topics: [] };
-    const { members, protocolType, generation, born } = view;
-    const subscribedTopicNames = new Set(
-      members.flatMap(({ metadata }) => subscribedTopics(protocolType, metadata)),
-    );
+    const subscribed = await subscriptionsOf(host, view);
+    if (typeof subscribed === "number") return { errorCode: subscribed, topics: [] };
+    const exists = await existingPartitions(host, topics);
+    const { members, generation, born } = view;
     const commitGenerationFor = async (topic: string): Promise<CommitGeneration> => {
       if (!mayConsume(context, [topic])) return { errorCode: kafkaError.topicAuthorizationFailed };
+      if (!exists(topic, 0)) return MISSING_PARTITION;
       if (members.length === 0) return await reserveGeneration(host, groupId, topic);
-      if (subscribedTopicNames.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
+      if (subscribed.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
       return { generation, born };
     };
     const queue = withFailFastTimeout(host.queue);
@@ -257,7 +320,9 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
             errorCode: await storeOffset(
               queue,
               groupId,
-              commitGeneration,
+              exists(name, partitionIndex) || !mayConsume(context, [name])
+                ? commitGeneration
+                : MISSING_PARTITION,
               name,
               partitionIndex,
               noOffset,

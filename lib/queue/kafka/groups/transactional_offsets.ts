@@ -4,17 +4,18 @@
  * distinguishes the group from a deleted group of the same name.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
-import { isValidName, limits } from "../../../base/limits.ts";
+import { isValidName } from "../../../base/limits.ts";
 import { coordinatorPartitionOf } from "../../client/coordinators.ts";
 import { type TransactionalOffset, transactionOffsetsMethod } from "../../protocol/mod.ts";
 import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
+import { currentGrants } from "./consumer_commits.ts";
 import {
   type GroupsHost,
+  isServerAssigned,
   mayConsume,
   readGroupView,
   requestOnBehalfOf,
@@ -24,6 +25,7 @@ import {
   type CommitGenerations,
   commitGenerationsOf,
   type CommitsHost,
+  isTooLarge,
   leaderEpochOf,
   partitionError,
   reserveGeneration,
@@ -50,7 +52,7 @@ const MEMBER_ID_MIN_VERSION = 3;
 
 export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffsetCommit"> {
   return async (request, context) => {
-    const memberGenerations = await commitGenerationsOf(host, request, context);
+    const memberGenerations = await commitGenerationsOf(host, request, context, true);
     const topics = await Promise.all(request.topics.map(async (topic) => ({
       name: topic.name,
       partitions: await prepareCommits(host, request.groupId, topic, memberGenerations, context),
@@ -87,13 +89,11 @@ async function prepareCommits(
         : generations;
       const raftGroupId = topicPartitions[partitionIndex]?.raftGroupId;
       const refused = (errorCode: KafkaErrorCode) => ({ partitionIndex, offset: null, errorCode });
-      if (utf8(metadata ?? "").length > limits.offsetMetadataBytes) {
-        return refused(kafkaError.offsetMetadataTooLarge);
-      }
       if (raftGroupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
       if ("errorCode" in commitGeneration) {
         return refused(errorCodeForProducers(commitGeneration.errorCode));
       }
+      if (isTooLarge(partition)) return refused(kafkaError.offsetMetadataTooLarge);
       const { generation, born, member = "" } = commitGeneration;
       const partitionRef = { topic, partition: partitionIndex, raftGroupId };
       const offset = committedOffset < 0 ? null : committedOffset;
@@ -131,6 +131,7 @@ async function generationWithoutMember(
   if (view === null || view.members.length === 0) {
     return await reserveGeneration(host, group, topic);
   }
+  if (isServerAssigned(view)) return await currentGrants(host, group);
   return { generation: view.generation, born: view.born };
 }
 

@@ -308,7 +308,7 @@ const shareGroupRows: readonly Row[] = [
       groupId: await objects.workGroup(user),
       topics: [{ topicName: name, partitions: [{ partitionIndex, startOffset: 0 }] }],
     }),
-    [noTopic, noTopic],
+    [noTopic],
     ALL,
   ),
   row(
@@ -326,7 +326,7 @@ const shareGroupRows: readonly Row[] = [
     async (user) => {
       return { groupId: await objects.workGroup(user), topics: [{ topicName: name }] };
     },
-    [noTopic, noTopic],
+    [noTopic],
     ALL,
   ),
   row(CONSUME, "DeleteGroups", async (user) => ({ groupsNames: [await objects.workGroup(user)] }), [

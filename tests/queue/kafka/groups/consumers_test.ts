@@ -38,7 +38,9 @@ class JavaConsumer {
   ) {}
 
   async heartbeat(memberEpoch = this.epoch) {
-    const topicPartitions = [{ topicId: TOPIC_ID, partitions: [...this.owned] }];
+    const topicPartitions = memberEpoch === 0
+      ? []
+      : [{ topicId: TOPIC_ID, partitions: [...this.owned] }];
     const isNews = memberEpoch === 0 || this.reported !== this.owned.join();
     this.reported = this.owned.join();
     const response = await this.world.ask("ConsumerGroupHeartbeat", {
@@ -84,9 +86,11 @@ Deno.test("a partition moves once its consumer has committed and released it", a
   assertEquals(await first.commit(moved[0], 7), kafkaError.none);
   assertEquals(await second.reconcile(), [], "it was not released yet");
   first.owned = kept;
+  const beforeRelease = { groupId: "g", memberId: "a", generationId: first.epoch };
   assertEquals((await first.heartbeat()).assignment, null, "nothing new for it");
   assertEquals(await second.reconcile(), moved);
-  assertEquals(await first.commit(moved[0], 9), kafkaError.staleMemberEpoch);
+  assertEquals(await world.commit(beforeRelease, moved[0], 9), kafkaError.staleMemberEpoch);
+  assertEquals(await first.commit(moved[0], 9), kafkaError.none, "its epoch is current");
   assertEquals(await second.commit(moved[0], 8), kafkaError.none);
 
   const { groups: [described] } = await world.ask("ConsumerGroupDescribe", {
@@ -156,6 +160,7 @@ function heartbeatSender(world: GroupsWorld) {
   ) => {
     const response = await world.ask("ConsumerGroupHeartbeat", {
       ...UNCHANGED_HEARTBEAT,
+      ...(fields.memberEpoch === 0 ? { rebalanceTimeoutMs: 30_000, topicPartitions: [] } : {}),
       ...fields,
     }, { broker });
     if (response.errorCode !== kafkaError.none) return { error: response.errorCode };

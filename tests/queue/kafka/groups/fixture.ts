@@ -158,7 +158,7 @@ export class GroupsWorld {
       groups: { request, onBehalfOf: () => ({ request }) },
       topicIds: {
         namesOf: (ids) => Promise.resolve(new Map(ids.includes(TOPIC_ID) ? [[TOPIC_ID, "t"]] : [])),
-        raftGroupsOf: () => Promise.resolve(new Map()),
+        raftGroupsOf: () => Promise.resolve(new Map([["t", Array(PARTITIONS).fill("p")]])),
         idsOf: (names) => Promise.resolve(new Map(names.map((name) => [name, TOPIC_ID]))),
         allNames: () => Promise.resolve(this.topicNames),
       },

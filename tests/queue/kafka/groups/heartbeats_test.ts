@@ -50,7 +50,7 @@ class Member {
    * Returns the fields of a full request, which a client sends when it joins and after an error.
    */
   full(partitions: number[]): Partial<Heartbeat> {
-    const topicPartitions = [{ topicId: this.topicId, partitions }];
+    const topicPartitions = partitions.length === 0 ? [] : [{ topicId: this.topicId, partitions }];
     return { rebalanceTimeoutMs: 30_000, subscribedTopicNames: ["t"], topicPartitions };
   }
 
@@ -113,6 +113,39 @@ Deno.test("a heartbeat that another broker has delayed releases nothing that the
   // A member that joins again owns nothing, whatever epoch it had.
   await a.join();
   assertEquals(await c.heartbeat(), [1]);
+});
+
+Deno.test("a heartbeat with an epoch that was never issued does not block later releases", async () => {
+  const cluster = await GroupCluster.start(2);
+  const [a, b] = [new Member(cluster, "a"), new Member(cluster, "b")];
+  await a.join();
+  assertEquals(await a.heartbeat({ memberEpoch: 1_000_000 }), kafkaError.fencedMemberEpoch);
+  assertEquals([await b.join(), await a.heartbeat()], [[], [0]]);
+  await a.heartbeat(a.full([0]));
+  assertEquals(await b.heartbeat(), [1]);
+});
+
+Deno.test("a member that keeps a revoked partition beyond its rebalance timeout is removed", async () => {
+  const cluster = await GroupCluster.start(2);
+  const [a, b] = [new Member(cluster, "a"), new Member(cluster, "b")];
+  assertEquals([await a.join(), await b.join(), await a.heartbeat()], [[0, 1], [], [0]]);
+  await cluster.time.run(25_000);
+  assertEquals([await a.heartbeat(), await b.heartbeat()], [null, null]);
+  await cluster.time.run(6_000);
+  assertEquals([await a.heartbeat(), await b.heartbeat()], [kafkaError.unknownMemberId, [0, 1]]);
+});
+
+Deno.test("a member may subscribe to thousands of topics, and a tool may remove it", async () => {
+  const cluster = await GroupCluster.start(1);
+  const a = new Member(cluster, "a", "i");
+  const subscribedTopicNames = ["t", ...Array.from({ length: 1_500 }, (_, at) => `t${at}`)];
+  assertEquals(await a.heartbeat({ ...a.full([]), subscribedTopicNames }), [0]);
+  const share = { groupId: "g", memberId: "s", memberEpoch: 0, rackId: null };
+  const refused = await cluster.kafka("ShareGroupHeartbeat", 1, { ...share, subscribedTopicNames });
+  assertEquals(refused.errorCode, kafkaError.groupIdNotFound);
+  const members = [{ memberId: "", groupInstanceId: "i" }];
+  const left = await cluster.kafka("LeaveGroup", 3, { groupId: "g", members });
+  assertEquals([left.members[0].errorCode, await a.heartbeat()], [0, kafkaError.unknownMemberId]);
 });
 
 Deno.test("an instance id has one owner, and is released by epoch -2 across brokers and a failover", async () => {

@@ -7,7 +7,7 @@ import { singleMemberCommands } from "../../../compat/coordinator/single_member_
 import { expelMany, joinMembers, leaveMembers, releaseMany } from "./group_batches.ts";
 import { deleteGroup, expireGroups } from "./group_removal.ts";
 import type { GroupCommand } from "./group_state.ts";
-import { rebalanceGroups, reserveGeneration, suspendMember } from "./groups.ts";
+import { addGroupTopic, rebalanceGroups, reserveGeneration, suspendMember } from "./groups.ts";
 import {
   assignKafkaGroup,
   formKafkaGroup,
@@ -24,6 +24,7 @@ export const groupCommands: readonly GroupCommand<any, any>[] = [
   suspendMember,
   rebalanceGroups,
   reserveGeneration,
+  addGroupTopic,
   deleteGroup,
   expireGroups,
   formKafkaGroup,

@@ -3,6 +3,7 @@
  * the coordinator partitions and, for feature level 1, by the managers' metadata.
  */
 
+import { limits } from "../../../../base/limits.ts";
 import type { Command } from "../../../metadata/command.ts";
 import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
 
@@ -20,6 +21,8 @@ export interface GroupsView {
    * {@link shareOf}.
    */
   readonly groupsShare: number;
+  /** Whether the higher limits of feature level 3 apply to a group's topics and partitions. */
+  readonly allowsLargeGroups?: boolean;
   /** A version that changes whenever the partitions of a topic change. */
   readonly placementVersion: number;
   readonly counters: ReadonlyMap<string, number>;
@@ -47,6 +50,11 @@ export interface GroupsState extends GroupsView {
 }
 
 export type GroupCommand<Fields, Reply> = Command<Fields, Reply, GroupsState>;
+
+/** Returns the maximum number of partitions that one group assigns to its members. */
+export function maxGroupPartitions({ allowsLargeGroups }: GroupsView): number {
+  return allowsLargeGroups ? limits.largeGroupPartitions : limits.groupPartitions;
+}
 
 /** Returns this state's share of the cluster-wide limit `clusterLimit`. */
 export function shareOf(

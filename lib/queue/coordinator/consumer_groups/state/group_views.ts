@@ -5,6 +5,7 @@
 
 import { limits } from "../../../../base/limits.ts";
 import { EMPTY_BYTES } from "../../../../base/bytes.ts";
+import { NATIVE_PROTOCOL_TYPE } from "../../../protocol/kafka_groups.ts";
 import type {
   AssignedPartition,
   GroupAssignment,
@@ -170,12 +171,6 @@ function topicPartitionOf(
 }
 
 /**
- * The protocol type that is reported for groups of native clients, so that Kafka clients do not try
- * to decode their members' metadata.
- */
-const NATIVE_PROTOCOL_TYPE = "trilog";
-
-/**
  * Describes the named groups with their members. If `names` is null, describes all groups but omits
  * their members.
  */
@@ -220,7 +215,9 @@ function kafkaGroupView(state: GroupsView, group: ConsumerGroup): KafkaGroupView
     }));
     return {
       ...common,
-      state: "stable",
+      state: group.partitions.some(({ owner, target }) => owner !== target)
+        ? "rebalancing"
+        : "stable",
       protocolType: NATIVE_PROTOCOL_TYPE,
       protocol: strategy,
       members,

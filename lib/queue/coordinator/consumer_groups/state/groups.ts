@@ -22,7 +22,7 @@ import {
 import { memberFields } from "../../../protocol/method.ts";
 import { command } from "../../../metadata/command.ts";
 import { type ConsumerGroup, type GroupMember, type GroupPartition } from "./group_records.ts";
-import { type GroupsState, type GroupsView, shareOf } from "./group_state.ts";
+import { type GroupsState, type GroupsView, maxGroupPartitions, shareOf } from "./group_state.ts";
 
 export const joinFields = t.record({
   ...memberFields,
@@ -210,9 +210,8 @@ export class JoinBatch {
       throw refuse(`its members divide partitions by ${group.strategy}`);
     }
     if (others.length >= limits.groupMembers) throw refuse(`it has ${others.length} members`);
-    if (partitions > limits.groupPartitions) {
-      throw refuse(`it would have ${partitions} partitions, more than ${limits.groupPartitions}`);
-    }
+    const max = maxGroupPartitions(state);
+    if (partitions > max) throw refuse(`it would have ${partitions} partitions, more than ${max}`);
     if (partitions > group.partitions.length) this.refuseTooManyGrants(partitions);
   }
 
@@ -343,6 +342,20 @@ export const reserveGeneration = command({
   },
 });
 
+/** Adds a topic in which a group has committed an offset to the group's topics. */
+export const addGroupTopic = command({
+  name: "groups.add_topic",
+  since: THIRD_LEVEL,
+  fields: t.record({ group: t.name, topic: t.name }),
+  answer: t.record<Record<never, never>>({}),
+  apply(state: GroupsState, { group: name, topic }) {
+    const group = state.groups.get(name);
+    if (group === undefined || group.topics.includes(topic)) return {};
+    state.groups.set(name, { ...group, topics: [...group.topics, topic].sort() });
+    return {};
+  },
+});
+
 /**
  * Returns whether a group's grants cover all partitions of its subscribed topics and include no
  * deleted partitions.
@@ -365,7 +378,7 @@ export function countAssignablePartitions(state: GroupsView, group: ConsumerGrou
  */
 function groupTopics(state: GroupsView, { members }: Pick<ConsumerGroup, "members">) {
   const names = [...new Set(members.flatMap(({ topics }) => topics))].sort();
-  let remaining = limits.groupPartitions;
+  let remaining = maxGroupPartitions(state);
   return names.flatMap((topicName) => {
     const topic = state.topics.get(topicName);
     if (topic === undefined) return [];
@@ -409,10 +422,11 @@ export function rebalance(
   }
   const consumedTopics = new Set([...group.topics, ...topics.map(({ name }) => name)]);
   const existingTopics = [...consumedTopics].filter((topic) => state.topics.has(topic)).sort();
+  const maxTopics = state.allowsLargeGroups ? limits.largeGroupPartitions : limits.topicPartitions;
   state.groups.set(group.name, {
     ...group,
     generation,
-    topics: existingTopics.slice(0, limits.topicPartitions),
+    topics: existingTopics.slice(0, maxTopics),
     partitions,
     changedAtMs: timeMs,
   });
@@ -473,15 +487,20 @@ export function requireEmpty(state: GroupsState, action: string, groupName: stri
  * subscription is also refused.
  */
 export function refuseTopicCount(
-  { groupsShare }: Pick<GroupsView, "groupsShare">,
+  { groupsShare, allowsLargeGroups }: Pick<GroupsView, "groupsShare" | "allowsLargeGroups">,
   { group, topics }: Pick<JoinFields, "group" | "topics">,
 ): void {
+  const refuse = (reason: string) =>
+    new TrilogError("invalid_argument", `Cannot join group ${group}: ${reason}`);
   const [min, max] = groupsShare === 1
     ? [1, limits.memberTopics]
-    : [0, limits.topicsPerCoordinator];
-  if (topics.length >= min && topics.length <= max) return;
-  const reason = `a member subscribes to ${min} to ${max} topics`;
-  throw new TrilogError("invalid_argument", `Cannot join group ${group}: ${reason}`);
+    : [0, allowsLargeGroups ? limits.largeGroupPartitions : limits.topicsPerCoordinator];
+  if (topics.length < min || topics.length > max) {
+    throw refuse(`a member subscribes to ${min} to ${max} topics`);
+  }
+  if (topics.reduce((sum, topic) => sum + topic.length, 0) > limits.subscriptionBytes) {
+    throw refuse(`the names of a member's topics exceed ${limits.subscriptionBytes} bytes`);
+  }
 }
 
 function validateJoin(state: GroupsState, fields: JoinFields, returning: boolean): void {

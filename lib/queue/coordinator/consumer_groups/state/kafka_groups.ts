@@ -15,9 +15,10 @@
  *   commits are accepted.
  *
  * A rebalance ends when all members of the last generation have rejoined, or when the longest of
- * their rebalance timeouts expires, which removes the members that have not rejoined. The first
+ * their rebalance timeouts expires, which removes the dynamic members that have not rejoined. A
+ * member that then sends no SyncGroup within the same time is removed too. The first
  * rebalance of an empty group ends when no new member has joined for 300 ms, and after 3 s at the
- * latest. The chosen protocol is the first one in the group leader's list that all members support.
+ * latest. Among the protocols that all members support, the one that most prefer is chosen.
  *
  * Failures have these effects:
  * - If a broker dies while a join is waiting, the client joins again through another broker.

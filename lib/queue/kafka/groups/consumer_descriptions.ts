@@ -1,0 +1,98 @@
+/** This module handles ConsumerGroupDescribe, which describes the groups of KIP-848. */
+
+import { describedTopics, visibleDescription } from "../../access/group_visibility.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import { describeGroupMethod, type GroupDescription } from "../../protocol/mod.ts";
+import { groupOperations } from "../authorized_operations.ts";
+import type { Handler, RequestContext } from "../dispatcher.ts";
+import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
+import { mapInSlices } from "../time_slicing.ts";
+import { groupErrorOf, type GroupsHost, mayConsume, REQUEST_TIMEOUT_MS, topicsIn } from "./host.ts";
+
+/**
+ * Returns the handler of ConsumerGroupDescribe. For classic groups, clients use DescribeGroups
+ * instead.
+ */
+export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"ConsumerGroupDescribe"> {
+  const describe = async (
+    groupId: string,
+    request: KafkaRequest<"ConsumerGroupDescribe">,
+    context: RequestContext,
+  ): Promise<DescribedGroup> => {
+    const group = storedGroupName(groupId);
+    if (group === null) return groupWithError(groupId, kafkaError.invalidGroupId);
+    try {
+      const description = await host.groups.request(
+        describeGroupMethod,
+        { group },
+        REQUEST_TIMEOUT_MS,
+      );
+      const visible = visibleDescription(description, (topic) => mayConsume(context, [topic]));
+      if (visible === null) return groupWithError(groupId, kafkaError.groupAuthorizationFailed);
+      const isEmptyOrClassic = description.members.length === 0 ||
+        description.group.strategy === "kafka";
+      if (isEmptyOrClassic) return groupWithError(groupId, kafkaError.groupIdNotFound);
+      const authorizedOperations = groupOperations(context.peer, describedTopics(description));
+      return {
+        ...await describedGroup(host, groupId, visible),
+        ...request.includeAuthorizedOperations && { authorizedOperations },
+      };
+    } catch (thrown) {
+      const specificCodes = { no_such_group: kafkaError.groupIdNotFound };
+      const errorCode = groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, specificCodes);
+      return groupWithError(groupId, errorCode);
+    }
+  };
+  return async (request, context) => ({
+    groups: await mapInSlices(
+      host.clock,
+      [...new Set(request.groupIds)],
+      (id) => describe(id, request, context),
+    ),
+  });
+}
+type DescribedGroup = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];
+
+function groupWithError(groupId: string, errorCode: KafkaErrorCode): DescribedGroup {
+  const emptyFields = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "" };
+  const errorMessage = errorCode === kafkaError.groupIdNotFound
+    ? `Cannot describe group ${groupId}: it has no members that use the consumer protocol`
+    : null;
+  return { errorCode, errorMessage, groupId, ...emptyFields, members: [] };
+}
+
+async function describedGroup(
+  { topicIds }: GroupsHost,
+  groupId: string,
+  { group, members, partitions }: GroupDescription,
+): Promise<DescribedGroup> {
+  const topicIdsByName = await topicIds.idsOf(topicsIn(partitions));
+  const assignment = (include: (entry: GroupDescription["partitions"][number]) => boolean) => ({
+    topicPartitions: [...Map.groupBy(partitions.filter(include), ({ topic }) => topic)]
+      .flatMap(([topicName, entries]) => {
+        const topicId = topicIdsByName.get(topicName);
+        const numbers = entries.map(({ partition }) => partition);
+        return topicId === undefined ? [] : [{ topicId, topicName, partitions: numbers }];
+      }),
+  });
+  return {
+    errorCode: kafkaError.none,
+    groupId,
+    groupState: group.state === "stable" ? "Stable" : "Reconciling",
+    groupEpoch: group.generation,
+    assignmentEpoch: group.generation,
+    assignorName: group.strategy === "range" ? "range" : "uniform",
+    members: members.map(({ id, instance, client, host, topics }) => ({
+      memberId: id,
+      instanceId: instance === null ? null : displayGroupName(instance),
+      memberEpoch: group.generation,
+      clientId: client,
+      clientHost: `/${host?.replace(/:\d+$/, "") ?? ""}`,
+      subscribedTopicRegex: "",
+      subscribedTopicNames: topics,
+      assignment: assignment(({ owner, target }) => owner === id && target === id),
+      targetAssignment: assignment(({ target }) => target === id),
+    })),
+  };
+}
