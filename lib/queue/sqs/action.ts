@@ -39,7 +39,7 @@ export interface ActionContext {
   readonly managers: ManagerRequests;
   /** The access key that signed the request, or an empty string. */
   readonly accessKey: string;
-  /** The scheme and host under which the caller reached this server, without a trailing slash. */
+  /** The URL under which the caller reached this server, without a trailing slash. */
   readonly baseUrl: string;
   /**
    * The account id in the URLs and ARNs of responses. The URLs and ARNs in requests may name any

@@ -18,9 +18,9 @@ export interface Dialect {
   readonly name: "json" | "query";
   /**
    * Parses a request. A Query request may name its queue by being sent to the queue's URL, which is
-   * `baseUrl` followed by the path of the request.
+   * `origin` followed by the path of the request.
    */
-  read(request: HttpRequest, baseUrl: string): Call;
+  read(request: HttpRequest, origin: string): Call;
   success(action: ActionName, output: unknown, requestId: string): HttpResponse;
   failure(error: SqsError, requestId: string): HttpResponse;
 }

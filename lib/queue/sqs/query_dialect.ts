@@ -23,7 +23,7 @@ const NO_SUCH_QUEUE_IN_QUERY = "The specified queue does not exist for this wsdl
 export const queryDialect: Dialect = {
   name: "query",
 
-  read(request, baseUrl) {
+  read(request, origin) {
     const root = treeOf([...pairsOf(request.query), ...pairsOf(bodyText(request))]);
     const name = root.children.get("Action")?.value;
     if (name === undefined) {
@@ -34,7 +34,7 @@ export const queryDialect: Dialect = {
     if (isAboutNoQueue && isQueuePath(request.path)) throw invalidActionError(action);
     const input = () => {
       const fields = readStructure(SHAPES[action].input, root);
-      if (request.path !== "/") fields.QueueUrl ??= baseUrl + request.path;
+      if (request.path !== "/") fields.QueueUrl ??= origin + request.path;
       return checked(SHAPES[action].input, fields, "body");
     };
     return { action, input };

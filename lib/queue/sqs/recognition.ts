@@ -4,6 +4,7 @@ import { displayText } from "../../base/bytes.ts";
 import type { HttpRequest, RequestHead } from "../http/message.ts";
 
 const QUEUE_PATH = /^\/\d+\/[^/]+\/?$/;
+const PRESIGNED = /(?:^|&)X-Amz-Credential=[^&]*(?:\/|%2F)sqs(?:\/|%2F)aws4_request/i;
 const ACTION = /(?:^|&)Action=/;
 
 /** Returns whether a path has the form `/ACCOUNT/NAME`, which no route of the HTTP API has. */
@@ -26,7 +27,7 @@ function hasSqsHead({ method, path, query, headers }: RequestHead): boolean {
   if (method !== "POST" && method !== "GET") return false;
   // A proxy in front of the HTTP API may sign requests too, but for another service.
   return headers["x-amz-target"] !== undefined ||
-    (headers.authorization ?? "").includes("/sqs/aws4_request") ||
+    (headers.authorization ?? "").includes("/sqs/aws4_request") || PRESIGNED.test(query) ||
     isQueuePath(path) || (path === "/" && ACTION.test(query));
 }
 

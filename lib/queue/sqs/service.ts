@@ -21,6 +21,7 @@ import {
 } from "../http/message.ts";
 import type { ActionContext, ActionName, Actions } from "./action.ts";
 import { Authentication, type AuthenticationOptions } from "./authentication.ts";
+import { endpointPathOf, originOf } from "./base_url.ts";
 import type { Dialect } from "./dialect.ts";
 import { toSqsError } from "./errors.ts";
 import { jsonDialect } from "./json_dialect.ts";
@@ -48,7 +49,6 @@ export interface SqsServiceOptions extends AuthenticationOptions {
 const ACCOUNT = "000000000000";
 const DEFAULT_REGION = "us-east-1";
 const REGION = /^[\w-]{1,64}$/;
-const HOST = /^[\w.:[\]-]{1,260}$/;
 
 /** SDKs make only three attempts, so each one waits long enough to outlast a failover. */
 const ACTION_MS = 2 * limits.responseMs;
@@ -75,7 +75,7 @@ export class SqsService {
 
   /** Answers a request. It never rejects. */
   async handle(request: HttpRequest): Promise<HttpResponse> {
-    const { clock, count, logger, hostNames } = this.options;
+    const { clock, count, logger, hostNames, address, isEncrypted } = this.options;
     const startMs = clock.monotonicMs();
     const dialect = dialectOf(request);
     const requestId = this.newRequestId();
@@ -83,8 +83,9 @@ export class SqsService {
     let response: HttpResponse;
     try {
       refuseBrowsers(request, hostNames);
-      const context = this.contextOf(request, dialect);
-      const call = dialect.read(request, context.baseUrl);
+      const origin = originOf(request, address, isEncrypted);
+      const context = this.contextOf(request, dialect, origin);
+      const call = dialect.read(request, origin);
       action = call.action;
       response = dialect.success(action, await this.run(action, call.input(), context), requestId);
     } catch (thrown) {
@@ -110,7 +111,7 @@ export class SqsService {
     });
   }
 
-  private contextOf(request: HttpRequest, dialect: Dialect): ActionContext {
+  private contextOf(request: HttpRequest, dialect: Dialect, origin: string): ActionContext {
     const { access, client, clock, managers } = this.options;
     const signature = signatureOf(request);
     const principal = this.authentication.principalOf(request, signature);
@@ -124,7 +125,7 @@ export class SqsService {
       from,
       managers: delegated(managers, principal, from),
       accessKey: signature?.accessKey ?? "",
-      baseUrl: this.baseUrlOf(request),
+      baseUrl: origin + endpointPathOf(request),
       account: ACCOUNT,
       region: REGION.test(region) ? region : DEFAULT_REGION,
       dialect: dialect.name,
@@ -137,14 +138,6 @@ export class SqsService {
       },
       allows: (permission, topic) => login.isValid && access.allows(principal, permission, topic),
     };
-  }
-
-  /** Some SDKs send requests to the URL of a queue, so that URL must work for this caller. */
-  private baseUrlOf({ headers }: HttpRequest): string {
-    const { address, isEncrypted } = this.options;
-    const { host = "", "x-forwarded-proto": forwarded = "" } = headers;
-    const isHttps = forwarded === "" ? isEncrypted : forwarded.startsWith("https");
-    return `${isHttps ? "https" : "http"}://${HOST.test(host) ? host : address}`;
   }
 
   private newRequestId(): string {

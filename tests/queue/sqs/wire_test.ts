@@ -29,6 +29,7 @@ Deno.test("sqs: its requests are told from those of the HTTP API", () => {
     httpRequest("GET", "/?Action=ListQueues"),
     httpRequest("GET", QUEUE_PATH),
     httpRequest("POST", "/queue/q", signedFor("sqs")),
+    httpRequest("GET", "/sqs?X-Amz-Credential=k%2F20260101%2Fr%2Fsqs%2Faws4_request"),
   ];
   const others = [
     httpRequest("GET", "/"),
@@ -36,6 +37,7 @@ Deno.test("sqs: its requests are told from those of the HTTP API", () => {
     formRequest("Action=x", "/topics"),
     httpRequest("GET", "/topics/1?Action=x"),
     httpRequest("GET", "/metrics", signedFor("aps")),
+    httpRequest("GET", "/metrics?X-Amz-Credential=k%2F20260101%2Fr%2Faps%2Faws4_request"),
     httpRequest("HEAD", `${QUEUE_PATH}?Action=DeleteQueue`),
   ];
   assertEquals(ofSqs.filter((request) => !isSqsRequest(request)), []);
@@ -195,6 +197,22 @@ Deno.test("sqs: queue URLs use the host and scheme under which the caller came",
   assertEquals(await baseUrl({ host: "[::1]:1" }, true), "https://[::1]:1");
   assertEquals(await baseUrl({ host: "a", "x-forwarded-proto": "https" }), "https://a");
   assertEquals(await baseUrl({ host: "a/b c" }), "http://10.0.0.1:9001");
+  assertEquals(await baseUrl({ host: "a", "x-forwarded-proto": "HTTPS, http" }), "https://a");
+});
+
+Deno.test("sqs: queue URLs keep the path of the caller's endpoint", async () => {
+  const wire = new WireFixture();
+  const prefixes = {
+    "/sqs": "/sqs",
+    "/a/b/": "/a/b",
+    [QUEUE_PATH]: "",
+    [`/sqs${QUEUE_PATH}/`]: "/sqs",
+    "/<a>": "",
+  };
+  for (const [path, prefix] of Object.entries(prefixes)) {
+    assertEquals(await wire.outcome({ ...LIST, path }), "200");
+    assertEquals(wire.lastCall.context.baseUrl, BASE_URL + prefix, path);
+  }
 });
 
 Deno.test("sqs: web pages are refused, and Celery's user agent is not", async () => {
