@@ -11,6 +11,8 @@ import { method, partitionFields, readMethod } from "./method.ts";
 const SQS = { since: THIRD_LEVEL, act: "use SQS queues" } as const;
 
 export const SQS_GROUP_PREFIX = "sqs.";
+/** Marks a message whose delay is that of its FIFO queue. The value is that delay in seconds. */
+export const QUEUE_DELAY_HEADER = "trilog-sqs-queue-delay";
 
 /** Returns the name of the work group that tracks the messages of a queue. */
 export function sqsGroupOf(queue: string): string {

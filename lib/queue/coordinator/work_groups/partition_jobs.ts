@@ -10,8 +10,10 @@
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
+import { sqsGroupOf } from "../../protocol/sqs.ts";
 import { type JobPriority, PRIORITIES } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
+import { FifoDueTimes } from "../sqs_queues/fifo_due_times.ts";
 import type { Change } from "./changes.ts";
 import { DueJobs } from "./due_jobs.ts";
 import { hasExpired } from "./job_headers.ts";
@@ -77,8 +79,10 @@ export class PartitionJobs {
     const { sharePartition, ordered } = options;
     this.sharePartition = sharePartition;
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache) : null;
+    const isFifoQueue = ordered && sharePartition.group === sqsGroupOf(sharePartition.topic);
     this.scan = new PartitionScan({
       ...options,
+      fifo: isFifoQueue ? new FifoDueTimes(sharePartition) : undefined,
       isInUse: () => this.isInUse,
       cache: (from, fetched) => (ordered || this.isInUse) && this.cache.add(from, fetched),
     });

@@ -15,6 +15,7 @@
 import type { Clock } from "../../../base/clock.ts";
 import { type JobPriority, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
+import type { FifoDueTimes } from "../sqs_queues/fifo_due_times.ts";
 import { hasExpired, priorityOf, timeIn } from "./job_headers.ts";
 import { classesOf, classesOfQueues } from "./job_states.ts";
 import { contentBytes } from "./message_cache.ts";
@@ -29,6 +30,8 @@ export interface PartitionScanOptions {
   readonly messages: MessageSource;
   readonly budget: ScanBudget;
   readonly sharePartition: SharePartition;
+  /** Orders the due times if the group is that of an SQS FIFO queue. */
+  readonly fifo?: FifoDueTimes | undefined;
   /** Returns whether a worker has recently asked for jobs of the partition. */
   readonly isInUse: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
@@ -156,9 +159,10 @@ export class PartitionScan {
       const priority = priorityOf(record);
       const notBeforeMs = timeIn(record, NOT_BEFORE_HEADER);
       const readyMs = this.readyTime(record.timestampMs, page.invisibleAtMs, nowMs);
-      const untilMs = notBeforeMs > nowMs
+      const ownDueMs = notBeforeMs > nowMs
         ? roundedDueTime(nowMs, notBeforeMs - nowMs)
         : Math.max(readyMs, wholeSeconds(notBeforeMs));
+      const untilMs = this.options.fifo?.dueTimeOf(record, ownDueMs, nowMs) ?? ownDueMs;
       changes.add(number, "admit", offset, offset + 1, { untilMs, priority });
       if (hasExpired(record, nowMs)) changes.add(number, "expire", offset, offset + 1);
       else if (untilMs <= nowMs) onReady(offset, priority);
@@ -205,7 +209,8 @@ export class PartitionScan {
   }
 
   private async readPage(isUrgent: boolean): Promise<void> {
-    const { messages, sharePartition, logTimeMs, budget, cache } = this.options;
+    const { messages, sharePartition, logTimeMs, budget, cache, fifo } = this.options;
+    if (fifo?.isRecovered === false) await fifo.recover(messages, logTimeMs());
     const { next, reachedEndAtMs } = this;
     const calledMs = logTimeMs();
     const isLong = this.mayWaitLong();

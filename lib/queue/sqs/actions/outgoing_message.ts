@@ -2,6 +2,7 @@
 
 import { utf8 } from "../../../base/bytes.ts";
 import { MAX_DELAY_MS } from "../../protocol/mod.ts";
+import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
 import { withJobHeaders } from "../../client/job_message.ts";
 import { type EncodedMessage, encodeMessage } from "../../client/outgoing.ts";
 import type { ActionContext, Input } from "../action.ts";
@@ -101,6 +102,9 @@ export function outgoingMessageOf(
   const trace = systemAttributes[0]?.value ?? (traceHeader ? utf8(traceHeader) : null);
   if (trace !== null) own.push({ key: TRACE_HEADER, value: trace });
   if (principal.kind === "user") own.push({ key: SENDER_HEADER, value: utf8(principal.name) });
+  if (queue.isFifo && delayMs > 0) {
+    own.push({ key: QUEUE_DELAY_HEADER, value: utf8(queue.attributes.DelaySeconds!) });
+  }
   const dueAtMs = delayMs > 0 ? timestampMs + delayMs : undefined;
   const headers = withJobHeaders(own, { id: jobId, dueAtMs });
   return {

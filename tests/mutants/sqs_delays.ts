@@ -1,0 +1,33 @@
+/** These mutants affect the order of the delayed messages of FIFO queues. */
+
+import type { Mutant } from "./mutant.ts";
+
+const DUE_TIMES = "lib/queue/coordinator/sqs_queues/fifo_due_times.ts";
+const killers = ["tests/queue/sqs/fifo_delays_slow_test.ts"];
+
+export const sqsDelayMutants: readonly Mutant[] = [
+  {
+    name: "sqs-delay-reorders",
+    file: "lib/queue/sqs/actions/outgoing_message.ts",
+    find: "queue.isFifo && delayMs > 0",
+    put: "false",
+    breaks: "A message of a FIFO queue overtakes an earlier one that has a longer delay.",
+    killers,
+  },
+  {
+    name: "sqs-delay-forgotten-in-failover",
+    file: DUE_TIMES,
+    find: "job.mark > nowMs",
+    put: "false",
+    breaks: "A message that is sent after a failover overtakes the delayed ones.",
+    killers,
+  },
+  {
+    name: "sqs-delay-outlives-purge",
+    file: DUE_TIMES,
+    find: 'table.count("waiting") > 0',
+    put: "true",
+    breaks: "New messages wait for the delay of purged ones.",
+    killers,
+  },
+];
