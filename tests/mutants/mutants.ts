@@ -21,7 +21,7 @@ import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
 import { restMutants } from "./rest.ts";
 import { sqsActionMutants } from "./sqs_actions.ts";
-import { sqsDelayMutants } from "./sqs_delays.ts";
+import { sqsDeliveryMutants } from "./sqs_delivery.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { kafkaDataMutants } from "./kafka_data.ts";
@@ -45,7 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...restMutants,
   ...storeHttpMutants,
   ...sqsWireMutants,
-  ...sqsDelayMutants,
+  ...sqsDeliveryMutants,
   ...transactionMutants,
   ...addressMutants,
   ...kafkaAdministrationMutants,

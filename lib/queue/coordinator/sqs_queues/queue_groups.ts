@@ -121,12 +121,28 @@ export class QueueGroups {
     const isUnchanged = stored?.ordered === isFifo && stored.retries === retries &&
       (stored.deadLetters ?? "") === deadLetters;
     if (isComplete && isUnchanged) return;
+    const endsRedrive = !canRedrive && Boolean(stored?.deadLetters);
+    // If this leader fails before the settings are stored, the next one does the same again.
+    if (endsRedrive) await this.reviveDeadMessages(group);
     await coordinator.registration.configure({
       group,
       topics: [name],
       settings: { ...UNCHANGED_SETTINGS, retries, deadLetters, ordered: isFifo },
       limits: { ...UNCHANGED_LIMITS, keepDeadMs: 0 },
     });
+    // A receive may have given up on further messages meanwhile.
+    if (endsRedrive) await this.reviveDeadMessages(group);
     coordinator.wake();
+  }
+
+  /** Returns to their queue the messages that wait to be copied to a dead-letter queue. */
+  private async reviveDeadMessages(group: string): Promise<void> {
+    const { coordinator, partition: { machine } } = this.context;
+    for (const { number, table } of machine.sharePartitionsOf(group)) {
+      if (table.count("dead") === 0) continue;
+      await coordinator.changeInRound((changes) => {
+        changes.add(number, "revive", table.first, table.next);
+      });
+    }
   }
 }

@@ -83,15 +83,16 @@ function systemAttributesOf(
 ): Record<string, string | undefined> {
   // A message without a key is not ordered, so it forms a group of its own.
   const group = key !== null ? groupOf(key) : isFifo ? messageId : undefined;
+  // A dead letter gets its message id, as at Amazon. A program that sends it back with the original
+  // id would otherwise have it dropped as a duplicate.
+  const jobId = isFifo && !deadLetterSource ? headerText(headers, ID_HEADER) : undefined;
   return {
     SenderId: headerText(headers, SENDER_HEADER) ?? context.account,
     SentTimestamp: String(origin.sentAtMs),
     ApproximateReceiveCount: String(message.receiveCount),
     ApproximateFirstReceiveTimestamp: String(message.firstReceivedAtMs),
     MessageGroupId: group,
-    MessageDeduplicationId: isFifo
-      ? deduplicationIdOf(headerText(headers, ID_HEADER) ?? messageId, group!)
-      : undefined,
+    MessageDeduplicationId: isFifo ? deduplicationIdOf(jobId ?? messageId, group!) : undefined,
     SequenceNumber: isFifo ? sequenceNumberOf(receipt.offset) : undefined,
     AWSTraceHeader: headerText(headers, TRACE_HEADER),
     DeadLetterQueueSourceArn: deadLetterSource ? arnOf(context, deadLetterSource) : undefined,

@@ -1,11 +1,11 @@
-/** These mutants affect the order of the delayed messages of FIFO queues. */
+/** These mutants affect delayed messages and dead letters. */
 
 import type { Mutant } from "./mutant.ts";
 
 const DUE_TIMES = "lib/queue/coordinator/sqs_queues/fifo_due_times.ts";
 const killers = ["tests/queue/sqs/fifo_delays_slow_test.ts"];
 
-export const sqsDelayMutants: readonly Mutant[] = [
+export const sqsDeliveryMutants: readonly Mutant[] = [
   {
     name: "sqs-delay-reorders",
     file: "lib/queue/sqs/actions/outgoing_message.ts",
@@ -29,5 +29,13 @@ export const sqsDelayMutants: readonly Mutant[] = [
     put: "true",
     breaks: "New messages wait for the delay of purged ones.",
     killers,
+  },
+  {
+    name: "sqs-dead-message-stranded",
+    file: "lib/queue/coordinator/sqs_queues/queue_groups.ts",
+    find: "Boolean(stored?.deadLetters)",
+    put: "false",
+    breaks: "A message that was on its way to a deleted dead-letter queue is never seen again.",
+    killers: ["tests/queue/sqs/dead_letters_test.ts"],
   },
 ];
