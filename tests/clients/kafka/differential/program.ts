@@ -3,7 +3,7 @@
 import { join } from "@std/path";
 import type { Harness } from "../../../e2e/harness.ts";
 import { findProgram, outputOf } from "../../../programs.ts";
-import { startKafka, startTrilog } from "./servers.ts";
+import { startKafka, startSecuredTrilog, startTrilog } from "./servers.ts";
 
 const PROGRAM = join(import.meta.dirname!, "../../../../dist/kafka-differential");
 
@@ -43,12 +43,13 @@ export async function compare(
   flags: readonly string[],
   running: RunningSystems = {},
 ): Promise<boolean> {
-  const [kafka, trilog] = await Promise.all([
+  const [kafka, trilog, secured] = await Promise.all([
     running.kafka ?? startKafka(harness),
     running.trilog ?? startTrilog(harness),
+    running.trilog === undefined ? startSecuredTrilog(harness) : "",
     build(),
   ]);
-  const args = [`-kafka=${kafka}`, `-trilog=${trilog}`, ...flags];
+  const args = [`-kafka=${kafka}`, `-trilog=${trilog}`, `-secured-trilog=${secured}`, ...flags];
   const { success } = await new Deno.Command(PROGRAM, { args, stdin: "null" }).spawn().status;
   return success;
 }

@@ -8,16 +8,20 @@ import { findProgram, outputOf } from "../../../programs.ts";
 
 /** The JVM options for a fast start next to other tests. */
 const JVM_OPTIONS = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+const LOGIN = "org.apache.kafka.common.security";
+/** The password of the administrator `root`, as in admin_login.go. */
+const ROOT_PASSWORD = "differential";
 const CLUSTER_ID = "dHJpbG9nLWRpZmZlcmVudA";
 
 /**
  * Kafka keeps its defaults, except where one node cannot meet them, where they only cost time, and
  * where trilog documents another default (`num.partitions`). The authorizer makes Kafka serve the
- * ACL requests.
+ * ACL requests, and the scenarios that log in use its SASL listener.
  */
 const KAFKA_SETTINGS = `process.roles=broker,controller
 node.id=1
 controller.listener.names=CONTROLLER
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT
 num.partitions=4
 offsets.topic.replication.factor=1
 offsets.topic.num.partitions=1
@@ -30,18 +34,22 @@ share.coordinator.state.topic.num.partitions=1
 group.initial.rebalance.delay.ms=0
 log.cleaner.dedupe.buffer.size=4194304
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-super.users=User:ANONYMOUS
+super.users=User:ANONYMOUS;User:root
+sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
+listener.name.sasl_plaintext.plain.sasl.jaas.config=${LOGIN}.plain.PlainLoginModule required user_root="${ROOT_PASSWORD}";
+listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=${LOGIN}.scram.ScramLoginModule required;
+listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=${LOGIN}.scram.ScramLoginModule required;
 `;
 
 /** Starts Kafka and returns its address. */
 export async function startKafka(harness: Harness): Promise<string> {
   const directory = harness.temporaryDirectory();
-  const [port, controller] = [freePort(), freePort()];
+  const [port, controller, sasl] = [freePort(), freePort(), freePort()];
   const settings = join(directory, "server.properties");
   Deno.writeTextFileSync(
     settings,
     `${KAFKA_SETTINGS}controller.quorum.voters=1@127.0.0.1:${controller}
-listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controller}
+listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controller},SASL_PLAINTEXT://127.0.0.1:${sasl}
 log.dirs=${join(directory, "logs")}
 `,
   );
@@ -58,4 +66,22 @@ export async function startTrilog(harness: Harness): Promise<string> {
   harness.start("server", "--listen", `127.0.0.1:${port}`, "--data", harness.temporaryDirectory());
   await waitForPorts([port]);
   return `127.0.0.1:${port}`;
+}
+
+/** Starts a `trilog server` that has an administrator, and returns its address. */
+export async function startSecuredTrilog(harness: Harness): Promise<string> {
+  const address = await startTrilog(harness);
+  const file = harness.temporaryPath("password");
+  Deno.writeTextFileSync(file, ROOT_PASSWORD, { mode: 0o600 });
+  await harness.runOk([
+    "user",
+    "add",
+    "root",
+    "--admin",
+    "--new-password-file",
+    file,
+    "--bootstrap",
+    address,
+  ]);
+  return address;
 }

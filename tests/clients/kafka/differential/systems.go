@@ -18,6 +18,8 @@ type versionRange struct{ low, high int16 }
 type Systems struct {
 	addresses Both[string]
 	offered   Both[map[int16]versionRange]
+	// openKafka is the address of Kafka that needs no login, if the other addresses need one.
+	openKafka string
 }
 
 func connectSystems(addresses Both[string]) (*Systems, error) {

@@ -1,0 +1,142 @@
+// This file lists the accepted differences in the responses to administration requests.
+
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func always(Difference) bool { return true }
+
+// settingOf returns the name of the setting that a difference concerns.
+func settingOf(d Difference) string {
+	switch parent := d.Parents[Kafka].(type) {
+	case kmsg.DescribeConfigsResponseResourceConfig:
+		return parent.Name
+	case kmsg.DescribeConfigsResponseResourceConfigConfigSynonym:
+		return parent.Name
+	}
+	name, _, _ := strings.Cut(d.Note, "=")
+	return name
+}
+
+func ofSettings(names ...string) func(Difference) bool {
+	return func(d Difference) bool { return slices.Contains(names, settingOf(d)) }
+}
+
+func isOfBroker(d Difference) bool {
+	return strings.Contains(render(d.Requests[Kafka]), "ResourceType:BROKER ")
+}
+
+func init() {
+	Accept(clusterDifferences...)
+	Accept(topicDifferences...)
+	Accept(settingDifferences...)
+	Accept(securityDifferences...)
+}
+
+var clusterDifferences = []Accepted{{
+	API: "ApiVersions", Field: "ApiKeys*, SupportedFeatures*, FinalizedFeatures*",
+	When:   "The requests, their versions and the features other than the finalized `metadata.version` differ.",
+	Reason: "trilog reports what it offers, including versions for old clients.",
+	Applies: func(d Difference) bool {
+		return !strings.HasPrefix(d.Field, "FinalizedFeatures") || d.Field == "FinalizedFeaturesEpoch" && d.Values[Trilog].(int64) >= 0 ||
+			d.Field != "FinalizedFeaturesEpoch" && !strings.Contains(fmt.Sprint(d.Values[Kafka]), "metadata.version") &&
+				(d.Field == "FinalizedFeatures" || !strings.Contains(fmt.Sprint(d.Parents[Kafka]), "metadata.version"))
+	},
+}, {
+	API: "ApiVersions", Field: "ErrorCode",
+	When:    "A malformed software name, or only one of the cluster id and the node id, is not refused.",
+	Reason:  "trilog does not use the name, and checks each id that it is given.",
+	Applies: func(d Difference) bool { return d.Is(42, 0) || d.Is(42, 129) },
+}, {
+	API: "DescribeQuorum", Field: "Nodes",
+	When: "The managers are also listed next to an error.", Reason: "Clients ignore them.",
+	Applies: func(d Difference) bool { return len(ErrorCodes(d.Responses[Kafka])) > 0 },
+}, {
+	API: "DescribeLogDirs", Field: "Dirs.TotalBytes, Dirs.Topics.Partitions.Size",
+	When: "The size of the disk is unknown (-1), and an empty partition has a size.", Reason: "A log also holds Raft's entries.", Applies: always,
+}, {
+	API: "AlterClientQuotas", Field: "Entries.ErrorCode",
+	When: "Setting a quota is refused.", Reason: "trilog has no quotas.",
+	Applies: func(d Difference) bool {
+		return d.Is(0, 42) && !d.Requests[Kafka].(*kmsg.AlterClientQuotasRequest).Entries[0].Ops[0].Remove
+	},
+}}
+
+var topicDifferences = []Accepted{{
+	API: "CreateTopics, Metadata", Field: "Topics, Topics.ErrorCode",
+	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere.", Applies: noted("internal topic"),
+}, {
+	API: "Metadata", Field: "Topics, Topics.ErrorCode",
+	When: "An automatically created topic is in the first response.", Reason: "This saves the client a retry.", Applies: noted("automatic creation"),
+}, {
+	API: "Metadata", Field: "Topics.ErrorCode",
+	When: "The id of a forbidden topic is unknown (100).", Reason: "trilog's topic ids can be guessed.", Applies: func(d Difference) bool { return d.Is(29, 100) },
+}, {
+	API: "CreateTopics", Field: "Topics.ErrorCode",
+	When:   "`a.b` and `a_b` may both exist, and one server accepts a replication factor of up to 3.",
+	Reason: "The names do not collide in trilog's metrics, and topics gain replicas as servers join.", Applies: noted("colliding name", "more replicas than brokers"),
+}, {
+	API: "CreateTopics", Field: "Topics.TopicID",
+	When: "A topic that is only validated has no id.", Reason: "Kafka's id is never used.",
+	Applies: func(d Difference) bool { return d.Requests[Kafka].(*kmsg.CreateTopicsRequest).ValidateOnly },
+}}
+
+var settingDifferences = []Accepted{{
+	API: "CreateTopics, DescribeConfigs", Field: "Topics.Configs.Value, Resources.Configs.Value, Resources.Configs.ConfigSynonyms.Value",
+	When:   "The defaults or effective values of retention, sizes, timestamps and durability differ.",
+	Reason: "trilog reports the value that [takes effect](#settings).",
+	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "min.insync.replicas", "unclean.leader.election.enable",
+		"segment.bytes", "log.segment.bytes", "max.message.bytes", "message.max.bytes", "max.decompressed.message.bytes",
+		"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
+}, {
+	API: "CreateTopics", Field: "Topics.Configs.Value",
+	When: "A value such as `+2` or `TRUE` is reported in its canonical form.", Reason: "Kafka's DescribeConfigs reports that form too.",
+	Applies: func(d Difference) bool {
+		given := fmt.Sprint(d.Values[Kafka])
+		return strings.ContainsAny(given, "+ ,") || given == "TRUE" || settingOf(d) == "min.cleanable.dirty.ratio"
+	},
+}, {
+	API: "CreateTopics", Field: "Topics.ErrorCode",
+	When:   "More than 2 in-sync replicas, messages above 16 MiB and dead-letter topics of share groups are refused.",
+	Reason: "trilog could not honour them.",
+	Applies: func(d Difference) bool {
+		return d.Is(0, 40) && ofSettings("min.insync.replicas", "max.message.bytes", "errors.deadletterqueue.group.enable")(d)
+	},
+}, {
+	API: "CreateTopics", Field: "Topics.ErrorCode",
+	When: "Small segments, removed settings and any `max.decompressed.message.bytes` are accepted.", Reason: "Programs for earlier versions of Kafka send them.",
+	Applies: func(d Difference) bool {
+		return d.Is(40, 0) && ofSettings("segment.bytes", "message.format.version", "max.decompressed.message.bytes")(d)
+	},
+}, {
+	API: "DescribeConfigs", Field: "Resources.Configs",
+	When: "`min.insync.replicas` comes from the defaults, and brokers lack the settings of Kafka's internals.", Reason: "trilog has no dynamic broker settings.",
+	Applies: func(d Difference) bool {
+		return d.Note == "internals" || strings.Contains(fmt.Sprint(d.Values), "min.insync.replicas")
+	},
+}, {
+	API: "AlterConfigs, IncrementalAlterConfigs, DescribeConfigs", Field: "Resources.ErrorCode, Resources.Configs.ReadOnly, Resources.Configs.Value",
+	When: "The settings of brokers are read-only, and a missing `broker.rack` is empty.", Reason: "Flags configure trilog's servers.",
+	Applies: func(d Difference) bool { return isOfBroker(d) && (d.Is(0, 42) || d.Is(40, 42) || d.Is(false, true) || settingOf(d) == "broker.rack" && d.Is(nil, "")) },
+}}
+
+var securityDifferences = []Accepted{{
+	API: "CreateACLs, DescribeACLs", Field: "Results.ErrorCode, Resources",
+	When:   "An ACL for a missing user or without an equivalent is refused, and an implied one is not listed.",
+	Reason: "ACLs are [mapped to permissions](#logging-in).", Applies: noted("no equivalent", "implied"),
+}, {
+	API: "AlterUserSCRAMCredentials", Field: "Results.ErrorCode",
+	When: "One request may set both mechanisms of a user, and a salt needs 16 bytes.", Reason: "Clients generate longer salts.", Applies: noted("both mechanisms", "short salt"),
+}, {
+	API: "SASLAuthenticate", Field: "ErrorCode",
+	When: "A missing credential fails in the second step of SCRAM, not in the first.", Reason: "The response must not reveal which users exist.", Applies: noted("no such credential"),
+}, {
+	API: "SASLHandshake, SASLAuthenticate", Field: "SupportedMechanisms, (outcome)",
+	When: "A request out of order always gets error 34, with the mechanisms.", Reason: "Clients treat both responses as a failed login.", Applies: noted("already logged in", "no handshake"),
+}}
