@@ -75,6 +75,8 @@ const samples: readonly Sample[] = [
     }],
     brokers: [{ ...broker, publicAddress: "localhost:19101" }],
     managers: [{ ...manager, leader: true }],
+    defaultRetentionMs: 604_800_000,
+    replicationFactor: 3,
   }),
   sample(createTopicMethod, { requestId: "r", name: "logs", partitions: 3, settings }, changed),
   sample(
