@@ -3,6 +3,9 @@
  * forms a cluster on its own.
  */
 
+import { kvApp } from "../../apps/kv/application.ts";
+import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { encodeCommand } from "../../queue/metadata/command.ts";
 import { skipVersions } from "../../queue/metadata/recovery_skip.ts";
@@ -21,6 +24,8 @@ import { printResult } from "../../terminal/terminal.ts";
 import { existingDataDirectory } from "../inspect/deno_data_directory.ts";
 
 const SEGMENT_BYTES = 16 * 2 ** 20;
+/** The Raft group id of the nodes of `trilog kv`. */
+const STORE_GROUP = "kv";
 
 /**
  * Prints the node's stored state. With `acceptLoss`, it makes the node the only member of its
@@ -42,28 +47,49 @@ export async function recoverDirectory(
     newIdentity: randomIdentity,
     segmentBytes: SEGMENT_BYTES,
     keepsCluster: (group) => group === MANAGERS_GROUP,
-    commands: (group, lastIndex) => group === MANAGERS_GROUP ? versionSkipCommands(lastIndex) : [],
+    commands: (stored, lastIndex) => inNewSession(lastIndex, skipCommand(stored)),
   });
   const { name, group, last } = nodeObject(node);
   await printResult(output, { name, group, last, cluster, replicaId, setAside }, [
     `${name} is the only member of group ${group} now, as ${replicaId} in cluster ${cluster}`,
     `it has all entries up to index ${last.index}; entries that only the other nodes had ` +
     "are lost",
+    ...(group === STORE_GROUP ? [revisionsLine(node)] : []),
     `its old files are in ${setAside}; never start the other nodes on their old data again`,
   ]);
   return exitStatus.done;
 }
 
 /**
- * Returns commands that advance the metadata's version and id counters. The lost log entries may
- * have used higher values than this node has, and the commands skip those values. This is necessary
- * because brokers and clients ignore versions that they have already seen, and because ids must
- * never be reused.
+ * Returns the command that advances the metadata's version and id counters, or the store's revision.
+ * The lost log entries may have used higher values than this node has, and the command skips those
+ * values. This is necessary
+ * because brokers and clients ignore versions that they have already seen, and because ids and
+ * fencing tokens must never be reused.
  */
-function versionSkipCommands(lastIndex: number): Uint8Array[] {
+function skipCommand(node: StoredNode): Uint8Array | null {
+  const { group } = node.group;
+  if (group === MANAGERS_GROUP) return encodeCommand(skipVersions, { purposes: counterNames });
+  if (group !== STORE_GROUP || !hasSkip(node)) return null;
+  return kvApp.encodeCommand({ op: "skip", timeMs: Math.floor(systemClock.wallMs()) });
+}
+
+/** Whether the store's feature level has the `skip` command, and with it fencing tokens. */
+function hasSkip({ log }: StoredNode): boolean {
+  return levelOf(log.membership) >= THIRD_LEVEL;
+}
+
+function revisionsLine(node: StoredNode): string {
+  return hasSkip(node)
+    ? "revisions continue from the current time in microseconds, and all fencing tokens are void"
+    : "the revisions of lost changes will be used again, because the feature level is below 3";
+}
+
+/** Returns the entries after `lastIndex` that open a session and run the command in it. */
+function inNewSession(lastIndex: number, command: Uint8Array | null): Uint8Array[] {
+  if (command === null) return [];
   // A session's id is the index of the entry that opens it.
   const session = lastIndex + 1;
-  const command = encodeCommand(skipVersions, { purposes: counterNames });
   const request = { session, sequence: 1, lowestUnacknowledged: 1, commands: [command] };
   return [openSessionCommand(), sessionCommand(request)];
 }

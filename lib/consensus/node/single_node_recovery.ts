@@ -62,7 +62,7 @@ export interface SingleNodeRecoveryOptions {
   /** Whether the group's cluster keeps its id. */
   readonly keepsCluster: (group: string) => boolean;
   /** Returns application commands to append after the entry `lastIndex`. */
-  readonly commands: (group: string, lastIndex: number) => readonly Uint8Array[];
+  readonly commands: (node: StoredNode, lastIndex: number) => readonly Uint8Array[];
 }
 
 /** The result of a recovery. */
@@ -184,7 +184,7 @@ async function copyGroup(
   await copyLog(from, to, {
     membership,
     term: 0,
-    commands: commands(group.group, from.lastIndex()),
+    commands: commands(node, from.lastIndex()),
     yieldNow: () => Promise.resolve(),
   });
   to.close();

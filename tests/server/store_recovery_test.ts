@@ -1,0 +1,41 @@
+/** This test recovers a cluster's key-value store from a replica that lacks acknowledged writes. */
+
+import { assert, assertEquals } from "@std/assert";
+import { raftGroupName } from "../../lib/queue/broker/replica_manifest.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../lib/queue/protocol/mod.ts";
+import { Operator } from "../../lib/verify/sim/deployment/operator.ts";
+import { rejectsWith } from "../refusals.ts";
+import { VirtualCluster } from "../virtual_cluster.ts";
+
+Deno.test("store: no revision repeats after an unclean recovery, and old tokens pass no fence", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { deployment, program: { client: { kv } } } = cluster;
+  const take = () => cluster.settle(kv.set("locks/a", "me", { ttlMs: 600_000 }));
+  const first = await take();
+  await cluster.run(1_000);
+  const [survivor, ...others] = deployment.brokers;
+  survivor.stop("kill");
+  await take();
+  const lost = await take();
+  const store = deployment.metadata!.topics.get(COORDINATOR_TOPIC)!.partitions[STORE_PARTITION];
+  const group = raftGroupName(store);
+  for (const machine of others) {
+    const { directory } = machine.storedGroups().find(({ identity }) => identity?.group === group)!;
+    machine.stop("kill");
+    machine.disk.removeDurably(directory);
+    machine.damaged.add(group);
+  }
+  for (const machine of deployment.brokers) machine.start();
+  const operator = new Operator(deployment, "operator", cluster.random.fork());
+  operator.recover({ topic: COORDINATOR_TOPIC, partition: STORE_PARTITION, group });
+  await cluster.settle(operator.finish());
+
+  const recovered = (await cluster.settle(kv.get("locks/a")))!;
+  assertEquals(recovered.text(), "me");
+  assert(recovered.revision > lost.revision + 1_000);
+  for (const { revision: token } of [first, lost]) {
+    const fence = { key: "locks/a", token };
+    await rejectsWith("fenced", () => cluster.settle(kv.set("x", "1", { fence })));
+    await rejectsWith("changes_forgotten", () => cluster.settle(kv.changes("", { after: token })));
+  }
+});
