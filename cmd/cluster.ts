@@ -214,8 +214,8 @@ const backup = defineCommand({
   details: "Without --with-data, the file holds no messages. With it, the file is a\n" +
     "consistent snapshot of the running cluster. It contains only complete\n" +
     "transactions, and includes the committed offsets of consumer groups and the job\n" +
-    "states of work groups. Transaction commits are briefly delayed while the\n" +
-    "snapshot is taken.\n" +
+    "states of work groups, and the key-value store. Transaction commits are briefly\n" +
+    "delayed while the snapshot is taken.\n" +
     "\n" +
     "The backup is written to a temporary file, and renamed to FILE only after it has\n" +
     "passed the same check as `restore --check`. An existing file is kept unless\n" +
@@ -228,7 +228,10 @@ const backup = defineCommand({
   // The command handles signals itself, so that it can delete its unfinished file.
   interruption: "server",
   flags: {
-    withData: { type: "boolean", help: "also back up messages, committed offsets and job states" },
+    withData: {
+      type: "boolean",
+      help: "also back up messages, committed offsets, job states and keys",
+    },
     overwrite: { type: "boolean", help: "replace the file if it exists" },
     maxLevel: {
       type: "integer",
@@ -242,7 +245,7 @@ const backup = defineCommand({
 
 const restore = defineCommand({
   name: "restore",
-  summary: "restore the topics, messages and users in a backup file",
+  summary: "restore the topics, messages, keys and users in a backup file",
   details: "The topics must not exist yet. Messages keep their keys, values, headers,\n" +
     "timestamps and offsets. Clients cannot use the topics until everything is\n" +
     "restored. If a restore is interrupted, run the same command again to resume it.",
@@ -260,6 +263,10 @@ const restore = defineCommand({
     abandon: {
       type: "boolean",
       help: "delete everything that an unfinished restore of this file has created",
+    },
+    withoutKeys: {
+      type: "boolean",
+      help: "do not restore the keys of the key-value store, which keeps its own",
     },
     ...queueFlags,
   },

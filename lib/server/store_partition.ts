@@ -2,7 +2,11 @@
 
 import { startExpirer } from "../apps/kv/expirer.ts";
 import { storeMetrics } from "../apps/kv/metrics.ts";
-import { encodeStoreEntry, StorePartitionMachine } from "../apps/kv/partition_machine.ts";
+import {
+  encodeRestoreEntry,
+  encodeStoreEntry,
+  StorePartitionMachine,
+} from "../apps/kv/partition_machine.ts";
 import { WatchService } from "../apps/kv/watch_service.ts";
 import type { Clock, Timer } from "../base/clock.ts";
 import { limits } from "../base/limits.ts";
@@ -12,8 +16,14 @@ import { TurnBudget } from "../base/turn_budget.ts";
 import type { Replica } from "../consensus/multiraft/replica.ts";
 import { TurnBatches } from "../consensus/node/turn_batches.ts";
 import type { StoreHosting } from "../queue/broker/store_hosting.ts";
+import {
+  type RestoreOutcome,
+  restoreOutcome,
+  type RestoreStep,
+} from "../queue/protocol/store_backups.ts";
 import { storeCommands } from "../queue/protocol/store_format.ts";
 import { type PartitionIdentity, ServedReplica } from "../queue/replica/served_replica.ts";
+import { StoreViews } from "./store_views.ts";
 
 const ENTRY_LIMITS = { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands };
 
@@ -27,6 +37,7 @@ export class StorePartition extends ServedReplica {
   readonly commands: TurnBatches;
   readonly watches: WatchService;
   readonly queryBudget: TurnBudget;
+  readonly views: StoreViews;
   private readonly expirer: Timer;
 
   constructor(
@@ -41,6 +52,7 @@ export class StorePartition extends ServedReplica {
     this.commands = new TurnBatches(clock, ENTRY_LIMITS, propose);
     this.watches = new WatchService({ clock, machine, replica: () => replica });
     this.queryBudget = new TurnBudget(clock);
+    this.views = new StoreViews(machine, clock);
     this.expirer = startExpirer({
       clock,
       logger,
@@ -51,15 +63,29 @@ export class StorePartition extends ServedReplica {
     });
   }
 
+  /** Whether an unfinished restore keeps clients out. */
+  get isClosed(): boolean {
+    return this.machine.unfinishedRestore !== null;
+  }
+
   /** Resolves when this leader's state includes every write that was acknowledged before the call. */
   async awaitCurrentState(): Promise<void> {
     this.requireLeader("read");
     await this.replica.readBarrier();
+    // The first entry determines the first revision, which a reader needs in order to watch.
+    if (this.machine.firstRevision === 0) await this.replica.propose(encodeStoreEntry([]));
+  }
+
+  async runRestoreStep(step: RestoreStep): Promise<RestoreOutcome> {
+    this.requireLeader("restore");
+    const { response } = await this.replica.propose(encodeRestoreEntry(step));
+    return restoreOutcome.decode(response as Packable, "outcome");
   }
 
   override close(): void {
     this.expirer.cancel();
     this.watches.stop();
+    this.views.close();
     super.close();
   }
 }

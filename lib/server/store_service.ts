@@ -24,6 +24,7 @@ import {
   storeQueriesMethod,
   storeWatchMethod,
 } from "../queue/protocol/mod.ts";
+import { serveStoreBackups, tryToOpen } from "./store_backup_service.ts";
 import { StorePartition } from "./store_partition.ts";
 
 /** The responses of one call end before they exceed this size, but there is at least one. */
@@ -35,16 +36,22 @@ export function serveStore(broker: Broker, clock: Clock): void {
   const { access, process: { rpc } } = broker;
   const storeOf = ({ raftGroupId, epoch }: PartitionRequest) =>
     broker.requireReplica(raftGroupId, epoch, StorePartition);
+  serveStoreBackups(broker, storeOf);
   serve(rpc, storeCommandsMethod, async (request, { principal }: Call) => {
     const store = storeOf(request);
     requireBatchSize(request.commands);
     store.requireLeader("write to");
+    if (store.isClosed && !await tryToOpen(store, access)) {
+      return closedResponse(store, request.commands);
+    }
     const refusals = request.commands.map((bytes) => commandRefusal(access, principal, bytes));
     const accepted = request.commands.filter((_, at) => refusals[at] === null);
     // A proposal ends with the leadership, so it needs no deadline of its own.
     const applied = (await store.commands.add(accepted, 0)).values();
     // The client finds the next leader only if the whole call fails.
-    const outcomes = refusals.map((refusal) => refusal ?? applied.next().value!);
+    const outcomes = refusals.map((refusal) =>
+      refusal ?? applied.next().value ?? closedStoreError()
+    );
     const [first] = outcomes;
     if (first instanceof TrilogError && outcomes.every((one) => one === first)) throw first;
     return responseOf(store, outcomes);
@@ -54,6 +61,9 @@ export function serveStore(broker: Broker, clock: Clock): void {
     requireBatchSize(request.queries);
     await store.awaitCurrentState();
     if (store.queryBudget.isExhausted) await store.queryBudget.waitForCapacity();
+    if (store.isClosed && !await tryToOpen(store, access)) {
+      return closedResponse(store, request.queries);
+    }
     const outcomes: Outcome[] = [];
     let totalBytes = 0;
     for (const query of request.queries) {
@@ -88,6 +98,16 @@ function responseOf({ machine }: StorePartition, outcomes: readonly Outcome[]) {
     ),
     requests: machine.requestsSeen,
   };
+}
+
+/** Refuses each request on its own, because a failed call makes the client look for another leader. */
+function closedResponse(store: StorePartition, requests: readonly Uint8Array[]) {
+  return responseOf(store, requests.map(closedStoreError));
+}
+
+function closedStoreError(): TrilogError {
+  const reason = "the store is closed until `trilog cluster restore` has finished";
+  return new TrilogError("unavailable", `Cannot use the key-value store: ${reason}`);
 }
 
 /** Returns the outcome of a command that must not reach the log, or null for any other. */
@@ -137,9 +157,11 @@ async function watch(
       : access.authorizePrefix(principal, "consume", prefix);
   authorize();
   await store.awaitCurrentState();
+  if (!await tryToOpen(store, access)) throw closedStoreError();
   // A revision that this store has not reached belongs to another history.
   if (after > store.machine.revision) return refuse("changes_forgotten");
-  const params = watchCodec.encode({ prefix, after, deadlineMs: maxWaitMs });
+  const start = after === 0 ? store.machine.firstRevision : after;
+  const params = watchCodec.encode({ prefix, after: start, deadlineMs: maxWaitMs });
   const packed = await store.watches.serve(params, signal);
   // The permission may have been revoked during the wait.
   authorize();

@@ -1,6 +1,7 @@
 /** This module describes log entries as text, for `trilog inspect` and the Raft view. */
 
 import { displayText } from "../base/bytes.ts";
+import { counted } from "../base/units.ts";
 import { NO_PRODUCER, readBatchHeader, readDetachedHeader } from "../queue/batch/batch_header.ts";
 import { bankApp } from "../apps/bank/application.ts";
 import { readCommand } from "../queue/metadata/machine.ts";
@@ -10,7 +11,7 @@ import { kvApp } from "../apps/kv/application.ts";
 import { decodeMembership } from "../consensus/raft/membership.ts";
 import { EntryKind } from "../consensus/raft/types.ts";
 import { describeSessionCommand } from "../consensus/node/sessions.ts";
-import { decodeStoreEntry } from "../apps/kv/partition_machine.ts";
+import { decodeRestoreEntry, decodeStoreEntry } from "../apps/kv/partition_machine.ts";
 
 /** The managers' Raft group id. */
 export const MANAGERS_GROUP = "metadata";
@@ -75,6 +76,9 @@ function withFields(name: string, fields: object): string {
 function describePartitionCommand(bytes: Uint8Array, baseOffset: number | null): string {
   const storeCommands = isBatch(bytes) ? null : decodeStoreEntry(bytes);
   if (storeCommands !== null) return storeCommands.map(kvApp.describeCommand).join("; ");
+  const step = isBatch(bytes) ? null : decodeRestoreEntry(bytes);
+  if (step?.op === "load") return `restore ${counted(step.entries.length, "key")}`;
+  if (step !== null) return withFields("restore", step);
   if (!isBatch(bytes)) return describeCoordinatorCommand(bytes) ?? describeOffsetCommand(bytes);
   const { count, producerId, producerEpoch, baseSequence, compression } = readBatchHeader(bytes);
   const messages = count === 1 ? "1 message" : `${count} messages`;

@@ -157,6 +157,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "terminal",
     "consensus",
     "queue/protocol/store_format.ts",
+    "queue/protocol/store_backups.ts",
     "apps/replicated_app",
   ],
   "server": ["base", "terminal", "consensus", "queue", "monitor", "apps"],

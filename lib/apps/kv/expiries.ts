@@ -20,6 +20,10 @@ export class ExpiryHeap {
     return this.heap[0] ?? null;
   }
 
+  get size(): number {
+    return this.heap.length;
+  }
+
   /** Returns the keys in no particular order. */
   keys(): string[] {
     return this.heap.map(({ key }) => key);

@@ -68,6 +68,7 @@ export class KvMachine extends AppMachine<Store> {
   protected read(head: readonly Packable[], reader: StateReader): Store {
     const [revision, changes] = head as readonly [number, number];
     const store = this.resetState();
+    store.loadOrigin(head);
     for (const batch of reader.list()) store.loadEntries(batch as unknown as PackedEntry[]);
     const listed = [...reader.list()].flat() as unknown as PackedChange[];
     store.loadChanges(listed, changes, revision);

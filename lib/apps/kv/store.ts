@@ -7,6 +7,7 @@
 import { mix, mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { batched } from "../../consensus/multiraft/state_stream.ts";
+import { storeRestore, type StoreRestoreState } from "../../queue/protocol/store_backups.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
 import { type Change, type ChangeKind, ChangeLog } from "./changes.ts";
 import { type Expiry, ExpiryHeap } from "./expiries.ts";
@@ -17,6 +18,8 @@ import { OrderedMap } from "./ordered_map.ts";
 const FRAME_BYTES = 64 * 1024;
 /** The overhead that is counted for each key in addition to the bytes of the key and value. */
 const KEY_OVERHEAD_BYTES = 64;
+/** The length of a snapshot's head in a cluster's store, including the number of requests. */
+const CLUSTER_HEAD_VALUES = 5;
 
 export interface StoredEntry {
   readonly value: StoredBytes;
@@ -42,6 +45,10 @@ export class Store {
   /** The sum of {@link checksumOf} over all keys, modulo 2^32. */
   private contentSum = 0;
   private lastRevision = 0;
+  /** The revision of the empty store. It is 0 except in the store of a cluster. */
+  firstRevision = 0;
+  /** The state of the latest restore from a backup, or null if there was none. */
+  restore: StoreRestoreState | null = null;
 
   /** `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. */
   constructor(private readonly stateBytes: number) {}
@@ -58,6 +65,21 @@ export class Store {
   /** The next expiry time in milliseconds since 1970, or null if no key expires. */
   get nextExpiryMs(): number | null {
     return this.expiries.first?.atMs ?? null;
+  }
+
+  /** Whether an unfinished restore keeps clients out. */
+  get isClosed(): boolean {
+    return this.restore !== null && this.restore.phase !== "done";
+  }
+
+  /** Whether any key has no time to live. */
+  get hasPermanentKeys(): boolean {
+    return this.entries.size > this.expiries.size;
+  }
+
+  /** Whether a key that does not exist can be added. */
+  hasRoomFor(key: string, value: Uint8Array): boolean {
+    return this.usedBytes + sizeOf(key, value) <= this.stateBytes;
   }
 
   /** Expires every key that is due at `timeMs`, earliest first. */
@@ -114,13 +136,29 @@ export class Store {
    * Returns a checksum of every key's revision and expiry, and of three sample bytes of its value.
    */
   checksum(): number {
-    return mixOf(this.contentSum, this.usedBytes, this.lastRevision);
+    const sum = mixOf(this.contentSum, this.usedBytes, this.lastRevision);
+    return this.restore === null ? sum : mixOf(sum, this.restore.loaded, Number(this.isClosed));
   }
 
   /** Returns a point-in-time view of the state. Its frames are built lazily. */
   frozen(): FrozenState {
     const [entries, changes] = [this.entries.frozen(), this.changes.all()];
-    return { head: [this.lastRevision, changes.length], lists: framesOf(entries, changes) };
+    const { firstRevision, restore } = this;
+    const origin = firstRevision > 0
+      ? [firstRevision, restore && storeRestore.encode(restore)]
+      : [];
+    return {
+      head: [this.lastRevision, changes.length, ...origin],
+      lists: framesOf(entries, changes),
+    };
+  }
+
+  /** Loads the values that only a cluster's store has in the head of its snapshots. */
+  loadOrigin(head: readonly Packable[]): void {
+    if (head.length < CLUSTER_HEAD_VALUES) return;
+    const [, , firstRevision, restore] = head;
+    this.firstRevision = firstRevision as number;
+    this.restore = restore === null ? null : storeRestore.decode(restore, "restore");
   }
 
   /** Loads entries from a snapshot into an empty store. Call it before loading the changes. */

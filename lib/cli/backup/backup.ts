@@ -1,6 +1,6 @@
 /**
  * This module implements `trilog cluster backup`, which writes topics, users and optionally
- * messages and group state to a file.
+ * messages, group state and the key-value store to a file.
  */
 
 import { unlessAborted } from "../../base/abort.ts";
@@ -12,12 +12,10 @@ import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   type ClusterMetadata,
   compactionOf,
-  COORDINATOR_TOPIC,
-  metadataMethod,
   restoredTopicsMethod,
-  STORE_PARTITION,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
+import { isKeyGrant, type UserRecord } from "../../queue/protocol/users.ts";
 import { workSettings } from "../../queue/protocol/work.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
@@ -35,9 +33,10 @@ import {
   type BackupLimits,
   type BackupSource,
 } from "./backup_source.ts";
+import { viewOfStore, writeStore } from "./backup_store.ts";
 import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
-import { checkRestorable, pagesOf } from "./restore_plan.ts";
+import { type CheckedBackup, checkRestorable, pagesOf } from "./restore_plan.ts";
 
 const REQUEST_MS = 10_000;
 
@@ -60,6 +59,8 @@ export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> 
 export interface BackupCounts {
   readonly topics: number;
   readonly messages: number;
+  /** The number of keys. It is absent if the backup does not include a key-value store. */
+  readonly keys?: number;
 }
 
 /** Runs the command. If a signal interrupts it, no file is left behind. */
@@ -83,8 +84,15 @@ export function backUpTo(
   });
 }
 
-export function countsText({ topics, messages }: BackupCounts): string {
-  return `${counted(topics, "topic")} and ${counted(messages, "message")}`;
+export function countsText({ topics, messages, keys }: BackupCounts): string {
+  const [topicsText, messagesText] = [counted(topics, "topic"), counted(messages, "message")];
+  return keys === undefined
+    ? `${topicsText} and ${messagesText}`
+    : `${topicsText}, ${messagesText} and ${counted(keys, "key")}`;
+}
+
+export function countsOf({ topics, messages, store }: CheckedBackup): BackupCounts {
+  return { topics: topics.length, messages, ...store && { keys: store.keys } };
 }
 
 export function warningLine(text: string, json: boolean): string {
@@ -113,26 +121,29 @@ export async function backUp(
     : null;
   let topics: number;
   try {
+    const formatLevel = Math.min(level, maxLevel);
+    // The store's view precedes the cut, so that a key does not refer to messages beyond the cut.
+    const store = consistentBackup && await viewOfStore(context, formatLevel);
     const source = await (consistentBackup?.read() ??
       (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata)));
-    await writeSource(context, source, withData, Math.min(level, maxLevel));
+    writeHeader(context, source.metadata, withData);
+    if (store !== null) await writeStore(context, writer, store);
+    await writeSource(context, source, formatLevel);
     if (level >= THIRD_LEVEL) {
-      await writeSchedules(context, source.metadata.topics, Math.min(level, maxLevel));
-    }
-    if (withData && level >= THIRD_LEVEL && await hasStore(client)) {
-      warn("the backup does not include the keys of the key-value store");
+      await writeSchedules(context, source.metadata.topics, formatLevel);
     }
     topics = source.metadata.topics.length;
   } finally {
     await consistentBackup?.close();
   }
   writer.add({ kind: "end", topics, messages });
-  for (const warning of checkRestorable(writer.completeTemporaryFile()).warnings) warn(warning);
+  const { warnings, store } = checkRestorable(writer.completeTemporaryFile());
+  for (const warning of warnings) warn(warning);
   // `checkRestorable` is synchronous, so a signal that arrived while it ran has not been handled
   // yet. Yielding lets that signal cancel the backup before the file is renamed.
   await yieldToEventLoop(client.clock);
   writer.finish();
-  return { topics, messages };
+  return { topics, messages, ...store && { keys: store.keys } };
 }
 
 /**
@@ -176,28 +187,32 @@ async function readSettings(
   return { metadata, committedOffsets: [], workGroupStates, copyTopic: () => Promise.resolve() };
 }
 
+function writeHeader(
+  { client, writer }: BackupContext,
+  { clusterId, brokers }: ClusterMetadata,
+  withData: boolean,
+): void {
+  const [takenAtMs, names] = [client.clock.wallMs(), brokers.map(({ id }) => id)];
+  writer.add({ kind: "cluster", clusterId, takenAtMs, withData, brokers: names });
+}
+
 async function writeSource(
   context: BackupContext,
   source: BackupSource,
-  withData: boolean,
   formatLevel: number,
 ): Promise<void> {
   const { client, writer } = context;
-  const { clusterId, topics, brokers } = source.metadata;
-  const takenAtMs = client.clock.wallMs();
   const options = await optionsByTopic(managerCaller(client.managers, REQUEST_MS));
   const request = { knownVersion: 0, maxWaitMs: 0 };
   const { users } = await client.managers.request(userDirectoryMethod, request, REQUEST_MS);
-  const names = brokers.map(({ id }) => id);
-  writer.add({ kind: "cluster", clusterId, takenAtMs, withData, brokers: names });
-  for (const topic of topics) {
+  for (const topic of source.metadata.topics) {
     const { name, settings, partitions: { length: partitions } } = topic;
     const topicOptions = options.get(name) ?? null;
     writer.add({ kind: "topic", topic: name, partitions, ...settings, options: topicOptions });
     await source.copyTopic(topic, compactionOf(topicOptions ?? []) !== null);
   }
   writeGroups(context, source, formatLevel);
-  for (const user of users ?? []) writer.add({ kind: "user", user });
+  for (const user of users ?? []) writeUser(context, user, formatLevel);
 }
 
 /**
@@ -248,8 +263,11 @@ function writeGroups(
   }
 }
 
-async function hasStore(client: Client): Promise<boolean> {
-  const request = { topics: [COORDINATOR_TOPIC], consistency: "linearizable" } as const;
-  const { topics } = await client.managers.request(metadataMethod, request, REQUEST_MS);
-  return topics[0]?.partitions[STORE_PARTITION] !== undefined;
+/** Below feature level 3, this function omits the grants for keys, which earlier releases refuse. */
+function writeUser({ writer, warn }: BackupContext, user: UserRecord, formatLevel: number): void {
+  const grants = user.grants.filter((grant) => formatLevel >= THIRD_LEVEL || !isKeyGrant(grant));
+  if (grants.length < user.grants.length) {
+    warn(`the kv: grants of user ${user.name} are omitted because they need feature level 3`);
+  }
+  writer.add({ kind: "user", user: { ...user, grants } });
 }

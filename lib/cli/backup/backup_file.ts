@@ -12,6 +12,7 @@
  *
  * The parts appear in the following order. Those marked (data) exist only with `--with-data`.
  * - One `cluster` part.
+ * - One `store` part if the cluster has a key-value store, and its keys in `keys` parts (data).
  * - One `topic` part per topic. Each partition of the topic follows, as `batch` parts that hold the
  *   stored record batches and a `partition` part that holds the offset range (data).
  * - One `position` part per committed offset of a consumer group (data).
@@ -36,7 +37,8 @@ import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
 import { failurePage } from "../../queue/protocol/jobs.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
-import { userRecord } from "../../queue/protocol/users.ts";
+import { keyValue } from "../../queue/protocol/store_format.ts";
+import { isKeyGrant, userRecord } from "../../queue/protocol/users.ts";
 import { COORDINATOR_LEVEL, savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
 import { unlessMissing } from "../../terminal/deno_text_file.ts";
 import { attempt } from "../../terminal/system_errors.ts";
@@ -60,6 +62,8 @@ const partCodecs = {
     /** The names of the brokers at the time of the backup. They are only informational. */
     brokers: t.list(t.name),
   }),
+  store: t.record({ revision: t.whole, keys: t.whole }),
+  keys: t.record({ entries: t.list(keyValue) }),
   topic: t.record({
     topic: t.name,
     partitions: t.whole,
@@ -96,7 +100,8 @@ type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
 function levelFor(part: Part): number {
-  if (part.kind === "schedule") return THIRD_LEVEL;
+  if (part.kind === "schedule" || part.kind === "store") return THIRD_LEVEL;
+  if (part.kind === "user" && part.user.grants.some(isKeyGrant)) return THIRD_LEVEL;
   if (part.kind === "work_failures") return THIRD_LEVEL;
   if (part.kind === "work_group") {
     let level = COORDINATOR_LEVEL;
@@ -154,6 +159,19 @@ export class BackupWriter {
     viewOf(header).setUint32(4, crc32(payload), true);
     this.writeAll(header);
     this.writeAll(payload);
+  }
+
+  /** The number of bytes written so far. */
+  get position(): number {
+    return fileOperation(`write ${this.path}`, () => this.file.seekSync(0, Deno.SeekMode.Current));
+  }
+
+  /** Discards the parts that were added since the file had this {@link position}. */
+  truncate(position: number): void {
+    fileOperation(`write ${this.path}`, () => {
+      this.file.truncateSync(position);
+      this.file.seekSync(position, Deno.SeekMode.Start);
+    });
   }
 
   /** Completes the file, and returns the temporary name under which it can be checked. */

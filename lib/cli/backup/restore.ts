@@ -13,15 +13,19 @@ import { exitStatus } from "../../terminal/program.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
-import { countsText, warningLine } from "./backup.ts";
+import { countsOf, countsText, warningLine } from "./backup.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./restore_direct.ts";
 import { type CheckedBackup, checkRestorable } from "./restore_plan.ts";
-import { abandonRestore, ResumableRestore } from "./restore_resumable.ts";
+import { abandonKeys, abandonRestore, ResumableRestore } from "./restore_resumable.ts";
 import { restoreIdOfFile } from "./restore_summary.ts";
 
-type RestoreFlags = QueueFlags & { readonly check: boolean; readonly abandon: boolean };
+type RestoreFlags = QueueFlags & {
+  readonly check: boolean;
+  readonly abandon: boolean;
+  readonly withoutKeys: boolean;
+};
 
 export async function restoreFrom(
   { flags, args: { file }, terminal, json }: Invocation<RestoreFlags, RequiredArgs<"file">>,
@@ -35,7 +39,11 @@ export async function restoreFrom(
     return exitStatus.done;
   }
   // The whole file is checked before the cluster is touched.
-  const backup = checkRestorable(file);
+  const checked = checkRestorable(file);
+  const { store } = checked;
+  const backup = flags.withoutKeys
+    ? { ...checked, store: store && { ...store, keys: 0 } }
+    : checked;
   for (const warning of backup.warnings) printError(terminal, warningLine(warning, json));
   if (flags.check) await reportCheck(backup, output);
   else await withClient(flags, (client) => restore(client, backup, output));
@@ -50,14 +58,15 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
   const outageReportTimer = json ? null : reportOutages(client, terminal);
   await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress))
     .finally(() => outageReportTimer?.cancel());
-  const counts = { topics: backup.topics.length, messages: backup.messages };
+  for (const warning of resumable?.warnings ?? []) printError(terminal, warningLine(warning, json));
+  const counts = countsOf(backup);
   await printResult(output, { file: backup.file, ...counts }, `${countsText(counts)} restored`);
   await resumable?.endRestore();
 }
 
 async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise<void> {
-  const { file, messages, cluster: { clusterId, takenAtMs, withData } } = backup;
-  const counts = { topics: backup.topics.length, messages };
+  const { file, cluster: { clusterId, takenAtMs, withData } } = backup;
+  const counts = countsOf(backup);
   const users = backup.users.length;
   const backupTime = new Date(takenAtMs).toISOString();
   await printResult(
@@ -74,8 +83,9 @@ async function abandon(client: Client, file: string, output: ResultOutput): Prom
   const level = await clusterLevel(client.managers);
   if (level < THIRD_LEVEL) throw levelTooLowError("abandon a restore", "the cluster", level);
   const deleted = await abandonRestore(client, restoreId);
-  const text = deleted.length === 0
+  const keysText = await abandonKeys(client, restoreId) ? " and the restored keys" : "";
+  const text = deleted.length === 0 && keysText === ""
     ? `the cluster has no unfinished restore of ${file}`
-    : `the restore is abandoned: ${counted(deleted.length, "topic")} deleted`;
+    : `the restore is abandoned: ${counted(deleted.length, "topic")}${keysText} deleted`;
   await printResult(output, { file, deleted }, text);
 }

@@ -9,6 +9,7 @@
  * jobs with the same state.
  */
 
+import { revisionAfterLoss } from "../../apps/kv/commands/skip.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, packFast } from "../../base/msgpack.ts";
@@ -24,10 +25,12 @@ import type {
   UserRecord,
   WorkSettings,
 } from "../../queue/protocol/mod.ts";
+import { MAX_SKIPPED_REVISION, restoreKeysMethod } from "../../queue/protocol/store_backups.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { type Part, readBackup } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
+import { pagesOfKeys } from "./backup_store.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 
@@ -104,7 +107,7 @@ export function checkRestorable(file: string, sizes = RESTORE_LIMITS): CheckedBa
       throw new TrilogError("invalid_argument", `Cannot restore ${file}: ${reason}`);
     }
   };
-  refuse(whyTooLarge(summary, partitions));
+  refuse(whyTooLarge(summary, partitions) ?? whyStoreIsRejected(summary));
   let messages = 0;
   for (const step of planRestore(summary, sizes, (text) => warnings.add(text))) {
     refuse(whyRejected(step));
@@ -264,6 +267,24 @@ class BatchPacker {
       bytes,
     };
   }
+}
+
+function whyStoreIsRejected({ file, store, cluster }: BackupSummary): string | null {
+  if (store === null) return null;
+  if (revisionAfterLoss(store.revision, 0) > MAX_SKIPPED_REVISION) {
+    return "the revision of its key-value store is too high";
+  }
+  for (const entries of store.keys > 0 ? pagesOfKeys(file) : []) {
+    const step = {
+      op: "load",
+      restoreId: restoreIdOf(cluster),
+      first: store.keys,
+      entries,
+    } as const;
+    const reason = whyOversized(restoreKeysMethod, { raftGroupId: "p/1/0", epoch: 1, step });
+    if (reason !== null) return reason;
+  }
+  return null;
 }
 
 function whyTooLarge({ users }: BackupSummary, partitions: number): string | null {

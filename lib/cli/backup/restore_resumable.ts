@@ -7,11 +7,14 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
+import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
+import { StoreRestore } from "../../queue/client/store_backup.ts";
 import { deleteWork, workGroups } from "../../queue/client/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import type { BackupContext, SavedOffset } from "./backup_source.ts";
+import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
 import { Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
@@ -50,7 +53,10 @@ export async function refuseExisting(
 }
 
 export class ResumableRestore {
+  /** The warnings that {@link run} has for the user. */
+  readonly warnings: string[] = [];
   private readonly restoreId: string;
+  private readonly store: StoreRestore;
   /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
   private readonly endOffsets = new Map<string, number>();
 
@@ -61,6 +67,7 @@ export class ResumableRestore {
     private readonly sizes = RESTORE_LIMITS,
   ) {
     this.restoreId = restoreIdOf(summary.cluster);
+    this.store = new StoreRestore(client, this.restoreId);
   }
 
   /** Resolves when the topics are open and the users are added. */
@@ -79,8 +86,13 @@ export class ResumableRestore {
       return;
     }
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
-    if (summary.topics.length + summary.users.length + summary.workGroups === 0) return;
-    let isStarted = restoreTopics.length > 0;
+    await this.store.begin(summary.store, restoreTopics.length > 0);
+    if (this.store.state?.phase === "done") {
+      this.warnings.push(
+        "the keys of this backup were restored earlier, so the store is unchanged",
+      );
+    }
+    let isStarted = restoreTopics.length > 0 || this.store.state !== null;
     try {
       const pipeline = new Pipeline(CONCURRENT_STEPS);
       let kind: Step["kind"] | null = null;
@@ -113,7 +125,8 @@ export class ResumableRestore {
   }
 
   private async prepareFor({ kind }: Step): Promise<void> {
-    if (kind === "topic" || kind === "users" || kind === "open") return;
+    if (kind === "open") return await this.restoreKeys();
+    if (kind === "topic" || kind === "users") return;
     const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
     await this.client.managers.request(
       protocol.createCoordinatorTopicMethod,
@@ -121,6 +134,15 @@ export class ResumableRestore {
       MANAGER_TIMEOUT_MS,
     );
     await this.client.refresh(MANAGER_TIMEOUT_MS);
+  }
+
+  private async restoreKeys(): Promise<void> {
+    const { store, progress, summary: { file, users, store: saved } } = this;
+    await store.load(pagesOfKeys(file), (entries) => progress.add(0, sizeOfKeys(entries)));
+    await store.finish(saved?.keys ?? 0, users.length > 0);
+    if (!store.state?.omitted) return;
+    const omitted = counted(store.state.omitted, "key");
+    this.warnings.push(`the restore omits ${omitted} that had expired or already existed`);
   }
 
   private send(step: Step): Promise<unknown> {
@@ -214,7 +236,7 @@ export class ResumableRestore {
 /**
  * Deletes everything that an unfinished restore has created: its closed topics, the users that were
  * uploaded but not yet added, and the groups that use only the closed topics. Returns the names of
- * the topics.
+ * the topics. {@link abandonKeys} deletes the keys.
  */
 export async function abandonRestore(client: Client, restoreId: string): Promise<string[]> {
   const restoreTopics = (await restoredTopics(client)).filter((entry) =>
@@ -250,6 +272,20 @@ export async function abandonRestore(client: Client, restoreId: string): Promise
   return [...names];
 }
 
+/**
+ * Deletes the keys of an unfinished restore and opens the store. Returns whether it was closed. The
+ * keys of another restore are deleted too if it has no topics, because its file may be lost.
+ */
+export async function abandonKeys(client: Client, restoreId: string): Promise<boolean> {
+  const store = new StoreRestore(client, restoreId);
+  const unfinished = await store.unfinishedRestore();
+  if (unfinished === null) return false;
+  const hasTopics = (await restoredTopics(client)).some((one) => one.restoreId === unfinished);
+  if (hasTopics && unfinished !== restoreId) return false;
+  await store.abandon(unfinished);
+  return true;
+}
+
 async function unlessInUse(deletion: Promise<unknown>): Promise<void> {
   await deletion.catch((thrown) => {
     if (!["group_not_empty", "no_such_group"].includes(toTrilogError(thrown).code)) throw thrown;
@@ -273,7 +309,8 @@ function keyOf(step: Step): string {
 }
 
 function withAdvice({ code, message, retryable }: TrilogError): TrilogError {
-  const advice = "The topics stay closed until the restore has finished: the same command " +
+  const advice =
+    "The topics and keys stay closed until the restore has finished: the same command " +
     "resumes it, and --abandon deletes it";
   return new TrilogError(code, `${message}. ${advice}`, { retryable });
 }

@@ -5,6 +5,8 @@
  * parts.
  */
 
+import { validationRefusal } from "../../apps/kv/refusals.ts";
+import { keyOf } from "../../apps/kv/stored_bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { validateStored } from "../../queue/batch/batch_reader.ts";
@@ -18,6 +20,8 @@ type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 export interface BackupSummary {
   readonly file: string;
   readonly cluster: PartOf<"cluster">;
+  /** The key-value store, or null if the file has none. */
+  readonly store: PartOf<"store"> | null;
   readonly topics: readonly BackedUpTopic[];
   readonly users: readonly UserRecord[];
   /**
@@ -57,14 +61,26 @@ export function restoreIdOfFile(file: string): string {
 export function readSummary(file: string): BackupSummary {
   const reader = new SummaryReader(file);
   for (const part of readBackup(file)) reader.addPart(part);
-  const { cluster, topics, users, offsets, maxSpans } = reader;
+  const { cluster, store, topics, users, offsets, maxSpans } = reader;
   if (cluster === null) throwCorrupt(file, "it has no cluster header");
   const workGroups = reader.workGroups.size;
-  return { file, cluster, topics: [...topics.values()], users, offsets, workGroups, maxSpans };
+  return {
+    file,
+    cluster,
+    store,
+    topics: [...topics.values()],
+    users,
+    offsets,
+    workGroups,
+    maxSpans,
+  };
 }
 
 class SummaryReader {
   cluster: PartOf<"cluster"> | null = null;
+  store: PartOf<"store"> | null = null;
+  private keys = 0;
+  private lastKey = "";
   readonly topics = new Map<string, BackedUpTopic>();
   readonly users: UserRecord[] = [];
   readonly offsets = new Map<string, { start: number; end: number }>();
@@ -81,7 +97,15 @@ class SummaryReader {
     if ("partition" in part && part.partition >= (topics.get(part.topic)?.partitions ?? 0)) {
       throwCorrupt(file, `it has no topic for ${partitionLabel(part)}`);
     }
+    if (part.kind !== "keys" && this.keys !== (this.store?.keys ?? 0)) {
+      throwCorrupt(file, "its count of keys does not match its contents");
+    }
     switch (part.kind) {
+      case "store":
+        if (this.store !== null) throwCorrupt(file, "it contains the key-value store twice");
+        return void (this.store = part);
+      case "keys":
+        return this.addKeys(part);
       case "cluster":
         return void (this.cluster ??= part);
       case "topic":
@@ -111,6 +135,17 @@ class SummaryReader {
       case "end":
         if (part.topics === topics.size && part.messages === this.messages) return;
         throwCorrupt(file, "its counts of topics and messages do not match its contents");
+    }
+  }
+
+  private addKeys({ entries }: PartOf<"keys">): void {
+    for (const { key, value, revision } of entries) {
+      const name = keyOf(key);
+      const isValid = validationRefusal(key, value.length, null) === null && name > this.lastKey &&
+        revision > 0 && revision <= (this.store?.revision ?? 0);
+      this.keys += 1;
+      if (!isValid) throwCorrupt(this.file, `key ${this.keys} of its key-value store is invalid`);
+      this.lastKey = name;
     }
   }
 

@@ -7,6 +7,7 @@ import { displayText } from "../../base/bytes.ts";
 import { ChangeNotifier } from "../../base/change_notifier.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { clusterKeys } from "../../consensus/net/keys.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
@@ -36,6 +37,7 @@ import {
   userKeyMethod,
   whoamiMethod,
 } from "../protocol/users.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
 import type { GatedContext } from "./gate.ts";
 import { type ManagerNode, serveCommand } from "./leadership.ts";
@@ -80,6 +82,14 @@ export class UserService {
   stop(): void {
     this.stopped = true;
     this.changes.release();
+  }
+
+  /** Only brokers and backups read the users, and a cluster with a store has no earlier brokers. */
+  private warnOfEarlierBackup({ caller, from }: Call): void {
+    const { machine: { state }, logger } = this.options;
+    const hasStore = state.topics.get(COORDINATOR_TOPIC)?.partitions[STORE_PARTITION] !== undefined;
+    if (!hasStore || levelOf(caller) >= THIRD_LEVEL) return;
+    logger.warn("the backup command of an earlier release omits the key-value store", { from });
   }
 
   private loadUsers(): void {
@@ -169,6 +179,7 @@ export class UserService {
       await leadership.barrier(call);
       // The caller's own permissions may have changed during the wait.
       gate.require(call, "admin", CLUSTER);
+      this.warnOfEarlierBackup(call);
       const version = usersVersion(machine.state);
       return { version, users: isNew() ? sortedValues(machine.state.users) : null };
     });

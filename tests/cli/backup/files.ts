@@ -7,6 +7,7 @@ import { patchBaseOffset, readBatchHeader } from "../../../lib/queue/batch/batch
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import type { SavedSharePartition } from "../../../lib/queue/protocol/mod.ts";
+import type { KeyValue } from "../../../lib/queue/protocol/store_format.ts";
 import { BackupWriter, type Part } from "../../../lib/cli/backup/backup_file.ts";
 import { temporaryFile } from "../../surroundings.ts";
 
@@ -72,4 +73,15 @@ export function jobsPart(
     jobs,
     totals: null,
   };
+}
+
+/** Returns an entry of the key-value store whose value is its key. */
+export function keyEntry(key: string, revision = 1, expiresAtMs: number | null = null): KeyValue {
+  return { key: utf8(key), value: utf8(key), revision, expiresAtMs };
+}
+
+/** Returns the parts of a key-value store with these pages of keys. */
+export function keysParts(revision: number, ...pages: readonly KeyValue[][]): Part[] {
+  const keys = pages.map((entries): Part => ({ kind: "keys", entries }));
+  return [{ kind: "store", revision, keys: pages.flat().length }, ...keys];
 }

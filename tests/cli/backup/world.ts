@@ -176,6 +176,13 @@ export class World {
     return file;
   }
 
+  /** Takes a backup and returns its warnings. */
+  async warningsOfBackup(settings: BackupSettings = {}): Promise<string[]> {
+    const { warnings, done } = this.startBackup(settings);
+    await this.settle(done);
+    return warnings;
+  }
+
   /** Starts a restore in a process of its own. */
   startRestore(file: string, sizes = RESTORE_LIMITS, onStep = (_: Program) => {}) {
     const program = this.newProgram();

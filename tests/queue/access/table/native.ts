@@ -27,6 +27,7 @@ import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
 import { joinRequest, type UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";
 import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
+import { restoreKeysMethod, saveKeysMethod } from "../../../../lib/queue/protocol/store_backups.ts";
 import { storeCommands, storeQueries } from "../../../../lib/queue/protocol/store_format.ts";
 
 /** The fields that {@link row} fills in unless the request has them. */
@@ -491,7 +492,7 @@ function storeRow<Request, Reply>(
   needs: Needs,
   method: protocol.Method<Request, Reply>,
   fields: Omit<Request, Filled>,
-  note: string,
+  note = "",
 ): Row {
   const given = async ({ cluster }: UserSession) => {
     await cluster.once("store", () => cluster.root.client.kv.revision());
@@ -517,6 +518,8 @@ const storeRows: readonly Row[] = [
   storeRow("consume kv:app/*", protocol.storeWatchMethod, {
     ...{ prefix: key, exact: false, after: 0, maxWaitMs: 0 },
   }, "for the key or the whole prefix (`kv:`)"),
+  storeRow("admin *", saveKeysMethod, { viewId: "view", first: 0 }),
+  storeRow("admin *", restoreKeysMethod, { step: { op: "abandon", restoreId: "none" } }),
 ];
 
 export const nativeRows: readonly Row[] = [
