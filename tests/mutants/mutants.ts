@@ -13,6 +13,7 @@ import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import { lockMutants } from "./locks.ts";
+import { storeBackupMutants } from "./store_backups.ts";
 import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
 import { permissionMutants } from "./permissions.ts";
@@ -60,5 +61,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...largeBatchMutants,
   ...workerMutants,
   ...lockMutants,
+  ...storeBackupMutants,
   ...queueMutants,
 ];

@@ -30,6 +30,12 @@ export class Oracles {
     return [...this.groups.keys()].sort();
   }
 
+  /** Forgets all groups, because a new cluster uses their names again. */
+  clear(): void {
+    this.throwIfBroken();
+    this.groups.clear();
+  }
+
   throwIfBroken(): void {
     for (const oracle of this.groups.values()) oracle.throwIfBroken();
   }

@@ -23,7 +23,18 @@ interface Fields extends Pick<SharedFields, "crash" | "power" | "pause" | "parti
    * is recovered from the one that lacks the latest changes.
    */
   recover: { survivor: number; isolatedMs: number; forMs: number };
+  /**
+   * The whole cluster is lost `lostAfterMs` after a backup, and a new one replaces it after `forMs`.
+   * Without `hasKeys`, the backup is restored as with `--without-keys`.
+   */
+  restore: { how: typeof RESTORES[number]; hasKeys: boolean; lostAfterMs: number; forMs: number };
 }
+
+/**
+ * The programs normally start after the restore. With `slow_clocks`, the clocks of the new cluster
+ * show a time before the start of the lost one.
+ */
+const RESTORES = ["with_data", "without_data", "programs_first", "slow_clocks"] as const;
 
 export type LockFault<Kind extends keyof Fields = keyof Fields> = FaultOf<Fields, Kind>;
 
@@ -85,6 +96,16 @@ function draw(
         survivor: random.below(3),
         isolatedMs: forMs,
         forMs: random.between(10, 800),
+      };
+    case "restore":
+      return {
+        kind,
+        atMs,
+        how: random.pick(RESTORES),
+        hasKeys: random.chance(0.7),
+        lostAfterMs: forMs,
+        // The downtime exceeds the differences that `clock_step` causes between clocks.
+        forMs: ttlMs / 2,
       };
   }
 }

@@ -1,29 +1,63 @@
 /** This module injects the faults of the system `locks`. A fault on a leader hits that of the store. */
 
+import type { Prng } from "../../../base/prng.ts";
 import { raftGroupName } from "../../../queue/broker/replica_manifest.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../queue/protocol/mod.ts";
 import { DamageBudget } from "../deployment/damage_budget.ts";
 import type { Deployment } from "../deployment/deployment.ts";
 import { LostMajorities } from "../deployment/lost_majorities.ts";
 import type { Machine } from "../deployment/machine.ts";
-import type { Operator } from "../deployment/operator.ts";
+import { Operator } from "../deployment/operator.ts";
 import { FaultInjector } from "../fault_injector.ts";
 import type { FaultTarget } from "../faults.ts";
 import { goodLinks } from "../links.ts";
 import type { LockFault } from "./faults.ts";
 import type { LockLedger } from "./ledger.ts";
-import type { Contender } from "./programs.ts";
+import type { Programs } from "./programs.ts";
+import { backUpAndRestore } from "./restores.ts";
+
+/** How far slow clocks are behind. It is longer than the time during which faults are injected. */
+const SLOW_CLOCK_MS = 30_000;
 
 export class LockInjector extends FaultInjector<LockFault, Machine> {
-  private readonly majorityLosses: LostMajorities;
+  operator!: Operator;
+  /** The fault `restore` that is in progress, from its backup to the restart of the programs. */
+  restoring: Promise<void> | null = null;
+  private majorityLosses!: LostMajorities;
+  /** The time at which the latest fault `recover` destroys its replicas. */
+  private majorityLostAtMs = 0;
+  private hasWrongClocks = false;
+  private isHealed = false;
 
   constructor(
     private readonly deployment: Deployment,
-    private readonly operator: Operator,
     private readonly ledger: LockLedger,
-    private readonly programs: readonly Contender[],
+    readonly programs: Programs,
+    private readonly random: Prng,
   ) {
     super(deployment, deployment.links);
+    this.startOperator();
+  }
+
+  loseCluster({ how, forMs }: LockFault<"restore">): boolean {
+    if (this.isHealed) return false;
+    const { deployment } = this;
+    this.programs.kill();
+    this.operator.process.kill();
+    this.startOperator();
+    this.hasWrongClocks = how === "slow_clocks";
+    if (this.hasWrongClocks) this.ledger.areSignalsExclusive = false;
+    for (const machine of deployment.machines) {
+      deployment.rebuild(machine, forMs);
+      this.setClock(machine, this.hasWrongClocks ? -SLOW_CLOCK_MS : 0);
+    }
+    deployment.oracles.clear();
+    return true;
+  }
+
+  private startOperator(): void {
+    const { deployment } = this;
+    const operator = this.operator = new Operator(deployment, "operator", this.random.fork());
     const budget = new DamageBudget(deployment);
     this.majorityLosses = new LostMajorities(deployment, budget, operator, this.afterUnlessHealed);
   }
@@ -35,6 +69,7 @@ export class LockInjector extends FaultInjector<LockFault, Machine> {
 
   override heal(): void {
     this.deployment.links.quality = goodLinks;
+    this.isHealed = true;
     super.heal();
   }
 
@@ -44,10 +79,14 @@ export class LockInjector extends FaultInjector<LockFault, Machine> {
         this.setClock(this.machineOf(fault), fault.offsetMs);
         return true;
       case "holder":
-        return this.programs[fault.program].injectFault(fault.how, fault.forMs);
+        return this.programs.contenders[fault.program].injectFault(fault.how, fault.forMs);
       case "recover":
-        return this.recover(fault);
+        return this.restoring === null && this.recover(fault);
+      case "restore":
+        return this.restore(fault);
       case "clock":
+        if (this.restoring !== null) return false;
+        this.hasWrongClocks = true;
         this.ledger.areSignalsExclusive = false;
         return this.injectShared(fault);
       default:
@@ -63,10 +102,10 @@ export class LockInjector extends FaultInjector<LockFault, Machine> {
   }
 
   protected override names(): string[] {
-    return [...this.deployment.machines, ...this.programs].map(({ name }) => name);
+    return [...this.deployment.machines, ...this.programs.contenders].map(({ name }) => name);
   }
 
-  /** Only `recover` damages disks. */
+  /** Only `recover` and `restore` damage disks. */
   protected override tryDamage(): boolean {
     return false;
   }
@@ -79,6 +118,17 @@ export class LockInjector extends FaultInjector<LockFault, Machine> {
     const fault = { atMs, topic, partition: STORE_PARTITION, survivor: 2 * survivor, forMs };
     const hasBegun = this.majorityLosses.loseWhileStable({ kind: "recover", ...fault }, isolatedMs);
     if (hasBegun) this.ledger.areSignalsExclusive = false;
+    if (hasBegun) this.majorityLostAtMs = Math.max(this.majorityLostAtMs, atMs + isolatedMs);
     return hasBegun;
+  }
+
+  /** Tokens may repeat if a wrong clock has raised the revision of the lost cluster. */
+  private restore(fault: LockFault<"restore">): boolean {
+    const isBusy = this.restoring !== null || fault.atMs <= this.majorityLostAtMs;
+    if (isBusy || this.hasWrongClocks || this.programs.observer === null) return false;
+    this.restoring = backUpAndRestore(this, fault)
+      .catch((thrown) => void (this.ledger.failure ??= thrown))
+      .finally(() => this.restoring = null);
+    return true;
   }
 }

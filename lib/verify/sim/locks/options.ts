@@ -14,6 +14,7 @@ export const LOCK_FAULT_KINDS = [
   "clock",
   "holder",
   "recover",
+  "restore",
 ] as const;
 export type LockFaultKind = typeof LOCK_FAULT_KINDS[number];
 

@@ -1,23 +1,60 @@
 /** This module simulates the programs that compete for locks, and one that observes their holders. */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep, type Timer } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Lock, LockOptions } from "../../../queue/client/lock_types.ts";
 import { ClientProcess } from "../deployment/clients.ts";
-import type { Deployment } from "../deployment/deployment.ts";
+import { type Deployment, numberedNames } from "../deployment/deployment.ts";
+import type { Operator } from "../deployment/operator.ts";
 import type { HolderFault } from "./faults.ts";
 import type { LockLedger } from "./ledger.ts";
 import type { LockSimOptions } from "./options.ts";
 
 const MAX_WORK_MS = 200;
+/** The number of its latest locks whose tokens a program tries again after a restart. */
+const REMEMBERED_LOCKS = 4;
+
+/** All programs of a run. They must be restarted when a new cluster replaces the old one. */
+export class Programs {
+  readonly contenders: readonly Contender[];
+  /** The running observer, or null while the programs are stopped. */
+  observer: Observer | null = null;
+
+  constructor(
+    private readonly deployment: Deployment,
+    private readonly options: LockSimOptions,
+    private readonly ledger: LockLedger,
+    private readonly random: Prng,
+  ) {
+    this.contenders = numberedNames("p", options.programs)
+      .map((name) => new Contender(deployment, options, ledger, name, random.fork()));
+  }
+
+  /** A new cluster refuses to create the store until it has reached the store's feature level. */
+  async start({ client, clock }: Operator): Promise<void> {
+    const { deployment, options, ledger } = this;
+    while (await client.kv.revision().catch(() => null) === null) await sleep(clock, 100);
+    for (const contender of this.contenders) contender.start();
+    this.observer = new Observer(deployment, "observer", this.random.fork());
+    this.observer.run(options.lockNames[0], ledger).catch((thrown) => ledger.failure ??= thrown);
+  }
+
+  kill(): void {
+    for (const contender of this.contenders) contender.kill();
+    this.observer?.process.kill();
+    this.observer = null;
+  }
+}
 
 /** A program and the successive processes that run it. */
-export class Contender {
+class Contender {
   /** Whether all faults have healed. The program then takes each lock once more, and ends. */
   isHealed = false;
   isDone = false;
   private current: ClientProcess | null = null;
+  private restart: Timer | null = null;
+  private readonly locks: Lock[] = [];
 
   constructor(
     private readonly deployment: Deployment,
@@ -36,6 +73,13 @@ export class Contender {
     this.run(process).catch((thrown) => this.ledger.failure ??= thrown);
   }
 
+  /** Ends the program until {@link start} is called. */
+  kill(): void {
+    this.restart?.cancel();
+    this.current?.process.kill();
+    this.current = null;
+  }
+
   /** Returns whether the program had a running process. */
   injectFault(how: HolderFault, forMs: number): boolean {
     const { current, deployment: { scheduler } } = this;
@@ -48,13 +92,15 @@ export class Contender {
     this.current = null;
     if (how === "kill") current.process.kill();
     else current.client.close();
-    scheduler.after(forMs / 4, "holder restarts", () => this.start());
+    this.restart = scheduler.after(forMs / 4, "holder restarts", () => this.start());
     return true;
   }
 
   private async run(process: ClientProcess): Promise<void> {
     const { lockNames } = this.options;
     const remaining = new Set(lockNames);
+    // These writes stand for requests of the previous process that were delayed on their way.
+    await Promise.all(this.locks.slice(-REMEMBERED_LOCKS).map((lock) => this.write(process, lock)));
     while (this.current === process && remaining.size > 0) {
       const { isHealed } = this;
       const name = process.random.pick(isHealed ? [...remaining] : lockNames);
@@ -75,6 +121,7 @@ export class Contender {
     const requestedAtMs = this.deployment.scheduler.nowMs;
     const lock = await client.lock(name, this.lockOptions(process));
     this.ledger.recordGrant(lock, process.process, requestedAtMs);
+    this.locks.push(lock);
     // A careless holder ignores its signal, so that only the fence stops it.
     const isCareless = random.chance(0.5);
     const endMs = clock.monotonicMs() +
@@ -120,7 +167,7 @@ export class Contender {
 }
 
 /** Watches a lock, whose tokens must increase. */
-export class Observer extends ClientProcess {
+class Observer extends ClientProcess {
   /** Whether the lock had no holder when it was last observed. */
   seesFreeLock = false;
 

@@ -3,11 +3,9 @@
  * make fenced writes under locks. After the faults, every program must get every lock once more.
  */
 
-import { sleep } from "../../../base/clock.ts";
 import { Prng } from "../../../base/prng.ts";
-import { Deployment, numberedNames } from "../deployment/deployment.ts";
+import { Deployment } from "../deployment/deployment.ts";
 import { describe } from "../deployment/health.ts";
-import { Operator } from "../deployment/operator.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { Simulation } from "../simulation.ts";
 import type { Operations } from "../system.ts";
@@ -15,15 +13,13 @@ import type { LockFault } from "./faults.ts";
 import { LockInjector } from "./injector.ts";
 import { LockLedger } from "./ledger.ts";
 import type { LockSimOptions } from "./options.ts";
-import { Contender, Observer } from "./programs.ts";
+import { Programs } from "./programs.ts";
 
 export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
   readonly injector: LockInjector;
   private readonly deployment: Deployment;
   private readonly ledger = new LockLedger();
-  private readonly operator: Operator;
-  private readonly programs: readonly Contender[];
-  private readonly observer: Observer;
+  private readonly programs: Programs;
 
   constructor(
     seed: number,
@@ -35,31 +31,32 @@ export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
     const { ledger } = this;
     const random = new Prng(seed ^ 0x10c51);
     const deployment = this.deployment = new Deployment(scheduler, options.cluster, random.fork());
-    this.operator = new Operator(deployment, "operator", random.fork());
-    this.observer = new Observer(deployment, "observer", random.fork());
-    this.programs = numberedNames("p", options.programs)
-      .map((name) => new Contender(deployment, options, ledger, name, random.fork()));
-    this.injector = new LockInjector(deployment, this.operator, ledger, this.programs);
+    this.programs = new Programs(deployment, options, ledger, random.fork());
+    this.injector = new LockInjector(deployment, ledger, this.programs, random.fork());
     scheduler.afterEachStep(() => {
       if (ledger.failure !== null) throw ledger.failure;
     });
   }
 
   override async run(): Promise<void> {
-    const { deployment, ledger, programs, observer, injector, options } = this;
+    const { deployment, ledger, programs, injector, options } = this;
     for (const machine of deployment.machines) injector.setClock(machine, 0);
     deployment.start();
     injector.schedule(this.faults);
-    this.startPrograms().catch((thrown) => ledger.failure ??= thrown);
+    programs.start(injector.operator).catch((thrown) => ledger.failure ??= thrown);
     await this.scheduler.runUntil(options.faultsMs);
     injector.heal();
-    await this.wait("the store is recovered", this.operator.finish());
-    for (const program of programs) program.isHealed = true;
+    await this.wait("the store is restored", injector.restoring ?? Promise.resolve());
+    await this.wait("the store is recovered", injector.operator.finish());
+    for (const program of programs.contenders) program.isHealed = true;
     await this.waitUntil(
       "every program gets every lock",
-      () => programs.every((one) => one.isDone),
+      () => programs.contenders.every((one) => one.isDone),
     );
-    await this.waitUntil("the observer sees that the lock is free", () => observer.seesFreeLock);
+    await this.waitUntil(
+      "the observer sees that the lock is free",
+      () => programs.observer!.seesFreeLock,
+    );
     ledger.audit();
     if (ledger.failure !== null) throw ledger.failure;
   }
@@ -76,13 +73,5 @@ export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
 
   protected override describe(): string {
     return describe(this.deployment);
-  }
-
-  /** A new cluster refuses to create the store until it has reached the store's feature level. */
-  private async startPrograms(): Promise<void> {
-    const { client, clock } = this.operator;
-    while (await client.kv.revision().catch(() => null) === null) await sleep(clock, 100);
-    for (const program of this.programs) program.start();
-    await this.observer.run(this.options.lockNames[0], this.ledger);
   }
 }

@@ -1,0 +1,71 @@
+/** These mutants affect the backups, restores and recoveries of the key-value store. */
+
+import type { Mutant } from "./mutant.ts";
+
+const MACHINE = "lib/apps/kv/partition_machine.ts";
+const STEPS = "lib/apps/kv/restore_steps.ts";
+const killers = ["tests/cli/backup/store_slow_test.ts"];
+
+/** Only the simulator is asked to kill these mutants, which shows that it detects repeated tokens. */
+function simulated(first: number) {
+  return { killers: [], seeds: [{ system: "locks", first, count: 10 }] } as const;
+}
+
+export const storeBackupMutants: readonly Mutant[] = [
+  {
+    name: "new-store-starts-at-one",
+    file: MACHINE,
+    find: "Math.min(timeMs, MAX_TIME_MS) * 1_000",
+    put: "1",
+    breaks: "Programs that reach a new cluster before its restore get the tokens of the lost one.",
+    ...simulated(1),
+  },
+  {
+    name: "restore-without-skip",
+    file: STEPS,
+    find: 'if (step.op === "skip") return skipPast(store, step.revision, timeMs);',
+    put: 'if (step.op === "skip") return null;',
+    breaks: "After a restore without keys, tokens can be lower than those of the lost cluster.",
+    ...simulated(1),
+  },
+  {
+    name: "store-recovery-without-skip",
+    file: "lib/queue/broker/hosting.ts",
+    find: "[keyValueStore!.recoveryEntry(clock.wallMs())]",
+    put: "[]",
+    breaks: "The tokens of the lost history are granted again after an unclean recovery.",
+    ...simulated(1),
+  },
+  {
+    name: "restored-lock-keeps-its-token",
+    file: STEPS,
+    find: "else store.set(name, value, expiresAtMs);",
+    put: "else store.loadEntries([[key, value, revision, expiresAtMs]]);",
+    breaks: "A holder that had lost its lock after the backup passes the fence again.",
+    killers,
+  },
+  {
+    name: "restored-keys-loaded-twice",
+    file: STEPS,
+    find: "if (isSame && (step.isResumed || store.hasPermanentKeys)) return null;",
+    put: "if (isSame) store.restore = null;",
+    breaks: "A restore cannot be resumed once it has opened the store.",
+    killers: ["tests/cli/backup/store_test.ts"],
+  },
+  {
+    name: "restored-keys-open-before-users",
+    file: STEPS,
+    find: 'step.awaitsUsers ? "awaiting_users" : "done"',
+    put: '"done"',
+    breaks: "Anyone can read the restored keys until the users are restored.",
+    killers,
+  },
+  {
+    name: "backup-keeps-keys-of-lost-view",
+    file: "lib/cli/backup/backup_store.ts",
+    find: "writer.truncate(start);",
+    put: "",
+    breaks: "A backup fails if the store's leader changes during the copy.",
+    killers,
+  },
+];
