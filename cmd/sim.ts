@@ -56,6 +56,7 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   hold_answer: "the response to a client is delayed",
   successor: "a client is paused, and a second instance of that client starts",
   clock_step: "a wall clock steps by up to a third of a lock's time to live",
+  restore: "the whole cluster is lost, and its store is restored from a backup",
   holder: "a program that takes locks dies, closes its client or is paused",
 };
 

@@ -7,9 +7,7 @@ const STEPS = "lib/apps/kv/restore_steps.ts";
 const killers = ["tests/cli/backup/store_slow_test.ts"];
 
 /** Only the simulator is asked to kill these mutants, which shows that it detects repeated tokens. */
-function simulated(first: number) {
-  return { killers: [], seeds: [{ system: "locks", first, count: 10 }] } as const;
-}
+const simulated = { killers: ["tests/verify/sim/lock_losses_slow_test.ts"] };
 
 export const storeBackupMutants: readonly Mutant[] = [
   {
@@ -18,7 +16,8 @@ export const storeBackupMutants: readonly Mutant[] = [
     find: "Math.min(timeMs, MAX_TIME_MS) * 1_000",
     put: "1",
     breaks: "Programs that reach a new cluster before its restore get the tokens of the lost one.",
-    ...simulated(1),
+    ...simulated,
+    filter: "programs_first",
   },
   {
     name: "restore-without-skip",
@@ -26,7 +25,8 @@ export const storeBackupMutants: readonly Mutant[] = [
     find: 'if (step.op === "skip") return skipPast(store, step.revision, timeMs);',
     put: 'if (step.op === "skip") return null;',
     breaks: "After a restore without keys, tokens can be lower than those of the lost cluster.",
-    ...simulated(1),
+    ...simulated,
+    filter: "slow_clocks",
   },
   {
     name: "store-recovery-without-skip",
@@ -34,7 +34,8 @@ export const storeBackupMutants: readonly Mutant[] = [
     find: "[keyValueStore!.recoveryEntry(clock.wallMs())]",
     put: "[]",
     breaks: "The tokens of the lost history are granted again after an unclean recovery.",
-    ...simulated(1),
+    ...simulated,
+    filter: "recovery",
   },
   {
     name: "restored-lock-keeps-its-token",

@@ -114,8 +114,8 @@ export class LockInjector extends FaultInjector<LockFault, Machine> {
     const topics = this.deployment.metadata?.sortedTopics() ?? [];
     const topic = topics.findIndex(({ name }) => name === COORDINATOR_TOPIC);
     if (topics[topic]?.partitions[STORE_PARTITION] === undefined) return false;
-    // Only an even number makes the survivor lag. Modulo three, it still selects any of the replicas.
-    const fault = { atMs, topic, partition: STORE_PARTITION, survivor: 2 * survivor, forMs };
+    // Only an odd number makes the survivor lag. Modulo three, it still selects any of the replicas.
+    const fault = { atMs, topic, partition: STORE_PARTITION, survivor: 2 * survivor + 1, forMs };
     const hasBegun = this.majorityLosses.loseWhileStable({ kind: "recover", ...fault }, isolatedMs);
     if (hasBegun) this.ledger.areSignalsExclusive = false;
     if (hasBegun) this.majorityLostAtMs = Math.max(this.majorityLostAtMs, atMs + isolatedMs);

@@ -23,6 +23,8 @@ export class LockLedger {
   /** The number of writes that the store refused because of their fences. */
   refusedWrites = 0;
   observations = 0;
+  /** The highest revision that a program has received, as a token or for a write. */
+  highestRevision = 0;
   /**
    * Whether the signals of two holders must not overlap. That needs clocks within their bounds, and a
    * store that has lost no acknowledged write.
@@ -30,6 +32,13 @@ export class LockLedger {
   areSignalsExclusive = true;
   /** The first violation, or the first error that no fault explains. */
   failure: unknown = null;
+
+  /** Records a fenced write. `floor` was the {@link highestRevision} when it was sent. */
+  recordWrite(lock: Lock, revision: number, floor: number): void {
+    if (revision <= floor) this.fail(`a write got revision ${revision} after ${floor} was used`);
+    this.highestRevision = Math.max(this.highestRevision, revision);
+    this.writes.push({ lock, revision });
+  }
 
   /** Records a lock that a program requested at the virtual time `requestedAtMs`. */
   recordGrant(lock: Lock, process: SimProcess, requestedAtMs: number): void {
@@ -45,6 +54,7 @@ export class LockLedger {
         this.fail(`${pair()} both believe that they hold ${lock.name}`);
       }
     }
+    this.highestRevision = Math.max(this.highestRevision, lock.token);
     this.grants.push({ lock, process, atMs: process.scheduler.nowMs });
   }
 

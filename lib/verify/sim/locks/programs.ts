@@ -153,9 +153,10 @@ class Contender {
   }
 
   private async write({ client }: ClientProcess, lock: Lock): Promise<boolean> {
+    const floor = this.ledger.highestRevision;
     try {
       const { revision } = await client.kv.set(`data/${lock.name}`, lock.token, { fence: lock });
-      this.ledger.writes.push({ lock, revision });
+      this.ledger.recordWrite(lock, revision, floor);
       return true;
     } catch (thrown) {
       const { code, retryable } = toTrilogError(thrown);
