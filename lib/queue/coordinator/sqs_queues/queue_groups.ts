@@ -122,8 +122,9 @@ export class QueueGroups {
       (stored.deadLetters ?? "") === deadLetters;
     if (isComplete && isUnchanged) return;
     const endsRedrive = !canRedrive && Boolean(stored?.deadLetters);
-    // If this leader fails before the settings are stored, the next one does the same again.
-    if (endsRedrive) await this.reviveDeadMessages(group);
+    // Messages that wait to be copied return to the queue. That comes first, so that a new leader
+    // does it again if this one fails in between.
+    if (endsRedrive) await coordinator.resolveDead(group, "revive");
     await coordinator.registration.configure({
       group,
       topics: [name],
@@ -131,18 +132,7 @@ export class QueueGroups {
       limits: { ...UNCHANGED_LIMITS, keepDeadMs: 0 },
     });
     // A receive may have given up on further messages meanwhile.
-    if (endsRedrive) await this.reviveDeadMessages(group);
+    if (endsRedrive) await coordinator.resolveDead(group, "revive");
     coordinator.wake();
-  }
-
-  /** Returns to their queue the messages that wait to be copied to a dead-letter queue. */
-  private async reviveDeadMessages(group: string): Promise<void> {
-    const { coordinator, partition: { machine } } = this.context;
-    for (const { number, table } of machine.sharePartitionsOf(group)) {
-      if (table.count("dead") === 0) continue;
-      await coordinator.changeInRound((changes) => {
-        changes.add(number, "revive", table.first, table.next);
-      });
-    }
   }
 }
