@@ -82,12 +82,13 @@ async function pollRows(trilog: SqsServers): Promise<string[][]> {
   }));
   await sleep(REST_MS);
   const atRest = await percentsOfCore(trilog, REST_MS);
-  const { percents, unavailable } = await measureIdlePolls(trilog, urls, Number(polls));
+  const { percents, unavailable, burstMs } = await measureIdlePolls(trilog, urls, Number(polls));
   const text = (percents: number[]) => percents.map((percent) => percent.toFixed(1)).join(" / ");
   return [
     [`${formatInteger(Number(queues))} idle queues: % of a core, each server`, text(atRest), "-"],
     [`with ${formatInteger(Number(polls))} long polls through the first`, text(percents), "-"],
     ["polls that ended with a 503", String(unavailable), "-"],
+    ["a message to every queue at once, ms until all are received", formatInteger(burstMs), "-"],
   ];
 }
 

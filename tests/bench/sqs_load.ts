@@ -19,6 +19,15 @@ export interface Throughput {
   readonly clientMicros: number;
 }
 
+export interface IdlePolls {
+  /** Each server's share of a core. */
+  readonly percents: number[];
+  /** The number of polls that ended with a 503. */
+  readonly unavailable: number;
+  /** The time from sending one message to every queue at once until all have been received. */
+  readonly burstMs: number;
+}
+
 interface Response {
   readonly QueueUrl: string;
   readonly Messages?: readonly { readonly ReceiptHandle: string }[];
@@ -112,7 +121,7 @@ export async function measureIdlePolls(
   servers: SqsServers,
   queues: readonly string[],
   polls: number,
-): Promise<{ readonly percents: number[]; readonly unavailable: number }> {
+): Promise<IdlePolls> {
   const [address] = servers.addresses;
   const stop = new AbortController();
   const failure = Promise.withResolvers<never>();
@@ -141,13 +150,12 @@ export async function measureIdlePolls(
     const polled = queues.slice(0, polls);
     // The polls use most of the connections that the first server allows for one address.
     const other = servers.addresses.at(-1)!;
-    // The first write to an idle queue starts a segment with blocking syncs. Hundreds at once stall
-    // the servers and cause elections, which is a limit that docs/sqs.md states.
-    for (const QueueUrl of polled) {
-      await call(other, "SendMessage", { QueueUrl, MessageBody: BODY });
-    }
+    const sentMs = nowMs();
+    await Promise.all(
+      polled.map((QueueUrl) => call(other, "SendMessage", { QueueUrl, MessageBody: BODY })),
+    );
     await eventually("a message from every queue", () => served.size === polled.length || null);
-    return { percents, unavailable };
+    return { percents, unavailable, burstMs: nowMs() - sentMs };
   };
   return await Promise.race([measure(), failure.promise]).finally(() => stop.abort());
 }

@@ -16,6 +16,7 @@ import { lockMutants } from "./locks.ts";
 import { storeBackupMutants } from "./store_backups.ts";
 import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
+import { pacingMutants } from "./pacing.ts";
 import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...storageMutants,
   ...backupMutants,
   ...journalMutants,
+  ...pacingMutants,
   ...replicaMutants,
   ...joinMutants,
   ...sqsActionMutants,

@@ -38,6 +38,7 @@ import { isCorrupt } from "../storage/corrupt_file.ts";
 import { isDiskFull, unlessFull } from "../storage/disk.ts";
 import { sameId } from "../storage/snapshot_format.ts";
 import type { LogStore } from "../storage/store.ts";
+import type { MaintenancePacer } from "./maintenance_pacer.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { frozenState, restoreState } from "./state_stream.ts";
@@ -53,6 +54,7 @@ export interface CheckpointOptions {
   readonly store: LogStore;
   readonly compaction: Compaction;
   readonly clock: Clock;
+  readonly pacer: MaintenancePacer;
   readonly logger: Logger;
   /** The number of bytes of state that are written at a time. */
   readonly sliceBytes: number;
@@ -99,6 +101,8 @@ export class Checkpoints {
   private last = { index: 0, bytes: 0 };
   /** The checkpoint that is being written. */
   private task: SnapshotTask | null = null;
+  /** The function that starts to write a checkpoint, while it waits for the pacer. */
+  private waiting: (() => void) | null = null;
   /** Whether a trim is in progress. */
   private trimming = false;
   /**
@@ -210,7 +214,7 @@ export class Checkpoints {
     if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
     const atStart = this.dueSegmentStarts.includes(applied + 1);
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
-    if (!atStart || this.task !== null) return false;
+    if (!atStart || this.task !== null || this.waiting !== null) return false;
     const logBytes = this.store.segmentStarts()
       .filter(({ first }) => first > this.last.index && first <= applied)
       .reduce((sum, { bytes }) => sum + bytes, 0);
@@ -236,14 +240,33 @@ export class Checkpoints {
 
   /**
    * Starts writing a checkpoint of the current state, which `meta` describes. The checkpoint is
-   * skipped if the disk is full or the file does not read back as written.
+   * skipped if the disk is full or the file does not read back as written. If many groups begin one
+   * at the same time, the state is frozen now and written later.
    */
   begin(machine: StateMachine, meta: SnapshotMeta): void {
+    const { pacer, compaction, onFailed } = this.options;
+    const freeze = () => frozenState(machine, levelOf(meta.membership));
+    // Only `manual` compaction is used by many groups of one process.
+    if (compaction === "previous") return this.start(freeze, meta);
+    if (pacer.tryRun(() => this.start(freeze, meta))) return;
+    const state = freeze();
+    this.waiting = () => {
+      this.waiting = null;
+      try {
+        this.start(() => state, meta);
+      } catch (error) {
+        onFailed(error);
+      }
+    };
+    pacer.enqueue(this.waiting);
+  }
+
+  private start(stateOf: () => Iterable<Uint8Array>, meta: SnapshotMeta): void {
     const { clock, onFailed } = this.options;
     try {
       const task = new SnapshotTask(this.store.beginSnapshot(meta), clock);
       this.task = task;
-      this.write(task, frozenState(machine, levelOf(meta.membership))).catch((error) => {
+      this.write(task, stateOf()).catch((error) => {
         task.cancel();
         if (this.task === task) this.task = null;
         if (!this.skipIfHarmless(error, meta)) onFailed(error);
@@ -256,7 +279,8 @@ export class Checkpoints {
   private async write(task: SnapshotTask, state: Iterable<Uint8Array>): Promise<void> {
     const { writer } = task;
     if (!await task.writeAll(state, this.options.sliceBytes)) return;
-    if (!await task.store() || this.closed) return;
+    const measure = (publish: () => void) => this.options.pacer.run(publish, 0);
+    if (!await task.store(measure) || this.closed) return;
     this.task = null;
     this.last = { index: writer.meta.last.index, bytes: writer.size };
     this.trimToPrevious();
@@ -284,6 +308,8 @@ export class Checkpoints {
   private cancel(): void {
     this.task?.cancel();
     this.task = null;
+    if (this.waiting !== null) this.options.pacer.cancel(this.waiting);
+    this.waiting = null;
   }
 
   /**

@@ -38,6 +38,7 @@ import {
 import { HeartbeatCoalescer } from "./heartbeat_coalescing.ts";
 import { extensionForGroupCountMs, StarvationMonitor } from "./starvation.ts";
 import { LogMarks } from "./log_marks.ts";
+import { MaintenancePacer } from "./maintenance_pacer.ts";
 import { RaftEvents } from "./raft_events.ts";
 import { Replica } from "./replica.ts";
 import type { ReplicaContext } from "./replica_context.ts";
@@ -393,6 +394,7 @@ export class Host implements PeerHandler {
       time: new SteadyTime(clock),
       random,
       logger,
+      pacer: new MaintenancePacer(clock),
       sendMessage: (group, message) =>
         transport.send(message.to, group, bodies.bodyOf(group, message)),
       sendFrame: (to, group, body) => transport.send(to, group, body),

@@ -32,6 +32,7 @@ import {
 import { tryWrite } from "../storage/disk.ts";
 import type { LogStore } from "../storage/store.ts";
 import { PromiseTracker } from "./acknowledged.ts";
+import { AgeRolls } from "./age_rolls.ts";
 import { AppliedState } from "./applied_state.ts";
 import { firstLeaderOf } from "./campaigns.ts";
 import { Checkpoints } from "./checkpoints.ts";
@@ -56,6 +57,7 @@ export class Replica {
   readonly machine: StateMachine;
   readonly raft: Raft;
   readonly checkpoints: Checkpoints;
+  readonly ageRolls: AgeRolls;
   /**
    * Detects rolled-back files by comparing what this replica and its peers acknowledged to each
    * other.
@@ -135,6 +137,7 @@ export class Replica {
       store: this.store,
       compaction: options.compaction,
       clock: context.clock,
+      pacer: context.pacer,
       logger: this.logger,
       sliceBytes: options.sliceBytes ?? limits.checkpointSliceBytes,
       confirmedUpTo: (requiredIndex) => this.divergence.confirmedUpTo(requiredIndex),
@@ -160,6 +163,14 @@ export class Replica {
       new PromiseTracker(logAtOpen, options.rejoinFence),
     );
     this.logClock = new LogClock(context.time, context.clock);
+    this.ageRolls = new AgeRolls({
+      store: this.store,
+      pacer: context.pacer,
+      clock: context.clock,
+      // Reading the log's clock would make a follower remember a wrong wall clock.
+      logTimeMs: () => Math.max(context.time.nowMs(), this.raft.lastTimeMs),
+      onFailed: (error) => context.fatal(error),
+    });
     this.writes = new WriteQueue(this.store, hardState, (meta) => this.onSnapshotAdopted(meta));
     this.divergence = new DivergenceDetector(context, this, this.pending, this.logger);
     this.checkMembership();
@@ -453,6 +464,7 @@ export class Replica {
     this.retryTimer?.cancel();
     this.repair.close();
     this.checkpoints.close();
+    this.ageRolls.close();
     this.pending.rejectAll(this.closedError());
     this.store.close();
   }

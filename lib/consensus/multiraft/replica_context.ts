@@ -11,6 +11,7 @@ import type { Raft } from "../raft/raft.ts";
 import type { Input, Membership, Message, NodeInfo, ReplicaId } from "../raft/types.ts";
 import type { StarvationMonitor } from "./starvation.ts";
 import type { SteadyTime } from "./log_clock.ts";
+import type { MaintenancePacer } from "./maintenance_pacer.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 /** The part of a replica that its helpers see. */
@@ -28,6 +29,7 @@ export interface ReplicaContext<HostedReplica> {
   readonly time: SteadyTime;
   readonly random: Random;
   readonly logger: Logger;
+  readonly pacer: MaintenancePacer;
   /** Sends a Raft message. */
   sendMessage(group: string, message: Message): void;
   /** Sends a frame that is not a Raft message. */

@@ -65,9 +65,9 @@ export class SnapshotTask {
 
   /**
    * Finishes the snapshot, verifies it by reading it back, and gives it its final name. Resolves
-   * like {@link writeAll}.
+   * like {@link writeAll}. The last step blocks the process, and `measure` may record its duration.
    */
-  async store(): Promise<boolean> {
+  async store(measure = (publish: () => void): void => publish()): Promise<boolean> {
     if (this.cancelled) return false;
     this.writer.end();
     // The task may have been cancelled after the sync finished.
@@ -76,7 +76,7 @@ export class SnapshotTask {
       await yieldToEventLoop(this.clock);
       if (this.cancelled) return false;
     }
-    this.writer.publish();
+    measure(() => this.writer.publish());
     return true;
   }
 

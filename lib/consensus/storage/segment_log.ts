@@ -55,6 +55,7 @@ import type {
   LogStore,
   OpenOptions,
   RecoveredState,
+  RollPacing,
   SnapshotReader,
   SnapshotWriter,
 } from "./store.ts";
@@ -78,6 +79,13 @@ export function openSegmentLog(disk: Disk, options: SegmentLogOptions): LogStore
 /** All logs of the process share this writer, which is safe because each write is synchronous. */
 const writer = new RecordWriter();
 
+/**
+ * A roll by age cannot wait if the new entry is this much later than both the roll's due time and
+ * the last entry. A segment is deleted only when its last entry has expired.
+ */
+const MAX_ROLL_DELAY_MS = 60_000;
+const UNPACED: RollPacing = { onRollDue: (roll) => roll() };
+
 /** The segment that is being written. */
 interface Active {
   readonly segment: Segment;
@@ -93,7 +101,11 @@ class SegmentLog implements LogStore {
   readonly recovered: RecoveredState;
   readonly segmentSize: SegmentSize;
   rollAfterMs = 0;
-  /** The timestamp of the active segment's first entry, or null if it has no entries. */
+  rollPacing = UNPACED;
+  /**
+   * The first timestamp in the active segment, or null if there is none. The entries before a
+   * group's first command have the timestamp 0, which does not count.
+   */
   private firstTimestampMs: number | null | "unread" = "unread";
   private readonly snapshotFiles: SnapshotFiles;
   private readonly commit = new GroupCommit(() => this.flush());
@@ -189,7 +201,7 @@ class SegmentLog implements LogStore {
     if (count === 0) return;
     this.write(maySpendReserve(entries), count);
     if (hardState !== null) this.hardState = hardState;
-    if (entries.length > 0) this.firstTimestampMs ??= entries[0].timeMs;
+    this.firstTimestampMs ??= firstTimestampOf(entries);
     const { number } = segment.header;
     let position = entriesAt;
     for (let at = 0; at < entries.length; at += 1) {
@@ -236,11 +248,21 @@ class SegmentLog implements LogStore {
   }
 
   private rollIfOld({ timeMs }: Entry): void {
-    if (this.rollAfterMs === 0 || timeMs - (this.firstTimestamp() ?? timeMs) < this.rollAfterMs) {
-      return;
-    }
+    if (!this.isTooOldFor(timeMs)) return;
+    const dueMs = this.firstTimestamp()! + this.rollAfterMs;
+    const delayMs = timeMs - Math.max(dueMs, this.index.lastTimeMs);
+    const mayWait = delayMs < Math.min(this.rollAfterMs, MAX_ROLL_DELAY_MS);
     // Rolling by age is not important enough to refuse entries on a full disk.
-    tryWrite(() => this.startSegment(null));
+    this.rollPacing.onRollDue(() => tryWrite(() => this.roll()), mayWait);
+  }
+
+  isTooOldFor(timeMs: number): boolean {
+    return this.rollAfterMs > 0 && timeMs - (this.firstTimestamp() ?? timeMs) >= this.rollAfterMs;
+  }
+
+  roll(): void {
+    this.commit.check();
+    this.startSegment(null);
   }
 
   /**
@@ -249,7 +271,7 @@ class SegmentLog implements LogStore {
    */
   private endOfPart(entries: readonly Entry[], from: number): number {
     if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
-    const firstMs = this.firstTimestamp() ?? entries[from].timeMs;
+    const firstMs = this.firstTimestamp() ?? firstTimestampOf(entries.slice(from)) ?? 0;
     let end = from + 1;
     while (end < entries.length && entries[end].timeMs - firstMs < this.rollAfterMs) end += 1;
     return end;
@@ -258,8 +280,13 @@ class SegmentLog implements LogStore {
   private firstTimestamp(): number | null {
     if (this.firstTimestampMs !== "unread") return this.firstTimestampMs;
     const newest = this.segmentStarts().at(-1);
-    const holdsEntries = newest?.number === this.active.segmentFile.number;
-    return this.firstTimestampMs = holdsEntries ? this.read(newest.first, 0)[0].timeMs : null;
+    let firstMs: number | null = null;
+    if (newest?.number === this.active.segmentFile.number) {
+      for (let at = newest.first; firstMs === null && at <= this.lastIndex(); at += 1) {
+        firstMs = firstTimestampOf(this.read(at, 0));
+      }
+    }
+    return this.firstTimestampMs = firstMs;
   }
 
   /**
@@ -528,6 +555,10 @@ function checkEntries(entries: readonly Entry[], base: Index, last: Index): void
   for (let at = 1; at < entries.length; at += 1) {
     assert(entries[at].index === index + at, "entries follow each other");
   }
+}
+
+function firstTimestampOf(entries: readonly Entry[]): number | null {
+  return entries.find(({ timeMs }) => timeMs > 0)?.timeMs ?? null;
 }
 
 /**

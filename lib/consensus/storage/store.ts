@@ -67,6 +67,15 @@ export interface LogDirectory<Identity = GroupIdentity> {
  */
 export type RecoveredState = Omit<InitialState, "applied">;
 
+export interface RollPacing {
+  /**
+   * Called before an entry is appended for which the active segment is too old. Unless this method
+   * calls `roll`, the entry goes into that segment. `mayWait` is false if that would prolong the
+   * life of the older entries noticeably.
+   */
+  onRollDue(roll: () => void, mayWait: boolean): void;
+}
+
 /**
  * The log and snapshots of one group. If durable bytes are found to be corrupt, opening throws a
  * `corrupt` error that names the file and offset. The replica must then neither vote nor count
@@ -82,6 +91,8 @@ export interface LogStore {
    * takes effect at the next `append`.
    */
   rollAfterMs: number;
+  /** Decides when a segment that is too old is rolled. By default, it is rolled at once. */
+  rollPacing: RollPacing;
   /**
    * `retainedBytes` is the log's retention size, or 0 for no limit. A segment is limited to an
    * eighth of that size or to 1 MiB, whichever is larger, so that the log exceeds its retention
@@ -105,6 +116,13 @@ export interface LogStore {
    * which case nothing was appended and the call can be retried, or `disk_failed`.
    */
   append(hardState: HardState | null, entries: readonly Entry[]): void;
+  /**
+   * Returns whether an entry with this timestamp belongs into a new segment because of
+   * {@link rollAfterMs}. It may throw like `read`.
+   */
+  isTooOldFor(timeMs: number): boolean;
+  /** Closes the active segment and starts an empty one. Throws like `append`. */
+  roll(): void;
   /**
    * Resolves when everything appended before this call is durable. Each log has one sync in flight,
    * and calls made in the meantime share the next one (group commit). After a rejection
@@ -142,7 +160,8 @@ export interface LogStore {
   repairWith(damage: Damage, entries: readonly Entry[]): Damage | null;
 
   /**
-   * Returns every segment that holds entries, in ascending order. The last one is being written.
+   * Returns every segment that holds entries, in ascending order. The last one is being written,
+   * unless an empty segment follows it.
    */
   segmentStarts(): readonly SegmentStart[];
   /** Returns the total size of the segment files. */

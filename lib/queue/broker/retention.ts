@@ -79,6 +79,7 @@ export class Retention {
     const { replica, machine } = partition;
     this.configuredPartitions.add(partition);
     configureSegments(partition, settings);
+    replica.ageRolls.check();
     if (this.proposals.isBusy(partition) || !(replica.isLeader || replica.diskFull)) return;
     const { clock, logger } = this.options;
     const now = { wallMs: replica.logTimeMs(), monotonicMs: clock.monotonicMs() };

@@ -95,6 +95,30 @@ Deno.test("segments roll by the timestamps of their entries, within an append an
   log.close();
 });
 
+Deno.test("entries without a timestamp do not make a segment old, even after reopening", () => {
+  const disk = new JournalDisk();
+  let log = openLog(disk);
+  log.rollAfterMs = 1_000;
+  log.append(null, withTimestamps(1, 0, 0, 5_000));
+  log.close();
+  log = openLog(disk);
+  log.rollAfterMs = 1_000;
+  log.append(null, withTimestamps(4, 5_999, 6_000));
+  assertEquals(startsOf(log), [1, 5]);
+});
+
+Deno.test("a roll by age may wait, unless the next entry would keep old entries much longer", () => {
+  const log = openLog(new JournalDisk());
+  log.rollAfterMs = 1_000;
+  log.rollPacing = { onRollDue: (roll, mayWait) => void (mayWait || roll()) };
+  log.append(null, withTimestamps(1, 100, 2_099, 3_098, 4_098));
+  assertEquals(startsOf(log), [1, 4]);
+  log.roll();
+  assertEquals(log.isTooOldFor(9_000), false, "an empty segment is never old");
+  log.append(null, withTimestamps(5, 9_000));
+  assertEquals(startsOf(log), [1, 4, 5]);
+});
+
 Deno.test("a read spans as many segments as it needs, and can be repeated", () => {
   const log = filled(new JournalDisk(), 40);
   assert(log.segmentStarts().length > 10, "there are more segments than files kept open");

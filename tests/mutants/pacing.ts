@@ -1,0 +1,49 @@
+/** These mutants affect the pacing of rolls and checkpoints, and the joint append of jobs with ids. */
+
+import type { Mutant } from "./mutant.ts";
+
+const ROLLS = "tests/queue/broker/age_rolls_slow_test.ts";
+const LOG = "tests/consensus/storage/segment_log_test.ts";
+
+export const pacingMutants: readonly Mutant[] = [
+  {
+    name: "missing-timestamp-is-old",
+    file: "lib/consensus/storage/segment_log.ts",
+    find: "entries.find(({ timeMs }) => timeMs > 0)?.timeMs",
+    put: "entries[0]?.timeMs",
+    breaks: "The first write to every new partition rolls a segment.",
+    killers: [LOG],
+  },
+  {
+    name: "idle-log-not-rolled",
+    file: "lib/queue/broker/retention.ts",
+    find: "    replica.ageRolls.check();\n",
+    put: "",
+    breaks: "A burst over idle partitions rolls all of their segments at once.",
+    killers: [ROLLS],
+  },
+  {
+    name: "age-roll-not-paced",
+    file: "lib/consensus/multiraft/age_rolls.ts",
+    find: "if (!mayWait) pacer.run(roll);",
+    put: "if (mayWait || !mayWait) pacer.run(roll);",
+    breaks: "Busy partitions that grow old together block their broker.",
+    killers: [ROLLS],
+  },
+  {
+    name: "age-roll-always-waits",
+    file: "lib/consensus/storage/segment_log.ts",
+    find: "delayMs < Math.min(this.rollAfterMs, MAX_ROLL_DELAY_MS);",
+    put: "delayMs < Infinity;",
+    breaks: "A late entry keeps the messages of an old segment for another retention period.",
+    killers: [LOG],
+  },
+  {
+    name: "checkpoint-not-paced",
+    file: "lib/consensus/multiraft/checkpoints.ts",
+    find: 'if (compaction === "previous") return this.start(freeze, meta);',
+    put: "if (compaction) return this.start(freeze, meta);",
+    breaks: "A burst over idle partitions writes all of their checkpoints at once.",
+    killers: [ROLLS],
+  },
+];
