@@ -46,4 +46,12 @@ export const pacingMutants: readonly Mutant[] = [
     breaks: "A burst over idle partitions writes all of their checkpoints at once.",
     killers: [ROLLS],
   },
+  {
+    name: "refused-job-overtaken",
+    file: "lib/queue/broker/job_ids.ts",
+    find: "for (const item of items) results.push(map(item));",
+    put: "for (const item of items) try { results.push(map(item)); } catch { continue; }",
+    breaks: "A job is stored although an earlier one of its batch was refused.",
+    killers: ["tests/queue/job_ids/enqueue_batch_test.ts"],
+  },
 ];

@@ -42,7 +42,7 @@ export const restMutants: readonly Mutant[] = [
   {
     name: "batch-continues-after-failure",
     file: "lib/queue/client/enqueue_batch.ts",
-    find: "if (first instanceof Error) error = first;",
+    find: "if (sent instanceof Error) error = sent;",
     put: "",
     breaks: "A message overtakes an earlier one of its batch that has to be sent again.",
     killers: [SENDING],

@@ -14,6 +14,8 @@ interface Proposal {
   reject(error: TrilogError): void;
   /** Settles the proposal as soon as it is in the leader's log. */
   readonly onAppended?: (id: LogId) => void;
+  /** Receive the results of the entries that were proposed together with this one, before it. */
+  readonly preceding?: readonly ((applied: Applied) => void)[] | undefined;
 }
 
 interface AcceptedProposal extends Proposal {
@@ -67,10 +69,13 @@ export class PendingRequests {
   }
 
   /** Registers a proposal. `step` must pass it to the Raft core under the given request id. */
-  addProposal(step: (requestId: number) => void): Promise<Applied> {
+  addProposal(
+    step: (requestId: number) => void,
+    preceding?: Proposal["preceding"],
+  ): Promise<Applied> {
     return new Promise((resolve, reject) => {
       const requestId = ++this.lastRequestId;
-      this.submitted.set(requestId, { resolve, reject });
+      this.submitted.set(requestId, { resolve, reject, preceding });
       step(requestId);
     });
   }
@@ -105,7 +110,11 @@ export class PendingRequests {
     if (proposal === undefined) return;
     this.submitted.delete(outcome.requestId);
     if (proposal.onAppended !== undefined) return proposal.onAppended(outcome.id);
-    const { resolve, reject } = proposal;
+    const { resolve, reject, preceding } = proposal;
+    preceding?.forEach((resolve, at) => {
+      const id = { index: outcome.id.index - preceding.length + at, term: outcome.id.term };
+      this.inLog.set(id.index, { resolve, reject, id });
+    });
     this.inLog.set(outcome.id.index, { resolve, reject, id: outcome.id });
   }
 

@@ -266,15 +266,20 @@ export class Replica {
   /**
    * Replicates commands as consecutive entries, and resolves with the result of the last one. The
    * leader appends either all of them or none, but a new leader may keep only the first few.
-   * Rejects like {@link propose}.
+   * `onApplied` receives the results of the others, in order. Rejects like {@link propose}.
    */
-  proposeTogether(commands: readonly Uint8Array[], timeMs = this.logTimeMs()): Promise<Applied> {
+  proposeTogether(
+    commands: readonly Uint8Array[],
+    timeMs = this.logTimeMs(),
+    onApplied?: (applied: Applied) => void,
+  ): Promise<Applied> {
     const refusal = this.refusal();
     if (refusal !== null) return Promise.reject(refusal);
     raiseBeforeCommand(this, this.context.targetLevel(this.group));
     const [preceding, data] = [commands.slice(0, -1), commands[commands.length - 1]];
-    return this.pending.addProposal((requestId) =>
-      this.step({ kind: "propose", requestId, data, timeMs, preceding })
+    return this.pending.addProposal(
+      (requestId) => this.step({ kind: "propose", requestId, data, timeMs, preceding }),
+      onApplied && preceding.map(() => onApplied),
     );
   }
 

@@ -4,16 +4,15 @@
  */
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import type { Applied } from "../../consensus/multiraft/replica.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
-import {
-  type CommandOf,
-  encodeCommand,
-  produceResponse,
-  type ProduceResult,
-} from "../partition/commands.ts";
+import { type CommandOf, encodeCommand, produceResponse } from "../partition/commands.ts";
 import { requireIdHash } from "../partition/id_table.ts";
 import { entriesOfLarge } from "../partition/pieces.ts";
 import {
@@ -21,6 +20,7 @@ import {
   type appendUniqueMethod,
   type findIdMethod,
   type forgetIdsMethod,
+  MAX_UNIQUE_MESSAGES,
   type RequestOf,
   type ResponseOf,
   validDelayMs,
@@ -37,6 +37,9 @@ import { proposeBoundsCommand, type ServedPartition } from "./served_partition.t
 const IDLE_REMOVAL_MS = 60_000;
 const ACTION = "use job ids in";
 
+type UniqueMessage = RequestOf<typeof appendUniqueMethod>["following"][number];
+type UniqueCommand = CommandOf<"append_unique">;
+
 export class JobIds {
   private readonly removals: BackgroundTasks;
 
@@ -51,26 +54,30 @@ export class JobIds {
 
   async append(
     partition: ServedPartition,
-    { batch, idHash, dueAtMs, uniqueForMs }: RequestOf<typeof appendUniqueMethod>,
+    request: RequestOf<typeof appendUniqueMethod>,
     call: Pick<Call, "caller" | "from" | "signal">,
   ): Promise<ResponseOf<typeof appendUniqueMethod>> {
+    const { batch, idHash } = request;
     const header = checkUnlessLarge(partition, batch);
-    requireIdHash(idHash);
-    validDelayMs("the lifetime of the job id", uniqueForMs);
+    const command = commandOf(request);
     await this.requireLevel(partition);
     const { machine, replica, trace } = partition;
     trace.recordSender(producerOf(batch), call.caller.name, call.from);
-    const command = { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs } as const;
     const append = async (validated: BatchHeader) => {
       machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
-      if (header !== null) return await propose(partition, command);
-      const { response } = await replica.proposeTogether(entriesOfLarge(command));
-      return produceResponse.decode(response);
+      if (header === null) {
+        return [(await replica.proposeTogether(entriesOfLarge(command))).response];
+      }
+      const following = acceptedPrefix(partition, request.following, batch.length);
+      for (const { batch } of following) {
+        trace.recordSender(producerOf(batch), call.caller.name, call.from);
+      }
+      return await proposeAll(partition, [command, ...following]);
     };
-    const { baseOffset, duplicate } = header === null
+    const [first, ...others] = header === null
       ? await partition.largeBatches.admit(batch, "trilog", call.signal, append)
       : await append(header);
-    return { offset: baseOffset, duplicate };
+    return { ...resultOf(first), following: untilRefusal(others, resultOf) };
   }
 
   async appendTick(
@@ -79,8 +86,8 @@ export class JobIds {
   ): Promise<ResponseOf<typeof appendTickMethod>> {
     checkBatch(partition, batch);
     await this.requireLevel(partition);
-    const { duplicate } = await propose(partition, { kind: "append_tick", batch, idHash, tickMs });
-    return { duplicate };
+    const command = encodeCommand({ kind: "append_tick", batch, idHash, tickMs });
+    return { duplicate: resultOf((await partition.replica.propose(command)).response).duplicate };
   }
 
   async find(
@@ -120,9 +127,58 @@ export class JobIds {
   }
 }
 
-async function propose(
+function commandOf({ batch, idHash, dueAtMs, uniqueForMs }: UniqueMessage): UniqueCommand {
+  requireIdHash(idHash);
+  validDelayMs("the lifetime of the job id", uniqueForMs);
+  return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs };
+}
+
+/**
+ * Returns the commands of the messages before the first invalid one. The state machine can then
+ * refuse one only for lack of capacity, in which case it appends none of the later ones either,
+ * because all entries have the same timestamp. No message can therefore overtake another.
+ */
+function acceptedPrefix(
+  partition: ServedPartition,
+  messages: readonly UniqueMessage[],
+  firstBytes: number,
+): UniqueCommand[] {
+  const { machine, replica } = partition;
+  let bytes = firstBytes;
+  const fitting = messages.slice(0, MAX_UNIQUE_MESSAGES - 1)
+    .filter(({ batch }) => (bytes += batch.length) <= limits.batchBytes);
+  return untilRefusal(fitting, (message) => {
+    const command = commandOf(message);
+    const header = checkBatch(partition, message.batch);
+    machine.requireCapacityForId(header, message.idHash, replica.logTimeMs());
+    return command;
+  });
+}
+
+/** Appends commands as consecutive entries, and returns their responses. */
+async function proposeAll(
   { replica }: ServedPartition,
-  command: CommandOf<"append_unique"> | CommandOf<"append_tick">,
-): Promise<ProduceResult> {
-  return produceResponse.decode((await replica.propose(encodeCommand(command))).response);
+  commands: readonly UniqueCommand[],
+): Promise<Packable[]> {
+  const responses: Packable[] = [];
+  const collect = ({ response }: Applied) => void responses.push(response);
+  const entries = commands.map((command) => encodeCommand(command));
+  collect(await replica.proposeTogether(entries, replica.logTimeMs(), collect));
+  return responses;
+}
+
+function resultOf(response: Packable): { offset: number; duplicate: boolean } {
+  const { baseOffset, duplicate } = produceResponse.decode(response);
+  return { offset: baseOffset, duplicate };
+}
+
+/** Maps the items before the first that is refused. Its sender gets the error when it repeats it. */
+function untilRefusal<Item, Result>(items: readonly Item[], map: (item: Item) => Result): Result[] {
+  const results: Result[] = [];
+  try {
+    for (const item of items) results.push(map(item));
+  } catch (thrown) {
+    if (!(thrown instanceof TrilogError)) throw thrown;
+  }
+  return results;
 }

@@ -9,9 +9,9 @@ import { limits } from "../../base/limits.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import { partitionOfKey } from "../batch/murmur2.ts";
-import { produceMethod } from "../protocol/mod.ts";
+import { MAX_UNIQUE_MESSAGES, produceMethod } from "../protocol/mod.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
-import { appendUnique, type UniqueDelivery } from "./job_ids.ts";
+import { appendUniquePrefix, type UniqueDelivery } from "./job_ids.ts";
 
 export interface BatchTransport {
   /**
@@ -23,7 +23,7 @@ export interface BatchTransport {
   readonly deadlineMs: number;
 }
 
-/** Jobs that one request appends to a partition: one job with an id, or several without. */
+/** Jobs that one request appends to a partition: either all have an id or none has. */
 interface Append {
   readonly partition: number;
   readonly indexes: number[];
@@ -46,14 +46,13 @@ export async function enqueueBatch(
   const plan = appendsByPartition(jobs, partitions.length, transport.identityOf(0));
   await Promise.all(plan.map(async (appends) => {
     let error: TrilogError | null = null;
-    for (const append of appends) {
-      const first: UniqueDelivery | TrilogError = error ??
-        await send(access, topic, jobs, append, transport).catch(toTrilogError);
-      if (first instanceof Error) error = first;
-      for (const [position, index] of append.indexes.entries()) {
-        results[index] = first instanceof Error
-          ? first
-          : { ...first, offset: first.offset + position };
+    for (const { partition, indexes } of appends) {
+      while (indexes.length > 0) {
+        const sent: UniqueDelivery[] | TrilogError = error ??
+          await send(access, topic, jobs, { partition, indexes }, transport).catch(toTrilogError);
+        if (sent instanceof Error) error = sent;
+        const outcomes = sent instanceof Error ? indexes.map(() => sent) : sent;
+        for (const outcome of outcomes) results[indexes.shift()!] = outcome;
       }
     }
   }));
@@ -73,8 +72,9 @@ function appendsByPartition(
     const appends = plan.get(partition) ?? [];
     plan.set(partition, appends);
     const last = appends.at(-1);
-    const isJoined = last !== undefined && id === undefined &&
-      jobs[last.indexes[0]].id === undefined && last.bytes + sizeBytes <= limits.messageBytes;
+    const isJoined = last !== undefined && last.bytes + sizeBytes <= limits.messageBytes &&
+      (id === undefined) === (jobs[last.indexes[0]].id === undefined) &&
+      (id === undefined || last.indexes.length < MAX_UNIQUE_MESSAGES);
     if (isJoined) {
       last.indexes.push(index);
       last.bytes += sizeBytes;
@@ -83,30 +83,35 @@ function appendsByPartition(
   return [...plan.values()];
 }
 
-/** Sends one `Append`, and returns the partition and the offset of its first job. */
+/** Sends one `Append`, and returns the deliveries of all its jobs or of the first few. */
 async function send(
   access: EnqueueAccess,
   topic: string,
   jobs: readonly EncodedJob[],
-  { partition, indexes }: Append,
+  { partition, indexes }: Omit<Append, "bytes">,
   { identityOf, deadlineMs }: BatchTransport,
-): Promise<UniqueDelivery> {
-  const identity = identityOf(indexes[0]);
-  const { id, message, dueAtMs, uniqueForMs } = jobs[indexes[0]];
-  if (id !== undefined) {
-    const options = { id, dueAtMs, uniqueForMs, identity, deadlineMs };
-    return await appendUnique(access, topic, message, options);
+): Promise<UniqueDelivery[]> {
+  if (jobs[indexes[0]].id !== undefined) {
+    const unique = indexes.map((index) => {
+      const { id, message, dueAtMs, uniqueForMs } = jobs[index];
+      return { id: id!, message, dueAtMs, uniqueForMs, identity: identityOf(index) };
+    });
+    return await appendUniquePrefix(access, topic, unique, { deadlineMs });
   }
   const builder = new BatchBuilder();
   const nowMs = access.clock.wallMs();
   for (const { key, value, headers } of indexes.map((index) => jobs[index].message)) {
     builder.add(key, value, nowMs, headers);
   }
-  const producerId = FIRST_SINGLE_BATCH_PRODUCER_ID + identity;
+  const producerId = FIRST_SINGLE_BATCH_PRODUCER_ID + identityOf(indexes[0]);
   const batch = builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 });
   const request = { batch, acks: "quorum" } as const;
   const response = await access.partitionRequest(topic, partition, produceMethod, request, {
     deadlineMs,
   });
-  return { partition, offset: response.baseOffset!, duplicate: false };
+  return indexes.map((_, at) => ({
+    partition,
+    offset: response.baseOffset! + at,
+    duplicate: false,
+  }));
 }

@@ -42,6 +42,10 @@ export interface UniqueOptions {
   readonly deadlineMs: number;
 }
 
+export interface UniqueJob extends Omit<UniqueOptions, "partition" | "deadlineMs"> {
+  readonly message: EncodedMessage;
+}
+
 export interface UniqueDelivery {
   readonly partition: number;
   readonly offset: number;
@@ -68,20 +72,39 @@ export async function appendUnique(
   access: JobIdAccess,
   topic: string,
   message: EncodedMessage,
-  { id, uniqueForMs, dueAtMs, identity, deadlineMs, ...options }: UniqueOptions,
+  { partition, deadlineMs, ...options }: UniqueOptions,
 ): Promise<UniqueDelivery> {
-  const batch = singleMessageBatch(message, message.timestampMs ?? access.clock.wallMs(), identity);
-  const request = { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
-  const partitioningKey = message.key?.slice() ?? utf8(id);
+  const jobs = [{ message, ...options }];
+  return (await appendUniquePrefix(access, topic, jobs, { partition, deadlineMs }))[0];
+}
+
+/**
+ * Appends jobs with one request, in their order, and returns the deliveries of at least the first.
+ * The jobs without a delivery were not appended by this call. It rejects if the first job fails.
+ */
+export async function appendUniquePrefix(
+  access: JobIdAccess,
+  topic: string,
+  jobs: readonly UniqueJob[],
+  { deadlineMs, ...options }: Pick<UniqueOptions, "partition" | "deadlineMs">,
+): Promise<UniqueDelivery[]> {
+  const [first, ...others] = jobs.map(({ message, id, identity, dueAtMs, uniqueForMs }) => ({
+    batch: singleMessageBatch(message, message.timestampMs ?? access.clock.wallMs(), identity),
+    idHash: idHashOf(validJobId(id)),
+    dueAtMs,
+    uniqueForMs,
+  }));
+  const keys = jobs.map(({ message, id }) => message.key?.slice() ?? utf8(id));
   return await withCurrentTopic(access, topic, async ({ partitions }) => {
-    const partition = options.partition ?? partitionOfKey(partitioningKey, partitions.length);
+    const targets = keys.map((key) => options.partition ?? partitionOfKey(key, partitions.length));
+    const [partition] = targets;
     if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
-    const pin = { raftGroupId: partitions[partition].raftGroupId };
-    const bounds = { deadlineMs, pin };
-    return {
-      partition,
-      ...await access.partitionRequest(topic, partition, appendUniqueMethod, request, bounds),
-    };
+    const end = targets.findIndex((target) => target !== partition);
+    const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
+    const bounds = { deadlineMs, pin: { raftGroupId: partitions[partition].raftGroupId } };
+    const { following, ...result } = await access
+      .partitionRequest(topic, partition, appendUniqueMethod, request, bounds);
+    return [result, ...following].map((one) => ({ partition, ...one }));
   });
 }
 

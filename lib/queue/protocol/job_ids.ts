@@ -15,12 +15,28 @@ export const ID_HEADER = "trilog-id";
 
 const JOB_IDS = { since: THIRD_LEVEL, act: "use job ids" } as const;
 
-const appended = t.record({
+const uniqueFields = {
+  /** A record batch with exactly one message. */
+  batch: t.binary,
+  /** The 128-bit hash of the id. */
+  idHash: t.binary,
+  /**
+   * The id is remembered for `uniqueForMs`, counted from `dueAtMs` or from the log append time,
+   * whichever is later.
+   */
+  dueAtMs: t.whole,
+  uniqueForMs: t.whole,
+};
+
+const appendedFields = {
   /** The offset of the new message or, for a duplicate, of the original one. */
   offset: t.whole,
   /** Whether another request had already used the id, so that nothing was appended. */
   duplicate: t.flag,
-});
+};
+
+/** The number of messages with ids that one request appends at most. */
+export const MAX_UNIQUE_MESSAGES = 100;
 
 /**
  * Appends one message unless the partition remembers its id. A client can give the batch a producer
@@ -31,18 +47,18 @@ export const appendUniqueMethod = batchMethod(
   "broker.append_unique",
   {
     ...partitionFields,
-    /** A record batch with exactly one message. */
-    batch: t.binary,
-    /** The 128-bit hash of the id. */
-    idHash: t.binary,
+    ...uniqueFields,
     /**
-     * The id is remembered for `uniqueForMs`, counted from `dueAtMs` or from the log append time,
-     * whichever is later.
+     * Further messages, which are appended in the same write. The leader stops before the first one
+     * that it cannot append, and the caller sends the rest again.
      */
-    dueAtMs: t.whole,
-    uniqueForMs: t.whole,
+    following: t.list(t.record(uniqueFields)),
   },
-  appended,
+  t.record({
+    ...appendedFields,
+    /** The results of the first few following messages, or of all of them. */
+    following: t.list(t.record(appendedFields)),
+  }),
   JOB_IDS,
 );
 

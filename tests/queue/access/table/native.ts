@@ -398,7 +398,13 @@ const schedule = ({ cluster }: UserSession) => {
 };
 
 const jobIdAndScheduleRows: readonly Row[] = [
-  row("produce orders", protocol.appendUniqueMethod, { batch, idHash, dueAtMs: 0, uniqueForMs: 1 }),
+  row("produce orders", protocol.appendUniqueMethod, {
+    batch,
+    idHash,
+    dueAtMs: 0,
+    uniqueForMs: 1,
+    following: [],
+  }),
   row(CONSUME, protocol.findIdMethod, { idHash }),
   row(CONSUME, protocol.forgetIdsMethod, { idHash, beforeOffset: 0 }),
   internal(protocol.appendTickMethod.name),
