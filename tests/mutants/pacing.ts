@@ -1,8 +1,9 @@
-/** These mutants affect the pacing of rolls and checkpoints, and the joint append of jobs with ids. */
+/** These mutants affect work that is paced or shared: rolls, checkpoints, appends and long polls. */
 
 import type { Mutant } from "./mutant.ts";
 
 const ROLLS = "tests/queue/broker/age_rolls_slow_test.ts";
+const POLLS = "tests/queue/sqs/held_polls_test.ts";
 const LOG = "tests/consensus/storage/segment_log_test.ts";
 
 export const pacingMutants: readonly Mutant[] = [
@@ -53,5 +54,21 @@ export const pacingMutants: readonly Mutant[] = [
     put: "for (const item of items) try { results.push(map(item)); } catch { continue; }",
     breaks: "A job is stored although an earlier one of its batch was refused.",
     killers: ["tests/queue/job_ids/enqueue_batch_test.ts"],
+  },
+  {
+    name: "held-polls-stay-held",
+    file: "lib/queue/sqs/actions/long_polls.ts",
+    find: "for (const poll of polls.held) release(polls, poll, true);",
+    put: "",
+    breaks: "Only one of the waiting workers is told that a queue has messages.",
+    killers: [POLLS],
+  },
+  {
+    name: "held-polls-without-request",
+    file: "lib/queue/sqs/actions/long_polls.ts",
+    find: "      release(polls, last, true);\n",
+    put: "",
+    breaks: "The polls that waited behind a poll that has ended get no messages.",
+    killers: [POLLS],
   },
 ];

@@ -34,15 +34,14 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   checkSeconds("VisibilityTimeout", VisibilityTimeout, MAX_VISIBILITY_SECONDS);
   const attemptId = queue.isFifo ? input.ReceiveRequestAttemptId : undefined;
   checkToken("ReceiveRequestAttemptId", attemptId);
-  const options = {
-    maxMessages: MaxNumberOfMessages,
-    visibilityMs: Number(VisibilityTimeout ?? queue.attributes.VisibilityTimeout) * 1_000,
-    waitMs: Number(WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds) * 1_000,
-    attemptId,
-  };
+  const visibilityMs = Number(VisibilityTimeout ?? queue.attributes.VisibilityTimeout) * 1_000;
+  const waitMs = Number(WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds) * 1_000;
   const messages = messagesOf(context, queue);
-  const poll = (signal: AbortSignal) => messages.receive({ ...options, signal });
-  const received = await (options.waitMs > 0 ? longPoll(context, poll) : poll(context.signal));
+  const forward = (waitMs: number, signal: AbortSignal) =>
+    messages.receive({ maxMessages: MaxNumberOfMessages, visibilityMs, waitMs, attemptId, signal });
+  const received = waitMs > 0
+    ? await longPoll(context, { queue, waitMs, isRepeatable: attemptId !== undefined, forward })
+    : await forward(0, context.signal);
   if (received.length === 0) return {};
   try {
     context.authorize("consume", queue.name);
