@@ -8,7 +8,8 @@ import { join } from "@std/path";
 import { eventually, type Harness } from "../../../e2e/harness.ts";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
 import { execute, outputOf } from "../../../programs.ts";
-import { type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
+import { excusedIn } from "./reasons.ts";
+import { type Run, type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
 const TIMEOUT_MS = 240_000;
 
@@ -25,7 +26,8 @@ interface GoTests {
 }
 
 function goSuite({ module, version, folder, files, concurrency, serve }: GoTests): Suite {
-  const root = join(SUITES_DIRECTORY, `${module.split("/").at(-1)}-${version}`);
+  const suite = module.split("/").at(-1)!;
+  const root = join(SUITES_DIRECTORY, `${suite}-${version}`);
   const cwd = join(root, folder);
   const program = join(root, "tests.bin");
   const names = () =>
@@ -46,13 +48,23 @@ function goSuite({ module, version, folder, files, concurrency, serve }: GoTests
     concurrency,
     async prepare(harness, only) {
       const env = await serve(harness);
-      return names().filter((test) => only.test(test)).map((test) => async () => {
-        const words = [program, "-test.v", `-test.run=^${test}$`, "-test.parallel=4"];
+      // An excused subtest runs in a process of its own, so that it cannot hide another's failure.
+      const subtests = excusedIn(suite).filter((test) => test.includes("/"));
+      const runOf = (test: string): Run => async () => {
+        const skipped = subtests.filter((subtest) => subtest.startsWith(`${test}/`));
+        const words = [program, "-test.v", `-test.run=${patternOf(test)}`, "-test.parallel=4"];
+        if (skipped.length > 0) words.push(`-test.skip=${skipped.map(patternOf).join("|")}`);
         const { success, printed } = await execute(words, { cwd, env, timeoutMs: TIMEOUT_MS });
         return [{ test, outcome: outcomeOf(test, success, printed), printed }];
-      });
+      };
+      return [...names(), ...subtests].filter((test) => only.test(test)).map(runOf);
     },
   };
+}
+
+/** Returns the pattern that selects exactly one test or subtest. */
+function patternOf(test: string): string {
+  return test.split("/").map((name) => `^${name}$`).join("/");
 }
 
 function outcomeOf(test: string, success: boolean, printed: string): Verdict["outcome"] {

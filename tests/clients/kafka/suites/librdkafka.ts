@@ -8,6 +8,7 @@ import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
 import { execute, outputOf } from "../../../programs.ts";
 import { findJavaPrograms } from "../java.ts";
+import { lastCaseIn, partsIn } from "./librdkafka_parts.ts";
 import { type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
 const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
@@ -17,10 +18,11 @@ const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
 const TIMEOUT_MS = 900_000;
 /**
- * The test whose parts are run separately, because it sends 340,000 messages a few at a time and
- * waits for each.
+ * The tests whose parts run separately. A test stops at its first failure, so an excused part would
+ * otherwise hide the parts after it. Test 0174 is split because it sends 340,000 messages a few at
+ * a time and waits for each.
  */
-const SPLIT_TEST = "0174";
+const SPLIT_TESTS = ["0061", "0081", "0103", "0137", "0171", "0174", "0177", "0180"];
 
 async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
@@ -42,13 +44,12 @@ function names(): string[] {
     .map(([, name]) => name).reverse();
 }
 
-/** Returns the subtests to run separately. An empty name selects the whole test. */
-function partsOf(number: string): string[] {
-  if (number !== SPLIT_TEST) return [""];
+/** Returns the parts to run separately. An empty name selects the whole test. */
+function partsOf(number: string, [test]: readonly string[]): string[] {
+  if (!SPLIT_TESTS.includes(number)) return [""];
   const { name } = [...Deno.readDirSync(TESTS)]
-    .find(({ name }) => name.startsWith(number) && name.endsWith(".c"))!;
-  const main = Deno.readTextFileSync(join(TESTS, name)).split(`int main_${number}`)[1];
-  return [...new Set(main.match(/do_test_\w+/g))];
+    .find(({ name }) => name.startsWith(number) && /\.c(pp)?$/.test(name))!;
+  return partsIn(Deno.readTextFileSync(join(TESTS, name)), test);
 }
 
 /** Installs replacements for Kafka's scripts, which some tests call. */
@@ -69,6 +70,18 @@ function verdictOf(test: string, printed: string): Verdict {
   return { test, outcome, printed };
 }
 
+/** A failure is named after the case that failed, so that a reason excuses only that case. */
+function verdictOfPart(test: string, part: string, printed: string): Verdict {
+  const { outcome } = verdictOf(test, printed);
+  const lastCase = lastCaseIn(printed, part);
+  const name = `${test}.${part}`;
+  if (outcome !== "failed") {
+    return { test: name, outcome: lastCase === null ? "skipped" : outcome, printed };
+  }
+  const description = lastCase ?? "before its first case";
+  return { test: description === "" ? name : `${name}: ${description}`, outcome, printed };
+}
+
 /** Returns the suite of the tests whose names match `part`. */
 export function librdkafka(part: RegExp, concurrency: number): Suite {
   return {
@@ -86,15 +99,18 @@ export function librdkafka(part: RegExp, concurrency: number): Suite {
       const tools = await toolsIn(harness.temporaryDirectory());
       // librdkafka's test runner selects tests by number.
       const tests = Map.groupBy(
-        names().filter((test) => part.test(test) && only.test(test)),
+        names().filter((test) => part.test(test)),
         (test) => test.slice(0, 4),
       );
-      const runs = [...tests.keys()]
-        .flatMap((number) => partsOf(number).map((part) => ({ number, part })));
+      const runs = [...tests].flatMap(([number, names]) =>
+        partsOf(number, names)
+          .filter((part) => names.some((test) => only.test(`${test}.${part}`)))
+          .map((part) => ({ number, part }))
+      );
       return runs.map(({ number, part }) => async () => {
         const env = {
           TESTS: number,
-          ...part === "" ? {} : { SUBTESTS: part },
+          ...part === "" ? {} : { SUBTESTS: `${part}:` },
           KAFKA_PATH: tools,
           BROKERS: servers,
           TEST_KAFKA_VERSION: "4.4.0",
@@ -103,10 +119,9 @@ export function librdkafka(part: RegExp, concurrency: number): Suite {
         };
         const words = [join(TESTS, "test-runner"), "-L", "-p1"];
         const { printed } = await execute(words, { cwd: TESTS, env, timeoutMs: TIMEOUT_MS });
-        return tests.get(number)!.map((test) => ({
-          ...verdictOf(test, printed),
-          test: part === "" ? test : `${test}.${part}`,
-        }));
+        return tests.get(number)!.map((test) =>
+          part === "" ? verdictOf(test, printed) : verdictOfPart(test, part, printed)
+        );
       });
     },
   };

@@ -63,6 +63,11 @@ const reasons: Readonly<Record<string, Reasons>> = {
   },
 };
 
+/** Returns the names of the excused tests and cases of a suite. */
+export function excusedIn(suite: string): string[] {
+  return Object.values(reasons[suite] ?? {}).flat();
+}
+
 /** Returns the reason why a test is expected to fail, or null if it should pass. */
 export function reasonFor(suite: string, test: string): string | null {
   return Object.entries(reasons[suite] ?? {}).find(([, tests]) => tests.includes(test))?.[0] ??

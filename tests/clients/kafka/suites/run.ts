@@ -49,16 +49,18 @@ export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | n
 
 function runInside(name: SuiteName, only: string): Promise<void> {
   return withHarness(async (harness) => {
-    const outcomes: Record<string, Verdict["outcome"]> = {};
+    /** The verdicts of the last attempt of each run. */
+    const verdicts = new Map<Run, readonly Verdict[]>();
     /** Executes the runs, and returns those in which a test failed unexpectedly. */
     const runAll = async (left: Run[], concurrency: number) => {
       const unexpectedFailures = new Set<Run>();
       const runNext = async () => {
         for (let run = left.shift(); run !== undefined; run = left.shift()) {
-          for (const { test, outcome, printed } of await run()) {
-            Deno.writeTextFileSync(join(SUITES_DIRECTORY, name, `${test}.log`), printed);
+          verdicts.set(run, await run());
+          for (const { test, outcome, printed } of verdicts.get(run)!) {
+            const file = `${test.replaceAll(/[^\w.]+/g, "_")}.log`;
+            Deno.writeTextFileSync(join(SUITES_DIRECTORY, name, file), printed);
             console.error(`${outcome} ${test}`);
-            outcomes[test] = outcome;
             if (outcome === "failed" && reasonFor(name, test) === null) unexpectedFailures.add(run);
           }
         }
@@ -71,7 +73,8 @@ function runInside(name: SuiteName, only: string): Promise<void> {
     // Retry with less concurrency, because many tests assert on wall time and may have been slowed
     // down.
     await runAll(unexpectedFailures, Math.ceil(concurrency / 4));
-    console.log(JSON.stringify(outcomes));
+    const outcomes = [...verdicts.values()].flat().map(({ test, outcome }) => [test, outcome]);
+    console.log(JSON.stringify(Object.fromEntries(outcomes)));
   });
 }
 
