@@ -287,8 +287,10 @@ export async function deleteBefore(partition: ServedPartition, offset: number): 
   partition.requireOpen("delete messages of");
   const { machine, replica } = partition;
   await replica.readBarrier();
-  if (offset > machine.endOffset) {
-    const reason = `the partition ends at offset ${machine.endOffset}`;
+  if (offset < 0 || offset > machine.endOffset) {
+    const reason = offset < 0
+      ? "the offset is negative"
+      : `the partition ends at offset ${machine.endOffset}`;
     const message = `Cannot delete messages of ${partition.label} before ${offset}: ${reason}`;
     throw new TrilogError("offset_out_of_range", message);
   }

@@ -3,6 +3,7 @@
  */
 
 import { assertEquals } from "@std/assert";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { KafkaCluster, TOPIC } from "../transactions/kafka_cluster.ts";
 
 Deno.test("a new cluster deletes records up to an offset inside a batch at the first request", async () => {
@@ -18,4 +19,19 @@ Deno.test("a new cluster deletes records up to an offset inside a batch at the f
   const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
   assertEquals({ errorCode, lowWatermark }, { errorCode: 0, lowWatermark: 7 });
   assertEquals(await cluster.committed(), ["7", "8", "9"]);
+});
+
+Deno.test("a negative offset other than -1 is out of range, and deletes nothing", async () => {
+  const cluster = await KafkaCluster.start();
+  const producer = cluster.time.program.client.producer();
+  await cluster.time.settle(producer.send(TOPIC, { value: "kept", partition: 0 }));
+  const connection = await cluster.connect();
+  // librdkafka sends -1001 for a partition whose offset was not set.
+  for (const offset of [-2, -1001]) {
+    const topics = [{ name: TOPIC, partitions: [{ partitionIndex: 0, offset }] }];
+    const response = await connection.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
+    const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
+    assertEquals([errorCode, lowWatermark], [kafkaError.offsetOutOfRange, -1]);
+  }
+  assertEquals(await cluster.committed(), ["kept"]);
 });
