@@ -11,7 +11,7 @@ import { join } from "@std/path";
 import { binary } from "../../../e2e/harness.ts";
 import { execute } from "../../../programs.ts";
 import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../readme_table.ts";
-import { reasonFor } from "../suites/reasons.ts";
+import { excusedIn } from "../suites/reasons.ts";
 import { runSuite, type SuiteName, suites } from "../suites/run.ts";
 import { compareSpeed } from "./speed.ts";
 
@@ -49,10 +49,14 @@ function ofSuite(name: SuiteName, client: string, more = ""): Row {
     const outcomes = await runSuite(name);
     if (outcomes === null) return null;
     const ran = Object.entries(outcomes).filter(([, outcome]) => outcome !== "skipped");
-    const failed = ran.filter(([, outcome]) => outcome === "failed").map(([test]) => test);
-    for (const test of failed) console.log(`${test}: ${reasonFor(name, test) ?? "NO REASON"}`);
-    const strange = failed.filter((test) => reasonFor(name, test) === null).length;
-    const counts = `${ran.length - failed.length} of ${ran.length} pass`;
+    const named = (wanted: string) =>
+      ran.filter(([, outcome]) => outcome === wanted).map(([test]) => test);
+    for (const test of named("failed")) console.log(`${test}: NO REASON`);
+    for (const test of excusedIn(name).filter((test) => outcomes[test] !== "excused")) {
+      console.log(`${test}: its reason did not apply in this run`);
+    }
+    const strange = named("failed").length;
+    const counts = `${named("passed").length} of ${ran.length} pass`;
     const text = strange === 0 ? counts : `${counts}; ${strange} fail without a reason`;
     return { text, isGood: strange === 0 };
   };

@@ -55,7 +55,7 @@ function goSuite({ module, version, folder, files, concurrency, serve }: GoTests
         const words = [program, "-test.v", `-test.run=${patternOf(test)}`, "-test.parallel=4"];
         if (skipped.length > 0) words.push(`-test.skip=${skipped.map(patternOf).join("|")}`);
         const { success, printed } = await execute(words, { cwd, env, timeoutMs: TIMEOUT_MS });
-        return [{ test, outcome: outcomeOf(test, success, printed), printed }];
+        return [goVerdictOf(test, success, printed)];
       };
       return [...names(), ...subtests].filter((test) => only.test(test)).map(runOf);
     },
@@ -67,9 +67,20 @@ function patternOf(test: string): string {
   return test.split("/").map((name) => `^${name}$`).join("/");
 }
 
-function outcomeOf(test: string, success: boolean, printed: string): Verdict["outcome"] {
-  if (!success) return "failed";
-  return printed.includes(`--- PASS: ${test} `) ? "passed" : "skipped";
+/** A failure is named after the subtest that failed, so that a reason excuses only that subtest. */
+export function goVerdictOf(test: string, success: boolean, printed: string): Verdict {
+  if (success) {
+    return {
+      test,
+      outcome: printed.includes(`--- PASS: ${test} `) ? "passed" : "skipped",
+      printed,
+    };
+  }
+  if (!printed.includes(`=== RUN   ${test}/`)) return { test, outcome: "failed", printed };
+  // Go lists a test before its subtests, so the last one has no failing subtest of its own.
+  const failed = printed.match(/(?<=--- FAIL: )\S+/g)?.at(-1) ?? test;
+  const name = failed.startsWith(`${test}/`) ? failed : `${test}: outside its subtests`;
+  return { test: name, outcome: "failed", printed };
 }
 
 export const franzGo = goSuite({

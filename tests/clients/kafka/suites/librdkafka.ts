@@ -8,7 +8,8 @@ import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
 import { execute, outputOf } from "../../../programs.ts";
 import { findJavaPrograms } from "../java.ts";
-import { lastCaseIn, partsIn } from "./librdkafka_parts.ts";
+import { partsIn, selectorsOf, verdictOf, verdictOfPart } from "./librdkafka_parts.ts";
+import { excusedIn } from "./reasons.ts";
 import { type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
 const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
@@ -18,11 +19,16 @@ const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
 const TIMEOUT_MS = 900_000;
 /**
- * The tests whose parts run separately. A test stops at its first failure, so an excused part would
- * otherwise hide the parts after it. Test 0174 is split because it sends 340,000 messages a few at
- * a time and waits for each.
+ * The tests whose parts run separately even without an excused case, because they take long. Test
+ * 0174, for example, sends 340,000 messages a few at a time and waits for each.
  */
-const SPLIT_TESTS = ["0061", "0081", "0103", "0137", "0171", "0174", "0177", "0180"];
+const LONG_TESTS = ["0171", "0174", "0180"];
+
+/** One process of librdkafka's test runner, which selects tests by number. */
+interface Selection {
+  readonly env: { readonly TESTS: string; readonly SUBTESTS?: string };
+  judge(printed: string): Verdict[];
+}
 
 async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
@@ -44,12 +50,31 @@ function names(): string[] {
     .map(([, name]) => name).reverse();
 }
 
-/** Returns the parts to run separately. An empty name selects the whole test. */
-function partsOf(number: string, [test]: readonly string[]): string[] {
-  if (!SPLIT_TESTS.includes(number)) return [""];
+function partsOf(test: string): string[] {
   const { name } = [...Deno.readDirSync(TESTS)]
-    .find(({ name }) => name.startsWith(number) && /\.c(pp)?$/.test(name))!;
+    .find(({ name }) => name.startsWith(test.slice(0, 4)) && /\.c(pp)?$/.test(name))!;
   return partsIn(Deno.readTextFileSync(join(TESTS, name)), test);
+}
+
+/**
+ * Returns the processes that run the tests of one number. A test stops at its first failure, so the
+ * parts of a test with an excused case always run separately.
+ */
+function selectionsOf(suite: string, number: string, tests: string[], only: RegExp): Selection[] {
+  const isSplit = [...LONG_TESTS, ...excusedIn(suite)].some((name) => name.startsWith(number));
+  const parts = new Map(tests.map((test) => [test, isSplit ? partsOf(test) : []]));
+  const ofParts = [...parts].flatMap(([test, parts]) =>
+    parts.filter((part) => only.test(`${test}.${part}`)).flatMap((part) =>
+      selectorsOf(part).map((selector): Selection => ({
+        env: { TESTS: number, SUBTESTS: selector },
+        judge: (printed) => [verdictOfPart(test, part, printed)],
+      }))
+    )
+  );
+  const whole = tests.filter((test) => parts.get(test)!.length === 0 && only.test(test));
+  if (whole.length === 0) return ofParts;
+  const judge = (printed: string) => whole.map((test) => verdictOf(test, printed));
+  return [{ env: { TESTS: number }, judge }, ...ofParts];
 }
 
 /** Installs replacements for Kafka's scripts, which some tests call. */
@@ -63,27 +88,8 @@ async function toolsIn(directory: string): Promise<string> {
   return directory;
 }
 
-function verdictOf(test: string, printed: string): Verdict {
-  if (!printed.includes(`Running test ${test} =`)) return { test, outcome: "skipped", printed };
-  const state = new RegExp(`= Test ${test} (PASSED|SKIPPED) `).exec(printed)?.[1];
-  const outcome = state === "PASSED" ? "passed" : state === "SKIPPED" ? "skipped" : "failed";
-  return { test, outcome, printed };
-}
-
-/** A failure is named after the case that failed, so that a reason excuses only that case. */
-function verdictOfPart(test: string, part: string, printed: string): Verdict {
-  const { outcome } = verdictOf(test, printed);
-  const lastCase = lastCaseIn(printed, part);
-  const name = `${test}.${part}`;
-  if (outcome !== "failed") {
-    return { test: name, outcome: lastCase === null ? "skipped" : outcome, printed };
-  }
-  const description = lastCase ?? "before its first case";
-  return { test: description === "" ? name : `${name}: ${description}`, outcome, printed };
-}
-
-/** Returns the suite of the tests whose names match `part`. */
-export function librdkafka(part: RegExp, concurrency: number): Suite {
+/** Returns the suite of the tests whose names match `pattern`. */
+export function librdkafka(suite: string, pattern: RegExp, concurrency: number): Suite {
   return {
     version: VERSION,
     needs: Object.fromEntries(
@@ -97,20 +103,15 @@ export function librdkafka(part: RegExp, concurrency: number): Suite {
       const servers = cluster.brokerAddresses;
       Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
       const tools = await toolsIn(harness.temporaryDirectory());
-      // librdkafka's test runner selects tests by number.
       const tests = Map.groupBy(
-        names().filter((test) => part.test(test)),
+        names().filter((test) => pattern.test(test)),
         (test) => test.slice(0, 4),
       );
-      const runs = [...tests].flatMap(([number, names]) =>
-        partsOf(number, names)
-          .filter((part) => names.some((test) => only.test(`${test}.${part}`)))
-          .map((part) => ({ number, part }))
-      );
-      return runs.map(({ number, part }) => async () => {
+      const selections = [...tests]
+        .flatMap(([number, names]) => selectionsOf(suite, number, names, only));
+      return selections.map((selection) => async () => {
         const env = {
-          TESTS: number,
-          ...part === "" ? {} : { SUBTESTS: `${part}:` },
+          ...selection.env,
           KAFKA_PATH: tools,
           BROKERS: servers,
           TEST_KAFKA_VERSION: "4.4.0",
@@ -119,9 +120,7 @@ export function librdkafka(part: RegExp, concurrency: number): Suite {
         };
         const words = [join(TESTS, "test-runner"), "-L", "-p1"];
         const { printed } = await execute(words, { cwd: TESTS, env, timeoutMs: TIMEOUT_MS });
-        return tests.get(number)!.map((test) =>
-          part === "" ? verdictOf(test, printed) : verdictOfPart(test, part, printed)
-        );
+        return selection.judge(printed);
       });
     },
   };

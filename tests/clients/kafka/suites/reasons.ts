@@ -1,75 +1,152 @@
 /**
- * This module lists the known failures of the clients' own test suites against trilog. For each
- * suite, it maps a reason to the tests that fail for that reason.
+ * This module lists the known failures of the clients' own test suites against trilog. A reason
+ * applies only to the cases that it names, and only if their output shows its symptom. A test that
+ * has parts cannot be excused as a whole, because its failures are named after the failing case.
  */
 
-type Reasons = Readonly<Record<string, readonly string[]>>;
+import type { Verdict } from "./suite.ts";
 
-const BY_HAND = "It places replicas by hand, which is refused.";
-const NO_USERS = "It sets rights without logging in; a cluster without users has none.";
-const MARKERS = "It counts an offset for the end of each transaction, which takes none here.";
-
-const reasons: Readonly<Record<string, Reasons>> = {
-  "franz-go": {
-    "It wants the topic __consumer_offsets; groups have homes instead.": [
-      "Test848RegexBrokerResolves",
-      "TestConsumeRegex",
-      "TestConsumeRegexShareSkipsInternal",
-    ],
-    "Its idempotent producer sends a batch of more than 1.06 MiB.": [
-      "TestConsumeMaxDecompressBatchBytes",
-      "TestIssueFetchLargerThanBrokerMaxReadBytes",
-    ],
-  },
-  "kafka-go": {
-    [BY_HAND]: ["TestClientCreatePartitions", "TestClientCreateTopics"],
-    "There are no quotas.": ["TestClientAlterClientQuotas"],
-    [NO_USERS]: [
-      "TestClientCreateACLs",
-      "TestClientDeleteACLs",
-      "TestClientDescribeACLs",
-    ],
-    "Its salt has 7 bytes; trilog wants 16.": [
-      "TestAlterUserScramCredentials",
-      "TestDescribeUserScramCredentials",
-    ],
-    "It logs in at a second port of its makers' broker.": [
-      "TestUnsupportedSASLMechanism",
-      "TestWriter",
-    ],
-    "It wants generation 1. Groups of a home share a counter, which fences deleted ones.": [
-      "TestClientJoinGroup",
-    ],
-    "It wants segments of 200 bytes. The smallest have 1 MiB, as in Kafka 4.": [
-      "TestReaderReadCompactedMessage",
-    ],
-    "Its own helper getOffsets calls a function that is nil.": ["TestReaderConsumerGroup"],
-  },
-  "librdkafka": {
-    [BY_HAND]: ["0081_admin"],
-    "It bounds latencies by wall time, which a busy machine exceeds.": ["0055_producer_latency"],
-    "It reads offsets of 400 new partitions, which on a busy machine have no leaders within 6 s.": [
-      "0045_subscribe_many_updates",
-    ],
-    [NO_USERS]: ["0109_auto_create_topics", "0115_producer_auth", "0119_consumer_auth"],
-    [MARKERS]: ["0061_consumer_lag", "0103_transactions", "0137_barrier_batch_consume"],
-  },
-  "librdkafka-share": {
-    [MARKERS]: ["0177_share_consumer_transactions"],
-    "An answer may exceed fetch.max.bytes by one message.": [
-      "0171_share_consumer_consume",
-      "0180_share_consumer_config",
-    ],
-  },
-};
-
-/** Returns the names of the excused tests and cases of a suite. */
-export function excusedIn(suite: string): string[] {
-  return Object.values(reasons[suite] ?? {}).flat();
+interface Excuse {
+  readonly reason: string;
+  /** The text by which this failure is told from any other failure of the same case. */
+  readonly symptom: RegExp;
+  readonly cases: readonly string[];
 }
 
-/** Returns the reason why a test is expected to fail, or null if it should pass. */
-export function reasonFor(suite: string, test: string): string | null {
-  return Object.entries(reasons[suite] ?? {}).find(([, tests]) => tests.includes(test))?.[0] ??
-    null;
+const NO_USERS = "It creates ACLs without logging in, and a cluster without users has no ACLs.";
+const SHORT_SALT = "Its salt is shorter than the 16 bytes that trilog requires.";
+const MARKERS = "It expects the end of each transaction to take an offset, which it does not here.";
+
+const READER_GROUP = "TestReaderConsumerGroup/";
+const ADMIN = "0081_admin.do_test_";
+const TRANSACTIONS = "0103_transactions.do_test_";
+const SHARE_TRANSACTIONS = "0177_share_consumer_transactions.do_test_";
+
+const excuses: Readonly<Record<string, readonly Excuse[]>> = {
+  "franz-go": [{
+    reason: "It expects the topic __consumer_offsets, which does not exist here.",
+    symptom: /topic __consumer_offsets is not in metadata/,
+    cases: ["Test848RegexBrokerResolves", "TestConsumeRegex", "TestConsumeRegexShareSkipsInternal"],
+  }],
+  "kafka-go": [{
+    reason: "It sets a quota, and trilog has no quotas.",
+    symptom: /alterclientquotas_test\.go:67/,
+    cases: ["TestClientAlterClientQuotas"],
+  }, {
+    reason: NO_USERS,
+    symptom: /the cluster has no users/,
+    cases: ["TestClientCreateACLs", "TestClientDeleteACLs", "TestClientDescribeACLs"],
+  }, {
+    reason: SHORT_SALT,
+    symptom: /of at least 16 bytes/,
+    cases: ["TestAlterUserScramCredentials", "TestDescribeUserScramCredentials"],
+  }, {
+    reason: "It logs in at a second port, which only the broker of its authors has.",
+    symptom: /:9093: connect: connection refused/,
+    cases: [
+      "TestUnsupportedSASLMechanism",
+      "TestWriter/writing_a_message_with_SASL_Plain_authentication",
+    ],
+  }, {
+    reason: "It expects generation 1, but the groups of a coordinator partition share one counter.",
+    symptom: /expected generation ID to be 1 /,
+    cases: ["TestClientJoinGroup"],
+  }, {
+    reason: "It needs segments of 200 bytes. The smallest have 1 MiB, as in Kafka 4.",
+    symptom: /reader_test\.go:1857: context deadline exceeded/,
+    cases: ["TestReaderReadCompactedMessage"],
+  }, {
+    reason: "Its own helper getOffsets calls a function that is nil.",
+    symptom: /nil pointer dereference[^]*kafka-go\.getOffsets\(/,
+    cases: [
+      `${READER_GROUP}verify_offset_committed`,
+      `${READER_GROUP}verify_offset_committed_when_using_interval_committer`,
+      `${READER_GROUP}consumer_group_commits_on_close`,
+    ],
+  }],
+  "librdkafka": [{
+    reason: NO_USERS,
+    symptom: /the cluster has no users|Security features are disabled/,
+    cases: [
+      `${ADMIN}CreateAcls`,
+      `${ADMIN}DescribeAcls`,
+      `${ADMIN}DeleteAcls`,
+      "0109_auto_create_topics",
+      "0115_producer_auth",
+      "0119_consumer_auth",
+    ],
+  }, {
+    reason: "It changes a broker's settings, which only command-line flags can do here.",
+    symptom: /ConfigResource #1: expected NO_ERROR .*Configure brokers with command-line flags/,
+    cases: [`${ADMIN}AlterConfigs`, `${ADMIN}IncrementalAlterConfigs`],
+  }, {
+    reason: SHORT_SALT,
+    symptom: /should be NO_ERROR, got UNACCEPTABLE_CREDENTIAL/,
+    cases: [
+      `${ADMIN}UserScramCredentials: main queue, null bytes: false`,
+      `${ADMIN}UserScramCredentials: temp queue, null bytes: false`,
+      `${ADMIN}UserScramCredentials: main queue, null bytes: true`,
+    ],
+  }, {
+    reason:
+      "Its clean-up deletes a group at the very moment at which its last session times out. " +
+      "trilog checks sessions every 100 ms, and extends them by the time for which it was busy.",
+    symptom: /Failed to delete groups: Broker: The group is not empty/,
+    cases: [
+      `${ADMIN}DescribeConsumerGroups: DescribeConsumerGroups with temp queue, request_timeout -1`,
+      `${ADMIN}DescribeConsumerGroups: DescribeConsumerGroups with main queue, request_timeout 1500`,
+    ],
+  }, {
+    reason: "It aborts while the first batch after an earlier abort is in flight. trilog rejects " +
+      "that batch once, and librdkafka then neither sends it again nor discards it.",
+    symptom: /txn\[4\]: [^\n]*Abort[^\n]* transaction\n(?![^]*txn\[5\])[^]*Failed to flush all/,
+    cases: [
+      `${TRANSACTIONS}basic_producer_txn: without compression`,
+      `${TRANSACTIONS}basic_producer_txn: with compression`,
+    ],
+  }, {
+    reason: MARKERS,
+    symptom: /consumer_lag \d+, expected|should be 7, but it is 2|Local: No offset stored/,
+    cases: [
+      "0061_consumer_lag.do_test_consumer_lag: Test consumer lag with transactions",
+      `${TRANSACTIONS}txn_abort_control_message_leader_epoch`,
+      "0137_barrier_batch_consume.do_test_consume_batch_control_msgs: Testing control msgs flow",
+    ],
+  }],
+  "librdkafka-share": [{
+    reason: MARKERS,
+    symptom: /Received forbidden offset 1 |expected offset 4 \(Msg3\), got 2/,
+    cases: [
+      `${SHARE_TRANSACTIONS}control_records_filtered: isolation.level=read_committed`,
+      `${SHARE_TRANSACTIONS}control_records_filtered: isolation.level=read_uncommitted`,
+      `${SHARE_TRANSACTIONS}dynamic_committed_to_uncommitted_with_release`,
+      `${SHARE_TRANSACTIONS}dynamic_committed_to_uncommitted_with_reject`,
+    ],
+  }, {
+    reason: "It expects aborted messages, but share groups read committed messages only.",
+    symptom: /read_uncommitted(\] E| group e)xpected \d+|aborted msgs \(uncommitted mode\), got 0/,
+    cases: [
+      ...[
+        "aborted_transaction",
+        "mixed_transactions",
+        "multi_partition_transactions",
+        "interleaved_producers",
+        "mixed_txn_non_txn",
+        "interval_abort_pattern",
+      ].map((part) => `${SHARE_TRANSACTIONS}${part}: isolation.level=read_uncommitted`),
+      `${SHARE_TRANSACTIONS}dynamic_uncommitted_to_committed`,
+      `${SHARE_TRANSACTIONS}two_groups_different_isolation_levels: two groups, different isolation levels`,
+    ],
+  }],
+};
+
+/** Returns the names of the excused cases of a suite. */
+export function excusedIn(suite: string): string[] {
+  return (excuses[suite] ?? []).flatMap(({ cases }) => cases);
+}
+
+/** Returns the known reason for a failure, or null if the test should have passed. */
+export function reasonFor(suite: string, { test, printed }: Verdict): string | null {
+  return (excuses[suite] ?? [])
+    .find(({ cases, symptom }) => cases.includes(test) && symptom.test(printed))?.reason ?? null;
 }

@@ -18,12 +18,13 @@ export const suites = {
   "franz-go": franzGo,
   "kafka-go": kafkaGo,
   // Many tests can run at once, because most of them wait for timeouts.
-  "librdkafka": librdkafka(/^(?!.*share_consumer)/, 16),
-  "librdkafka-share": librdkafka(/share_consumer/, 4),
+  "librdkafka": librdkafka("librdkafka", /^(?!.*share_consumer)/, 16),
+  "librdkafka-share": librdkafka("librdkafka-share", /share_consumer/, 8),
 } as const satisfies Record<string, Suite>;
 export type SuiteName = keyof typeof suites;
 
-export type Outcomes = Readonly<Record<string, Verdict["outcome"]>>;
+/** The outcome of each test. A failure that has a reason in `reasons.ts` is `excused`. */
+export type Outcomes = Readonly<Record<string, Verdict["outcome"] | "excused">>;
 
 const INSIDE = "--inside";
 const ISOLATED = ["-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
@@ -47,22 +48,29 @@ export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | n
   return JSON.parse(new TextDecoder().decode(stdout));
 }
 
+/** Saves the output of a test, and prints and returns its outcome. */
+function record(suite: SuiteName, verdict: Verdict): [string, Outcomes[string]] {
+  const { test, printed } = verdict;
+  const file = `${test.replaceAll(/[^\w.]+/g, "_")}.log`;
+  Deno.writeTextFileSync(join(SUITES_DIRECTORY, suite, file), printed);
+  const reason = verdict.outcome === "failed" ? reasonFor(suite, verdict) : null;
+  const outcome = reason === null ? verdict.outcome : "excused";
+  console.error(`${outcome} ${test}${reason === null ? "" : ` (${reason})`}`);
+  return [test, outcome];
+}
+
 function runInside(name: SuiteName, only: string): Promise<void> {
   return withHarness(async (harness) => {
-    /** The verdicts of the last attempt of each run. */
-    const verdicts = new Map<Run, readonly Verdict[]>();
+    /** The outcomes of the last attempt of each run. */
+    const outcomes = new Map<Run, Outcomes>();
     /** Executes the runs, and returns those in which a test failed unexpectedly. */
     const runAll = async (left: Run[], concurrency: number) => {
       const unexpectedFailures = new Set<Run>();
       const runNext = async () => {
         for (let run = left.shift(); run !== undefined; run = left.shift()) {
-          verdicts.set(run, await run());
-          for (const { test, outcome, printed } of verdicts.get(run)!) {
-            const file = `${test.replaceAll(/[^\w.]+/g, "_")}.log`;
-            Deno.writeTextFileSync(join(SUITES_DIRECTORY, name, file), printed);
-            console.error(`${outcome} ${test}`);
-            if (outcome === "failed" && reasonFor(name, test) === null) unexpectedFailures.add(run);
-          }
+          const results = Object.fromEntries((await run()).map((verdict) => record(name, verdict)));
+          outcomes.set(run, results);
+          if (Object.values(results).includes("failed")) unexpectedFailures.add(run);
         }
       };
       await Promise.all(Array.from({ length: concurrency }, runNext));
@@ -73,8 +81,7 @@ function runInside(name: SuiteName, only: string): Promise<void> {
     // Retry with less concurrency, because many tests assert on wall time and may have been slowed
     // down.
     await runAll(unexpectedFailures, Math.ceil(concurrency / 4));
-    const outcomes = [...verdicts.values()].flat().map(({ test, outcome }) => [test, outcome]);
-    console.log(JSON.stringify(Object.fromEntries(outcomes)));
+    console.log(JSON.stringify(Object.assign({}, ...outcomes.values())));
   });
 }
 
