@@ -29,4 +29,12 @@ export const kafkaAdministrationMutants: readonly Mutant[] = [
     breaks: "Changing any setting of an unlimited topic gives it the default retention.",
     killers,
   },
+  {
+    name: "negative-deletion-offset-accepted",
+    file: "lib/queue/broker/retention.ts",
+    find: "if (offset < 0 || offset > machine.endOffset) {",
+    put: "if (offset > machine.endOffset) {",
+    breaks: "DeleteRecords with a negative offset fails with an unknown server error.",
+    killers: ["tests/queue/kafka/delete_records_test.ts"],
+  },
 ];

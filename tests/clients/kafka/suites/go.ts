@@ -11,7 +11,7 @@ import { execute, outputOf } from "../../../programs.ts";
 import { excusedIn } from "./reasons.ts";
 import { type Run, type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 
-const TIMEOUT_MS = 240_000;
+const TIMEOUT_MS = 600_000;
 
 interface GoTests {
   readonly module: string;

@@ -114,6 +114,11 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
     ],
   }],
   "librdkafka-share": [{
+    reason:
+      "Its last codec is zstd, which librdkafka lacks if it is built without libzstd's headers.",
+    symptom: /libzstd not available at build time/,
+    cases: ["0171_share_consumer_consume.do_test_all_compression_codecs"],
+  }, {
     reason: MARKERS,
     symptom: /Received forbidden offset 1 |expected offset 4 \(Msg3\), got 2/,
     cases: [
