@@ -63,6 +63,10 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       `${READER_GROUP}verify_offset_committed_when_using_interval_committer`,
       `${READER_GROUP}consumer_group_commits_on_close`,
     ],
+  }, {
+    reason: "It expects 12 messages for each of two readers, but writes 8 to each of 3 partitions.",
+    symptom: /expect to read from reader/,
+    cases: [`${READER_GROUP}consumer_group_rebalance`],
   }],
   "librdkafka": [{
     reason: NO_USERS,
