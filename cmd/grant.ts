@@ -4,9 +4,12 @@ import { grantCommand } from "./shared/grants.ts";
 
 export const command = grantCommand(
   "grant",
-  "give a user a permission on topics",
+  "give a user a permission on topics or keys",
   "The permissions are:\n" + "  produce  append messages\n" +
     "  consume  read messages, commit offsets and join groups\n" +
     "  admin    produce and consume, and create, alter and delete topics\n" + "\n" +
+    "kv:app/* names the keys of the key-value store that start with app/, and kv:app/mode\n" +
+    "names one key. produce writes them, consume reads them, and admin does both. produce and\n" +
+    "consume on '*' cover no keys. Grants for keys need feature level 3.\n" + "\n" +
     "A user with admin on '*' is an administrator of the whole cluster.",
 );

@@ -77,6 +77,8 @@ const key = managersCommand({
 export const command = defineCommand({
   name: "user",
   summary: "add, list and remove users, and change their passwords",
+  details: "A new user has no permissions. `trilog grant` gives them for topics, such as\n" +
+    "orders-*, and for keys of the key-value store, such as kv:app/*.",
   examples: ["trilog user add root --admin", "trilog user list"],
   subcommands: [add, list, remove, password, key],
 });

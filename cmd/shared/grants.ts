@@ -11,11 +11,17 @@ export function grantCommand(name: "grant" | "revoke", summary: string, details:
     name,
     summary,
     details,
-    examples: [`trilog ${name} shop produce orders`, `trilog ${name} shop consume 'orders-*'`],
+    examples: [
+      `trilog ${name} shop produce orders`,
+      `trilog ${name} shop consume 'orders-*'`,
+      `trilog ${name} shop consume 'kv:app/*'`,
+    ],
     positionals: {
       name: { help: "name of the user" },
       right: { help: "the permission", choices: permissions },
-      topics: { help: "a topic name, or a prefix followed by *" },
+      topics: {
+        help: "a topic name, or a prefix followed by *; with kv: in front, keys of the store",
+      },
     },
     run: (context, callManager) => changePermission(name === "grant", context, callManager),
   });

@@ -7,7 +7,7 @@
 
 import type { Clock } from "./clock.ts";
 
-/** The time after which a reservation no longer counts. */
+/** The default time after which a reservation no longer counts. */
 const EXPIRY_MS = 10_000;
 
 /** Ends a reservation. Further calls have no effect. */
@@ -23,7 +23,11 @@ export class ByteReservations {
   private readonly waiters = new Set<Waiter>();
 
   /** A single reservation may exceed `capacityBytes`. */
-  constructor(private readonly clock: Clock, private readonly capacityBytes: number) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly capacityBytes: number,
+    private readonly expiryMs = EXPIRY_MS,
+  ) {}
 
   /** Resolves when `bytes` are reserved. If `signal` is aborted first, it resolves with null. */
   reserve(bytes: number, signal?: AbortSignal): Promise<Release | null> {
@@ -54,7 +58,7 @@ export class ByteReservations {
       this.reservedBytes -= bytes;
       this.grantWaiting();
     };
-    const expiry = this.clock.after(EXPIRY_MS, release);
+    const expiry = this.clock.after(this.expiryMs, release);
     this.reservedBytes += bytes;
     return release;
   }

@@ -12,7 +12,7 @@ import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";
 import { PartitionMachine } from "../queue/partition/machine.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
-import { storeHosting } from "./store_partition.ts";
+import { requireKnownStoreState, storeHosting } from "./store_partition.ts";
 import { serveStore } from "./store_service.ts";
 
 /** The timeout for reading the state of the managers' log. */
@@ -25,9 +25,11 @@ const VIEW_TIMEOUT_MS = 3_000;
 export function prepareBroker(
   options: Pick<BrokerOptions, "disk" | "name" | "newIdentity" | "maxLevel">,
 ): Promise<void> {
+  const check = (state: Iterable<Uint8Array>) =>
+    requireKnownState(state, { requireKnownState: requireKnownStoreState });
   return replayBeforeOpen(
     options.disk,
-    directoryOptionsOf({ ...options, requireKnownState }, "broker"),
+    directoryOptionsOf({ ...options, requireKnownState: check }, "broker"),
   );
 }
 

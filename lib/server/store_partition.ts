@@ -90,12 +90,18 @@ export class StorePartition extends ServedReplica {
   }
 }
 
+/** Throws `unsupported_version` if this build cannot read a snapshot of the store. */
+export function requireKnownStoreState(state: Iterable<Uint8Array>): void {
+  new StorePartitionMachine().requireKnown(state);
+}
+
 export function storeHosting(environment: Environment): StoreHosting {
   return {
     start(identity, open) {
       const machine = new StorePartitionMachine();
       return new StorePartition(identity, machine, open(machine), environment);
     },
+    requireKnownState: requireKnownStoreState,
     metricFamilies: (store) =>
       store instanceof StorePartition && store.replica.isLeader ? storeMetrics(store.machine) : [],
     recoveryEntry: (nowMs) =>

@@ -12,9 +12,10 @@ import { walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { measure } from "../../lib/cli/bench/measurement.ts";
+import { parseSnapshotName } from "../../lib/consensus/storage/layout.ts";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { clusterStatusMethod, isStorePartition } from "../../lib/queue/protocol/mod.ts";
-import { eventually, type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
 import { formatInteger, report } from "./figures.ts";
 import { memoryMiB } from "./processor_time.ts";
@@ -56,17 +57,18 @@ async function terms(client: Client) {
   return { queue: sum(partitions) - store, store };
 }
 
-/** Counts the distinct large files that have appeared in a data directory. */
+/** Counts the distinct complete checkpoints of a full store that have appeared in a directory. */
 class Checkpoints {
-  private readonly files = new Set<number | null>();
+  private readonly files = new Set<string>();
 
   constructor(private readonly directory: string) {}
 
   count(): number {
     try {
-      for (const { path } of walkSync(this.directory, { includeDirs: false })) {
-        const { size, birthtime } = Deno.statSync(path);
-        if (size >= FULL_FILE_BYTES) this.files.add(birthtime?.getTime() ?? null);
+      for (const { name, path } of walkSync(this.directory, { includeDirs: false })) {
+        // A checkpoint gets its final name, which contains its log index, only when it is complete.
+        if (parseSnapshotName(name) === null) continue;
+        if (Deno.statSync(path).size >= FULL_FILE_BYTES) this.files.add(path);
       }
     } catch (thrown) {
       // The server has just deleted a file. The next count sees the remaining ones.
@@ -98,7 +100,7 @@ async function measureFullStore(harness: Harness): Promise<(string | number)[][]
   const [client, light] = [0, 1].map(() => Client.unconnected({ bootstrap: servers.addresses }));
   harness.defer(() => [client, light].forEach((one) => one.close()));
   await client.createTopic("light", { partitions: PARTITIONS });
-  await eventually("the store", () => client.kv.revision().then(() => true));
+  await client.kv.revision({ timeoutMs: 60_000 });
   await servers.cluster.leadersSettled();
   const before = await terms(client);
   const stop = new AbortController();

@@ -17,6 +17,10 @@ import { QueueCluster } from "./queue_cluster.ts";
 const TICKS = 'setInterval(() => console.log("tick"), 100).unref();';
 const MAX_TICKS = 25;
 
+/** Calls that Node.js 20 lacks. They would fail only on the rare paths that reach them. */
+const NEWER_THAN_NODE_20 =
+  /\.(values|keys|entries)\(\)\s*\.\w+\((?!\))|\.(withResolvers|groupBy|fromAsync|toArray|toBase64|toHex)\(/g;
+
 const PROGRAM = `
 import { Client } from "trilog/client";
 const client = await Client.connect({ bootstrap: BOOTSTRAP.split(",") });
@@ -28,6 +32,13 @@ for await (const message of consumer) {
   if (message.offset === offset) break;
 }
 await consumer.stop();
+const lock = await client.lock("report");
+const { revision } = await client.kv.set("app/mode", { on: true }, { fence: lock });
+for await (const change of client.kv.watch("app/", { after: revision - 1 })) {
+  console.log("watched " + change.key + " " + (await client.kv.get(change.key))?.text());
+  break;
+}
+await lock.release();
 client.close();
 console.log("closed after offset " + offset);
 `;
@@ -59,12 +70,14 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
   );
   assertEquals(made.code, 0, made.output);
   const module = join(ROOT, "dist", "package", "client.js");
+  assertEquals(Deno.readTextFileSync(module).match(NEWER_THAN_NODE_20), null);
   await withHarness(async (harness) => {
     const cluster = await QueueCluster.started(harness);
     await cluster.createTopic("orders");
     const endsWell = ({ code, output }: Finished) => {
       assertEquals(code, 0, output);
       assertStringIncludes(output, "closed after offset");
+      assertStringIncludes(output, 'watched app/mode {"on":true}');
       const ticks = output.match(/^tick$/gm)?.length ?? 0;
       assert(ticks <= MAX_TICKS, `it lingered for ${ticks} ticks`);
     };

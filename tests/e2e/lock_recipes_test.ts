@@ -19,8 +19,7 @@ async function startServers(harness: Harness) {
   const start = (at: number) => servers.start(at + 1, "--join", bootstrap);
   const running = [0, 1, 2].map(start);
   await servers.waitForSize(3, 3);
-  const first = ["lock", "first", "--bootstrap", bootstrap, "--", "true"];
-  await eventually("the store", () => harness.runOk(first).then(() => true));
+  await harness.runOk(["lock", "first", "--bootstrap", bootstrap, "--", "true"]);
   const crash = async (at: number) => {
     await running[at].kill();
     running[at] = start(at);

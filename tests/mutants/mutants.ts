@@ -28,6 +28,7 @@ import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { kafkaDataMutants } from "./kafka_data.ts";
 import { largeBatchMutants } from "./large_batches.ts";
+import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsQueueMutants,
   ...permissionMutants,
   ...restMutants,
+  ...storeMutants,
   ...storeHttpMutants,
   ...sqsWireMutants,
   ...sqsDeliveryMutants,

@@ -23,8 +23,12 @@ export class BankMachine extends AppMachine<Bank> {
     return this.state.totals();
   }
 
-  protected read(head: readonly Packable[], reader: StateReader): Bank {
-    const accounts = [...reader.list()].flat() as unknown as PackedAccount[];
+  protected *read(head: readonly Packable[], reader: StateReader): Generator<void, Bank, void> {
+    const accounts: PackedAccount[] = [];
+    for (const batch of reader.list()) {
+      accounts.push(...batch as unknown as PackedAccount[]);
+      yield;
+    }
     return Bank.restored(this.stateBytes, head, accounts);
   }
 

@@ -65,11 +65,14 @@ export class KvMachine extends AppMachine<Store> {
     return super.apply(command, context);
   }
 
-  protected read(head: readonly Packable[], reader: StateReader): Store {
+  protected *read(head: readonly Packable[], reader: StateReader): Generator<void, Store, void> {
     const [revision, changes] = head as readonly [number, number];
     const store = this.resetState();
     store.loadOrigin(head);
-    for (const batch of reader.list()) store.loadEntries(batch as unknown as PackedEntry[]);
+    for (const batch of reader.list()) {
+      store.loadEntries(batch as unknown as PackedEntry[]);
+      yield;
+    }
     const listed = [...reader.list()].flat() as unknown as PackedChange[];
     store.loadChanges(listed, changes, revision);
     return store;

@@ -104,6 +104,13 @@ export class StorePartitionMachine extends KvMachine {
     const refusal = applyRestoreStep(this.state, step, timeMs);
     return restoreOutcome.encode({ refusal, restore: this.state.restore });
   }
+
+  /** Loading a full store in one step would cause elections in the broker's other partitions. */
+  *preload(parts: Iterable<Uint8Array>): Generator<void, () => void, void> {
+    const loaded = new StorePartitionMachine();
+    yield* loaded.restoreInSteps(parts);
+    return () => this.takeStateOf(loaded);
+  }
 }
 
 function isWriteToKey(bytes: Uint8Array): boolean {

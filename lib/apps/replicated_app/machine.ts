@@ -116,6 +116,11 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
    * Restores a snapshot. Throws `unsupported_version`, leaving the state unchanged, or `malformed`.
    */
   restoreParts(parts: Iterable<Uint8Array>): void {
+    for (const _ of this.restoreInSteps(parts));
+  }
+
+  /** Restores a snapshot, and yields after each frame of the application's state. */
+  protected *restoreInSteps(parts: Iterable<Uint8Array>): Generator<void, void, void> {
     const reader = this.checkedReader(parts);
     const { version } = reader;
     if (version === null) {
@@ -123,7 +128,7 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
     }
     const head = reader.next() as readonly Packable[];
     const requestCount = head[head.length - 1] as number;
-    const state = this.read(head, reader);
+    const state = yield* this.read(head, reader);
     const requests = [...reader.list()].flat() as Packable[];
     this.requests = version === SECOND_VERSION
       ? this.readOlderRequests(requestCount, requests)
@@ -131,8 +136,17 @@ export abstract class AppMachine<State extends AppState> implements StateMachine
     this.state = state;
   }
 
-  /** Reads the state from a snapshot. `reader` supplies its lists. */
-  protected abstract read(head: readonly Packable[], reader: StateReader): State;
+  /** Replaces the state and the remembered requests with those of another machine. */
+  protected takeStateOf(other: AppMachine<State>): void {
+    this.state = other.state;
+    this.requests = other.requests;
+  }
+
+  /** Reads the state from a snapshot, and yields after each frame. `reader` supplies its lists. */
+  protected abstract read(
+    head: readonly Packable[],
+    reader: StateReader,
+  ): Generator<void, State, void>;
 
   /** Reads the state from a version 1 snapshot. */
   protected abstract readFirstVersion(body: readonly Packable[]): State;

@@ -77,6 +77,16 @@ export interface CheckpointOptions {
  */
 const MIN_LOG_TO_STATE_RATIO: Readonly<Record<Compaction, number>> = { previous: 0.5, manual: 8 };
 
+/** The approximate size of the state that one step of `StateMachine.preload` reads. */
+const STEP_BYTES = 64 * 1024;
+
+interface PreloadedState {
+  readonly last: LogId;
+  readonly bytes: number;
+  /** Replaces the state machine's state with this one. */
+  readonly install: () => void;
+}
+
 export class Checkpoints {
   /**
    * A checkpoint is also due at the start of a segment if the last checkpoint is this old, so that
@@ -112,6 +122,8 @@ export class Checkpoints {
   private pendingTrimTarget: SnapshotMeta | null = null;
   /** The number of followers to which a snapshot is being sent. */
   private outgoingTransferCount = 0;
+  /** The state of a received snapshot that the log is about to adopt. */
+  private preloaded: PreloadedState | null = null;
   private closed = false;
 
   constructor(private readonly options: CheckpointOptions) {
@@ -198,11 +210,39 @@ export class Checkpoints {
     } catch (thrown) {
       // The file is intact, but it holds an invalid state. It is reported as corrupt so that an
       // older checkpoint is used, from which replaying the log gives the correct state.
-      if (!(thrown instanceof TrilogError) || thrown.code !== "malformed") throw thrown;
+      if (!isMalformed(thrown)) throw thrown;
       throw new TrilogError("corrupt", thrown.message, { cause: thrown });
     }
-    this.last = { index: meta.last.index, bytes: reader.size };
-    this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > meta.last.index + 1);
+    this.onRestored(meta.last.index, reader.size);
+  }
+
+  private onRestored(index: Index, bytes: number): void {
+    this.last = { index, bytes };
+    this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > index + 1);
+  }
+
+  /**
+   * Builds the state of the snapshot that `task` has stored, one slice in each event-loop turn, so
+   * that its adoption does not block the process. Resolves to false if the task was cancelled.
+   */
+  async preload(machine: StateMachine, task: SnapshotTask): Promise<boolean> {
+    const { meta: { last }, size: bytes } = task.writer;
+    this.preloaded = null;
+    try {
+      using reader = this.store.openSnapshot(last.index);
+      if (reader === null) return true;
+      const steps = machine.preload!(reader.parts());
+      let step = steps.next();
+      for (let count = 1; !step.done; count += 1, step = steps.next()) {
+        const endsSlice = count % Math.ceil(this.options.sliceBytes / STEP_BYTES) === 0;
+        if (endsSlice && !await task.yieldToOthers()) return false;
+      }
+      this.preloaded = { last, bytes, install: step.value };
+    } catch (thrown) {
+      // The adoption then reads the file itself, and handles the error if it occurs again.
+      if (!isCorrupt(thrown) && !isDiskFull(thrown) && !isMalformed(thrown)) throw thrown;
+    }
+    return true;
   }
 
   /**
@@ -210,6 +250,8 @@ export class Checkpoints {
    * log time.
    */
   dueAfter(applied: Index, nowMs: number): boolean {
+    // If the core ignored a snapshot and received the entries instead, its state is garbage.
+    if (this.preloaded !== null && applied >= this.preloaded.last.index) this.preloaded = null;
     this.detectNewSegments();
     if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
     const atStart = this.dueSegmentStarts.includes(applied + 1);
@@ -440,7 +482,12 @@ export class Checkpoints {
     this.cancel();
     this.durableBase = meta.last;
     this.recordedBase = meta.last;
-    this.restoreAt(meta, machine);
+    const { preloaded } = this;
+    if (preloaded !== null && sameId(preloaded.last, meta.last)) {
+      this.preloaded = null;
+      preloaded.install();
+      this.onRestored(meta.last.index, preloaded.bytes);
+    } else this.restoreAt(meta, machine);
     // A newer snapshot may already be stored. It is kept because it will be adopted next.
     this.removeForeign(meta.last.index);
   }
@@ -454,4 +501,8 @@ export class Checkpoints {
     const minIndex = Math.max(this.store.firstIndex() - 1, this.recordedBase?.index ?? 0);
     return this.list().find((meta) => meta.last.index >= minIndex) ?? null;
   }
+}
+
+function isMalformed(thrown: unknown): thrown is TrilogError {
+  return thrown instanceof TrilogError && thrown.code === "malformed";
 }

@@ -80,6 +80,12 @@ export class SnapshotTask {
     return true;
   }
 
+  /** Waits for the next event-loop turn. Resolves to false if the task was cancelled. */
+  async yieldToOthers(): Promise<boolean> {
+    await yieldToEventLoop(this.clock);
+    return !this.cancelled;
+  }
+
   /** Discards the partial file. It has no effect once the snapshot is stored. */
   cancel(): void {
     this.cancelled = true;

@@ -250,6 +250,9 @@ export class SnapshotTransfers {
     if (complete || task.wantsSync) {
       incoming.busy = true;
       if (!await (complete ? task.store() : task.sync())) return;
+      if (complete && replica.machine.preload !== undefined) {
+        if (!await replica.checkpoints.preload(replica.machine, task)) return;
+      }
       incoming.busy = false;
     }
     this.requestChunk(from, replica, { index: meta.last.index, offset: task.writer.size });

@@ -73,6 +73,12 @@ export interface StateMachine {
    */
   restoreParts?(parts: Iterable<Uint8Array>): void;
   /**
+   * Builds the state of a snapshot beside the current state, in steps of about 64 KiB.
+   * The result is a function that replaces the current state with it. A state machine implements
+   * this if `restoreParts` would block other groups for too long and two states fit into memory.
+   */
+  preload?(parts: Iterable<Uint8Array>): Iterator<void, () => void>;
+  /**
    * Returns a 32-bit checksum of the state, with which replicas detect divergence (see
    * `divergence.ts`). Without this method they do not check. Equal states must give equal
    * checksums, whether they were built entry by entry or by `restore`. It is called after every
@@ -95,6 +101,7 @@ export function withApply(machine: StateMachine, apply: StateMachine["apply"]): 
     isExact: machine.isExact?.bind(machine),
     freeze: machine.freeze?.bind(machine),
     restoreParts: machine.restoreParts?.bind(machine),
+    preload: machine.preload?.bind(machine),
     checksum: machine.checksum?.bind(machine),
     decodeLegacyResponse: machine.decodeLegacyResponse?.bind(machine),
   } as StateMachine;

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { deferred } from "../../base/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { oncePerTurn } from "../../base/periodic.ts";
@@ -83,7 +84,7 @@ export class TurnBatches {
   /** Adds one request. Resolves with its response or rejects with its error. */
   addOne(content: Uint8Array, endMs: number): Promise<Packable> {
     const batch = this.batchFor(content, endMs);
-    const caller = Promise.withResolvers<Packable>();
+    const caller = deferred<Packable>();
     appendToBatch(batch, content);
     batch.callers.push(caller);
     return caller.promise;

@@ -153,7 +153,7 @@ export class Broker {
       supersededReason: (name) => this.assignments.supersededReason(name),
       onCorrupt: (group, error) => this.quarantine(group, error),
       onFatal: (error) => this.fatal(error),
-      requireKnownState,
+      requireKnownState: (state) => requireKnownState(state, options.keyValueStore),
       targetLevel: (group) => this.targetLevel(group),
     }, "broker");
     const { directory, host, caller, rpc } = this.process;

@@ -59,10 +59,13 @@ export function isCoordinatorPartition(
 }
 
 /** Throws `unsupported_version` if this build cannot restore a stored snapshot. */
-export function requireKnownState(state: Iterable<Uint8Array>): void {
+export function requireKnownState(
+  state: Iterable<Uint8Array>,
+  keyValueStore?: Pick<StoreHosting, "requireKnownState">,
+): void {
   for (const part of state) {
-    // Only the key-value store writes streams, and it checks their version when it is opened.
-    if (new StateReader([part]).version !== null) return;
+    // Only the key-value store writes streams.
+    if (new StateReader([part]).version !== null) return keyValueStore?.requireKnownState([part]);
     const machine = GroupMachine.isCoordinatorSnapshot(part)
       ? new GroupMachine()
       : new PartitionMachine();

@@ -11,6 +11,8 @@ import type { PartitionIdentity, ServedReplica } from "../replica/served_replica
 export interface StoreHosting {
   /** Starts a replica of the store. `open` opens its Raft group with a state machine. */
   start(identity: PartitionIdentity, open: (machine: StateMachine) => Replica): ServedReplica;
+  /** Throws `unsupported_version` if this build cannot read a snapshot with this beginning. */
+  requireKnownState(state: Iterable<Uint8Array>): void;
   /** Returns the metrics of a replica that `start` returned. Only the leader has any. */
   metricFamilies(store: ServedReplica): MetricFamily[];
   /** Returns the entry that begins a new epoch, so that no revision is ever used twice. */

@@ -3,7 +3,13 @@
  * store's responses to the library's types.
  */
 
-import { displayText, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import {
+  allocateTemporary,
+  copyTemporary,
+  displayText,
+  EMPTY_BYTES,
+  utf8,
+} from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { formatDuration, formatSize } from "../../base/units.ts";
@@ -14,6 +20,9 @@ import { jobValue } from "./job_message.ts";
 import type { KvChange, KvEntry, KvWriteOptions } from "./kv_types.ts";
 import { integerOption } from "./options.ts";
 import type { BytesOrText } from "./outgoing.ts";
+
+/** Up to this length, a loop encodes a key faster than `TextEncoder`. */
+const SHORT_KEY_BYTES = 128;
 
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -40,16 +49,28 @@ export function prefixBytes(prefix: BytesOrText, noun: string = "prefix"): Uint8
 
 /** Returns the bytes of a key. Throws `invalid_key` or `key_too_large`. */
 export function keyBytes(key: BytesOrText, noun: string = "key"): Uint8Array {
-  const bytes = prefixBytes(key, noun);
+  const bytes = shortAsciiBytes(key) ?? prefixBytes(key, noun);
   if (bytes.length > 0) return bytes;
   throw new TrilogError("invalid_key", `Cannot use ${noun}: it is empty`);
+}
+
+/** Encodes a typical key without allocating a buffer for it. Returns null for any other key. */
+function shortAsciiBytes(key: BytesOrText): Uint8Array | null {
+  if (typeof key !== "string" || key.length > SHORT_KEY_BYTES) return null;
+  const bytes = allocateTemporary(key.length);
+  for (let at = 0; at < key.length; at += 1) {
+    const code = key.charCodeAt(at);
+    if (code > 0x7f) return null;
+    bytes[at] = code;
+  }
+  return bytes;
 }
 
 /** Returns the bytes of a value. Throws `invalid_argument` or `value_too_large`. */
 export function valueBytes(key: Uint8Array, value: unknown): Uint8Array {
   const encoded = jobValue(value, "the key");
   const bytes = typeof encoded === "string" ? utf8(encoded) : encoded;
-  if (bytes.length <= limits.valueBytes) return bytes === encoded ? new Uint8Array(bytes) : bytes;
+  if (bytes.length <= limits.valueBytes) return bytes === encoded ? copyTemporary(bytes) : bytes;
   const reason = `a value has at most ${formatSize(limits.valueBytes)}, not ${bytes.length} bytes`;
   throw new TrilogError("value_too_large", `Cannot set ${quotedKey(key)}: ${reason}`);
 }

@@ -140,7 +140,7 @@ export class LeaderWatch {
       if (this.pending.size === 0) return;
       const isCalm = (pending: PendingRequest) =>
         pending.isProbed && this.suspectAtMsOf(pending) > nowMs + PROBED_CHECK_INTERVAL_MS;
-      this.scheduleCheck(this.pending.values().every(isCalm));
+      this.scheduleCheck([...this.pending.values()].every(isCalm));
       this.probes?.send(nowMs);
     });
   }
@@ -169,7 +169,7 @@ export class LeaderWatch {
 
   /** Returns whether a request is suspect and the next query is due. */
   private isDue(nowMs: number): boolean {
-    if (!this.pending.values().some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
+    if (![...this.pending.values()].some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
       this.suspectSinceMs = null;
       this.queryDelayMs = 0;
       return false;

@@ -4,6 +4,7 @@
  * about routes.
  */
 
+import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import { type AddressInfo, connect, type Server as Listener, type Socket } from "node:net";
@@ -11,7 +12,7 @@ import type { Duplex } from "node:stream";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { ByteReservations } from "../../base/byte_reservations.ts";
+import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
 import { limits } from "../../base/limits.ts";
 import { formatAddress } from "../../consensus/net/address.ts";
 import type { Certificate } from "../../consensus/net/tls.ts";
@@ -50,6 +51,14 @@ const MESSAGES_PATH = /^\/(topics\/[^/]+\/messages|producer\/produce)\/?$/;
  * of all requests, and would cause each other's failure.
  */
 const LARGE_BYTES = 8 * 1024 * 1024;
+/**
+ * One change can wake all streams at once. Their parts therefore wait for each other, so that they
+ * use only half of the limit on unread responses. Parts up to this size need not wait, because those
+ * of all connections fit into the other half.
+ */
+const SMALL_PART_BYTES = limits.httpUnreadBytes / 2 / limits.httpConnections;
+/** A client that has not read a part after this long no longer delays the other streams. */
+const PART_RESERVATION_MS = 1_000;
 
 /** The address to listen on. */
 interface ListenAddress {
@@ -103,6 +112,7 @@ export class HttpServer {
 
   private readonly largeBodies: ByteReservations;
   private readonly largeResponses: ByteReservations;
+  private readonly streamedParts: ByteReservations;
 
   private certificate: Certificate | null;
   private server: Server;
@@ -126,6 +136,11 @@ export class HttpServer {
     this.largeBodies = new ByteReservations(options.clock, 2 * limits.httpMessagesBodyBytes);
     // Only one large response is sent at a time.
     this.largeResponses = new ByteReservations(options.clock, 0);
+    this.streamedParts = new ByteReservations(
+      options.clock,
+      limits.httpUnreadBytes / 2,
+      PART_RESERVATION_MS,
+    );
     this.server = this.newServer();
   }
 
@@ -358,9 +373,11 @@ export class HttpServer {
     try {
       for await (const part of parts) {
         if (response.destroyed || socket === null) break;
-        const isLarge = part.length > LARGE_BYTES;
-        const release = isLarge ? await this.largeResponses.reserve(1, disconnected.signal) : null;
-        if (isLarge && release === null) break;
+        const release = await this.reservePart(Buffer.byteLength(part), disconnected.signal);
+        if (release === null || response.destroyed) {
+          release?.();
+          break;
+        }
         const bytes = utf8(part);
         this.recordSending(socket, bytes);
         await new Promise<void>((resolve) => {
@@ -368,12 +385,20 @@ export class HttpServer {
           response.write(bytes, () => resolve());
         });
         this.connections.sent(socket);
-        release?.();
+        release();
       }
     } finally {
       this.streams.delete(disconnected);
     }
     response.end();
+  }
+
+  /** Resolves when a stream may send a part, or with null if `signal` aborts first. */
+  private reservePart(bytes: number, signal: AbortSignal): Promise<Release | null> {
+    if (bytes <= SMALL_PART_BYTES) return Promise.resolve(() => {});
+    return bytes > LARGE_BYTES
+      ? this.largeResponses.reserve(1, signal)
+      : this.streamedParts.reserve(bytes, signal);
   }
 
   private recordSending(socket: Socket, { length }: Uint8Array): void {

@@ -14,9 +14,12 @@ import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_
 import {
   type BrokerMetadata,
   type ClusterMetadata,
+  COORDINATOR_TOPIC,
   metadataMethod,
   nodeNumbersMethod,
   type PartitionMetadata,
+  STORE_FEATURE,
+  STORE_PARTITION,
   type TopicMetadata,
 } from "../protocol/mod.ts";
 import type { CoordinatorNode, LiveNode } from "./groups/host.ts";
@@ -90,7 +93,9 @@ export class ClusterView implements TopicIds {
     const { clock, managers } = this.host;
     const request = { topics: names, consistency: "linearizable" } as const;
     try {
-      const metadata = await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS);
+      const all = await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS);
+      // Below level 3, a topic with the internal topic's name may belong to a user.
+      const metadata = this.host.level() < STORE_FEATURE.since ? all : withoutStore(all);
       this.serveFromCacheUntilMs = -Infinity;
       this.updateCache(metadata, names);
       await this.fetchNodeIds(metadata.brokers);
@@ -287,4 +292,14 @@ export class ClusterView implements TopicIds {
     if (this.haveNodeIds(brokers)) return;
     throw new TrilogError("unavailable", "Cannot list the brokers: a broker has no node id yet");
   }
+}
+
+/** Removes the partition of the key-value store, which Kafka's protocol does not serve. */
+function withoutStore(metadata: ClusterMetadata): ClusterMetadata {
+  const topics = metadata.topics.map((topic) =>
+    topic.name === COORDINATOR_TOPIC
+      ? { ...topic, partitions: topic.partitions.slice(0, STORE_PARTITION) }
+      : topic
+  );
+  return { ...metadata, topics };
 }

@@ -8,6 +8,7 @@ import { announcedAddress } from "../../consensus/net/client_origin.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
+  COORDINATOR_TOPIC,
   hasDesiredVoters,
   KAFKA_METADATA_TOPIC,
   movePartitionMethod,
@@ -87,13 +88,15 @@ function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLo
   };
 }
 
-/** Returns the status of the cluster from the managers' leader. */
+/** Returns the status of the cluster from the managers' leader, without the internal topic. */
 async function statusOf({ managers }: Pick<KafkaHost, "managers">): Promise<ClusterStatus> {
-  return await managers.request(
+  const status = await managers.request(
     clusterStatusMethod,
     { consistency: "linearizable" },
     MANAGER_TIMEOUT_MS,
   );
+  const partitions = status.partitions.filter(({ topic }) => topic !== COORDINATOR_TOPIC);
+  return { ...status, partitions };
 }
 
 /** Returns a function that converts replica ids to the node ids of their brokers. */

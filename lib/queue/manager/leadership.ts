@@ -149,7 +149,9 @@ export class Leadership {
     if (requestId !== "" && call?.principal.kind === "user") {
       this.countUserRequest(call.principal.name);
     }
-    const level = this.node.replica?.level ?? HIGHEST_LEVEL;
+    // The leader of a new cluster raises the level before it appends the first command.
+    const { replica, bootstrapLevel = FIRST_LEVEL } = this.node;
+    const level = Math.max(replica?.level ?? HIGHEST_LEVEL, bootstrapLevel);
     if (level < HIGHEST_LEVEL) refuseUnsupported(command, fields, level);
     const isAudited = call !== undefined && call.principal.kind !== "peer" &&
       command.audit !== undefined;

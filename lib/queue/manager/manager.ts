@@ -366,6 +366,7 @@ export class Manager {
   private async createCoordinatorTopic(call: Call): Promise<void> {
     const { leadership } = this;
     await leadership.barrier(call);
+    requireClusterId(this.options.machine.state, "create the internal topic");
     // Brokers of the first release would treat coordinator partitions as ordinary partitions.
     if (leadership.level < protocol.COORDINATOR_LEVEL) throw featureLevelTooLow();
     if (this.options.machine.state.topics.has(protocol.COORDINATOR_TOPIC)) return;
@@ -388,6 +389,8 @@ export class Manager {
     await leadership.barrier(call);
     access?.authorizeAnyKey(call.principal);
     const { since, act } = protocol.STORE_FEATURE;
+    // A new cluster has its final feature level only once it has an id.
+    requireClusterId(machine.state, act);
     if (leadership.level < since) throw levelTooLowError(act, "the cluster", leadership.level);
     await this.createCoordinatorTopic(call);
     const [name, partitions] = [protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION + 1];

@@ -28,7 +28,9 @@ import { sortedValues } from "../metadata/state.ts";
 import {
   addUserMethod,
   auditMethod,
+  type Grant,
   grantMethod,
+  isKeyGrant,
   listUsersMethod,
   recordAuditMethod,
   removeUserMethod,
@@ -39,6 +41,9 @@ import {
 } from "../protocol/users.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
+import { levelTooLowError } from "../../base/levels.ts";
+import { requireClusterId } from "../metadata/brokers.ts";
+import { STORE_FEATURE } from "../protocol/store.ts";
 import type { GatedContext } from "./gate.ts";
 import { type ManagerNode, serveCommand } from "./leadership.ts";
 
@@ -130,14 +135,29 @@ export class UserService {
     return { secretKey: secretKeyOf(clusterKeys(token).peer, user, verifiers) };
   }
 
+  /** Refuses grants for keys below the store's feature level, where they would be invalid topics. */
+  private async requireLevelFor(grants: readonly Grant[], call: Call): Promise<void> {
+    if (!grants.some(isKeyGrant)) return;
+    const { leadership, machine } = this.options;
+    const action = "change permissions for keys";
+    await leadership.barrier(call);
+    requireClusterId(machine.state, action);
+    const { level } = leadership;
+    if (level < STORE_FEATURE.since) throw levelTooLowError(action, "the cluster", level);
+  }
+
   private serveAll(): void {
     const { rpc, leadership, machine, gate, access } = this.options;
     serveCommand(rpc, leadership, addUserMethod, addUser, (request, call) => {
       gate.cluster(request, call);
       refuseCostlyVerifiers(request.verifiers);
+      return this.requireLevelFor(request.grants, call);
     });
     serveCommand(rpc, leadership, removeUserMethod, removeUser, gate.cluster);
-    serveCommand(rpc, leadership, grantMethod, setGrant, gate.cluster);
+    serveCommand(rpc, leadership, grantMethod, setGrant, (request, call) => {
+      gate.cluster(request, call);
+      return this.requireLevelFor([request.grant], call);
+    });
     serveCommand(rpc, leadership, setPasswordMethod, setPassword, ({ user, verifiers }, call) => {
       const { principal } = call;
       const isOwnPassword = principal.kind === "user" && principal.name === user;

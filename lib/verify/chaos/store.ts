@@ -36,12 +36,7 @@ type Interface = "library" | "http";
 export async function startStore(context: RunContext): Promise<Workload> {
   const { fleet, random } = context;
   const servers = await QueueServers.startCombined(context);
-  // A new cluster refuses to create the store until it has reached the store's feature level.
-  await fleet.waitUntil(
-    "the store",
-    SETUP_TIMEOUT_MS,
-    () => servers.client.kv.revision().then(() => null),
-  );
+  await servers.client.kv.revision({ timeoutMs: SETUP_TIMEOUT_MS });
   await servers.waitUntilHealthy();
   const operations = new StoreOperations(context);
   const clients = Array.from({ length: CLIENTS_PER_INTERFACE }, () => servers.newClient());

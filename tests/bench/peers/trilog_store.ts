@@ -3,7 +3,7 @@
 import { join } from "@std/path";
 import { measure } from "../../../lib/cli/bench/measurement.ts";
 import { type KeyValueStore, StoreClient } from "../../../lib/queue/client/mod.ts";
-import { eventually, freeAddress } from "../../e2e/harness.ts";
+import { freeAddress } from "../../e2e/harness.ts";
 import { type Figures, type Peer, versionOf } from "./peer.ts";
 
 /** The load has as many keys as that on etcd, and values of the same size. */
@@ -13,7 +13,7 @@ const START_MS = 60_000;
 
 /** Sets and then gets keys. Each of the two loads takes about 1.5 seconds. */
 export async function measureStore(kv: KeyValueStore, inFlight: number): Promise<Figures> {
-  await eventually("the store", () => kv.revision().then(() => true), START_MS);
+  await kv.revision({ timeoutMs: START_MS });
   const { signal } = new AbortController();
   const key = (number: number) => KEYS[number % KEYS.length];
   const load = (messages: number) => ({ messages: inFlight > 1 ? messages : 1_500, inFlight });

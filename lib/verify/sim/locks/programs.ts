@@ -6,7 +6,6 @@ import type { Prng } from "../../../base/prng.ts";
 import type { Lock, LockOptions } from "../../../queue/client/lock_types.ts";
 import { ClientProcess } from "../deployment/clients.ts";
 import { type Deployment, numberedNames } from "../deployment/deployment.ts";
-import type { Operator } from "../deployment/operator.ts";
 import type { HolderFault } from "./faults.ts";
 import type { LockLedger } from "./ledger.ts";
 import type { LockSimOptions } from "./options.ts";
@@ -31,10 +30,8 @@ export class Programs {
       .map((name) => new Contender(deployment, options, ledger, name, random.fork()));
   }
 
-  /** A new cluster refuses to create the store until it has reached the store's feature level. */
-  async start({ client, clock }: Operator): Promise<void> {
+  start(): void {
     const { deployment, options, ledger } = this;
-    while (await client.kv.revision().catch(() => null) === null) await sleep(clock, 100);
     for (const contender of this.contenders) contender.start();
     this.observer = new Observer(deployment, "observer", this.random.fork());
     this.observer.run(options.lockNames[0], ledger).catch((thrown) => ledger.failure ??= thrown);

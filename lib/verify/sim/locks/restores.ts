@@ -35,7 +35,11 @@ export async function backUpAndRestore(
   await sleep(operator.clock, fault.forMs);
   const { how } = fault;
   if (how === "programs_first") {
-    await programs.start(operator);
+    programs.start();
+    // The programs must have time to take locks in the new store, however long faults delay it.
+    while (await operator.client.kv.revision().catch(() => null) === null) {
+      await sleep(operator.clock, 100);
+    }
     await sleep(operator.clock, fault.lostAfterMs);
   }
   const newRestore = () => new StoreRestore(operator.client, `restore-${fault.atMs}`);
@@ -53,7 +57,7 @@ export async function backUpAndRestore(
       return true;
     });
   }
-  if (how !== "programs_first") await programs.start(operator);
+  if (how !== "programs_first") programs.start();
 }
 
 async function backUp({ client }: Operator): Promise<Backup | null> {

@@ -43,7 +43,7 @@ export class LockSimulation extends Simulation<LockSimOptions, LockFault> {
     for (const machine of deployment.machines) injector.setClock(machine, 0);
     deployment.start();
     injector.schedule(this.faults);
-    programs.start(injector.operator).catch((thrown) => ledger.failure ??= thrown);
+    programs.start();
     await this.scheduler.runUntil(options.faultsMs);
     injector.heal();
     await this.wait("the store is restored", injector.restoring ?? Promise.resolve());
