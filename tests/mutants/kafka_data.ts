@@ -1,4 +1,4 @@
-/** These mutants affect the size of Fetch responses, leader hints, and recreated participants. */
+/** These mutants affect the responses to Produce, Fetch and transactional requests. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -25,6 +25,39 @@ export const kafkaDataMutants: readonly Mutant[] = [
     find: "await coordinator.joinRecreated(producer, topicPartition);",
     put: "",
     breaks: "A transaction fails just after its topic has been recreated.",
+    killers: ["tests/queue/transactions/recreated_topic_slow_test.ts"],
+  },
+  {
+    name: "refused-acks-0-keeps-connection",
+    file: "lib/queue/kafka/producing.ts",
+    find: "if (refused === undefined) return null;",
+    put: "if (refused?.errorCode !== 0) return null;",
+    breaks: "A producer with acks=0 keeps sending its messages to a former leader.",
+    killers: ["tests/queue/kafka/producing_test.ts"],
+  },
+  {
+    name: "append-time-shifts-timestamps",
+    file: "lib/queue/kafka/topic_rules.ts",
+    find: "const records = recordsUnlessLarge(batch);\n  if (records === null) {\n    if (crc32c",
+    put:
+      "const records = recordsUnlessLarge(batch);\n  if (records !== undefined) {\n    if (crc32c",
+    breaks: "Only the latest message of a batch gets the broker's time.",
+    killers: ["tests/queue/kafka/topic_rules_test.ts"],
+  },
+  {
+    name: "cached-metadata-reports-unknown-topic",
+    file: "lib/queue/kafka/unknown_partitions.ts",
+    find: "topics === null || view.servesFromCache",
+    put: "topics === null",
+    breaks: "A topic that exists is reported as unknown while the managers are down.",
+    killers: ["tests/queue/kafka/producing_test.ts"],
+  },
+  {
+    name: "fenced-producer-gets-invalid-state",
+    file: "lib/queue/kafka/producer_errors.ts",
+    find: "current.producerEpoch === producerEpoch",
+    put: "true",
+    breaks: "Kafka Streams stops instead of rejoining its group.",
     killers: ["tests/queue/transactions/recreated_topic_slow_test.ts"],
   },
 ];

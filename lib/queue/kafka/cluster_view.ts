@@ -73,8 +73,7 @@ export class ClusterView implements TopicIds {
     // The managers refuse a request that contains an invalid topic name.
     const names = requestedNames?.filter(isValidName) ?? null;
     const areAllCached = names?.every((name) => this.topics.has(name)) ?? true;
-    const prefersCache = this.host.clock.monotonicMs() < this.serveFromCacheUntilMs;
-    const cached = prefersCache && areAllCached ? this.cached(names) : null;
+    const cached = this.servesFromCache && areAllCached ? this.cached(names) : null;
     if (cached !== null) {
       // This background request detects when the managers respond again.
       this.backgroundRefresh.start(() => this.fetchMetadata(names));
@@ -87,6 +86,11 @@ export class ClusterView implements TopicIds {
       if (cached === null || !toTrilogError(thrown).retryable) throw thrown;
       return cached;
     }
+  }
+
+  /** Whether the last request to the managers failed recently, so that metadata may be outdated. */
+  get servesFromCache(): boolean {
+    return this.host.clock.monotonicMs() < this.serveFromCacheUntilMs;
   }
 
   private async fetchMetadata(names: readonly string[] | null): Promise<ClusterMetadata> {

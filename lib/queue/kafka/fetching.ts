@@ -32,6 +32,10 @@ interface RequestedPartition {
  */
 const UNREAD_BYTES_THRESHOLD = limits.clientsBufferBytes / 4;
 
+/** The session epochs of a fetch that opens a session, and of one that closes or has none. */
+const OPENING_EPOCH = 0;
+const FINAL_EPOCH = -1;
+
 /** Tracks the total size of the responses that a broker's Kafka clients have not read yet. */
 export class UnreadResponses {
   private bytes = 0;
@@ -60,7 +64,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     // Fetch sessions (KIP-227) are not supported, so an incremental fetch, which lists only the
     // changed partitions, is refused. A request that opens or closes a session, or has no session,
     // lists all its partitions and can be served.
-    if (request.sessionId !== 0 && request.sessionEpoch > 0) {
+    if (request.sessionEpoch !== OPENING_EPOCH && request.sessionEpoch !== FINAL_EPOCH) {
       return { errorCode: kafkaError.fetchSessionIdNotFound, responses: [] };
     }
     const maxBytes = Math.min(request.maxBytes, unreadResponses.maxResponseBytes);

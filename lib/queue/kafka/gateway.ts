@@ -47,6 +47,7 @@ import { shareAdministrationHandlers, withShareGroups } from "./share_administra
 import { scramUserHandlers } from "./scram_users.ts";
 import { produceHandler } from "./producing.ts";
 import { transactionHandlers } from "./transactions.ts";
+import { withUnknownPartitions } from "./unknown_partitions.ts";
 
 /**
  * The user name with which a Kafka client presents the cluster's client token. The client sends the
@@ -90,7 +91,7 @@ export class KafkaGateway implements OtherProtocol {
     const groupsHost = { ...host, nodes: view.coordinators.bind(view), topicIds: view };
     const metadata = metadataHandler(host, view, configs);
     this.dispatcher = new Dispatcher(
-      {
+      withUnknownPartitions(host, view, {
         Produce: withProduceHints(host, view, produceHandler(host, configs)),
         Fetch: withFetchHints(host, view, fetchHandler(host, this.unreadResponses)),
         ...offsetHandlers(host),
@@ -107,7 +108,7 @@ export class KafkaGateway implements OtherProtocol {
         ...scramUserHandlers(host),
         ...aclHandlers(host),
         ...loginHandlers,
-      },
+      }),
       host.level,
       (request) => view.isMisrouted(request),
     );

@@ -12,7 +12,7 @@ import { type FrameReader, frameTooLarge } from "./frame_reader.ts";
 import { formatOf, isSupported, readResponse, writeRequest, writeResponse } from "./frames.ts";
 import { apis } from "./messages/mod.ts";
 import { clientDisconnected } from "./time_slicing.ts";
-import type { PartitionResponse } from "./producing.ts";
+import { noResponse, type PartitionResponse } from "./producing.ts";
 import { NO_UUID } from "./schema.ts";
 import type { TopicRef } from "./topic_ids.ts";
 import { FRAME_LENGTH_BYTES, malformedMessage, WireReader } from "./wire.ts";
@@ -100,7 +100,7 @@ async function responseOf(
       partitionResponse !== null
     ),
   })));
-  return acks === 0 ? null : writeResponse("Produce", header, { responses });
+  return acks === 0 ? noResponse({ responses }) : writeResponse("Produce", header, { responses });
 }
 
 /** Starts each partition of a large request as a separate request. */

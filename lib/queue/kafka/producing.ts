@@ -1,25 +1,35 @@
 /**
- * This module handles Produce. Batches are appended unchanged, with two exceptions. The message
- * sets of old clients are converted to batches, and below feature level 3 large compressed batches
- * are split (`large_batches.ts`).
+ * This module handles Produce. Batches are appended unchanged, with three exceptions. The message
+ * sets of old clients are converted to batches, `LogAppendTime` replaces timestamps
+ * (`topic_rules.ts`), and below feature level 3 large compressed batches are split
+ * (`large_batches.ts`).
  */
 
 import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { BATCH_PREFIX_BYTES, type BatchHeader, field, producerOf } from "../batch/batch_header.ts";
+import {
+  BATCH_PREFIX_BYTES,
+  type BatchHeader,
+  field,
+  producerOf,
+  readBatchHeader,
+} from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
+import { NotInTransaction } from "../batch/varint.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
+import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
-import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
+import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { FirstBatchOrder } from "./first_batches.ts";
 import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
+import { whyNoTransaction } from "./producer_errors.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { raftGroupOf, type TopicRef } from "./topic_ids.ts";
-import { applyTopicSettings } from "./topic_rules.ts";
+import { applyTopicSettings, NO_TIMESTAMP, TimestampsRefused } from "./topic_rules.ts";
 
 /** The maximum number of invalid records that a response lists. */
 const MAX_RECORD_ERRORS = 1_000;
@@ -29,7 +39,6 @@ const LAST_KAFKAJS_VERSION = 7;
 export type PartitionResponse = KafkaResponse<
   "Produce"
 >["responses"][number]["partitionResponses"][number];
-type PendingResponse = PartitionResponse | Promise<PartitionResponse>;
 
 /** The state that the Produce requests of all connections share. */
 interface ProduceState {
@@ -48,32 +57,39 @@ interface ProduceState {
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
   const shared = { host, configs, batches, firstBatches: new FirstBatchOrder(host.clock) };
-  return async ({ acks, topicData }, context) => {
-    const isValidAcks = acks === -1 || acks === 0 || acks === 1;
-    // A client that expects no response may disconnect immediately. Its batches are still stored.
-    const signal = acks === 0 ? null : context.peer.signal;
+  return async ({ acks, transactionalId, topicData }, context) => {
+    const fields = { acks, transactionalId };
     const topics = topicData.map((topic) => ({
       ...topic,
-      pendingResponses: [] as PendingResponse[],
+      pendingResponses: [] as Promise<PartitionResponse>[],
     }));
     const startAppends = topics.flatMap(({ partitionData, pendingResponses, ...topic }) =>
       partitionData.map(({ index, records }) => () => {
-        pendingResponses.push(
-          isValidAcks
-            ? append(shared, context, signal, topic, index, records)
-            : { index, errorCode: kafkaError.invalidRequiredAcks, baseOffset: -1 },
-        );
+        pendingResponses.push(append(shared, context, fields, topic, index, records));
       })
     );
     await context.peer.order.run(startAppends, configs.ensureLoaded(servedTopics(host, topicData)));
-    if (acks === 0) return null;
     const responses = topics.map(async ({ name, topicId, pendingResponses }) => ({
       name,
       topicId,
       partitionResponses: await Promise.all(pendingResponses),
     }));
-    return { responses: await Promise.all(responses) };
+    const response = { responses: await Promise.all(responses) };
+    return acks === 0 ? noResponse(response) : response;
   };
+}
+
+/**
+ * Ends a request with `acks=0`. If a batch was refused, it throws, which closes the connection. The
+ * producer has no other way to learn that it must refresh its metadata, and would keep sending its
+ * messages to a former leader.
+ */
+export function noResponse({ responses }: KafkaResponse<"Produce">): null {
+  const refused = responses.flatMap(({ partitionResponses }) => partitionResponses)
+    .find(({ errorCode }) => errorCode !== kafkaError.none);
+  if (refused === undefined) return null;
+  const reason = `a batch with acks=0 was refused (${refused.errorMessage})`;
+  throw new TrilogError("connection_closed", `Cannot keep the connection open: ${reason}`);
 }
 
 /**
@@ -90,7 +106,7 @@ function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicDat
 async function append(
   { host, configs, firstBatches, batches }: ProduceState,
   context: RequestContext,
-  signal: AbortSignal | null,
+  { acks, transactionalId }: Pick<KafkaRequest<"Produce">, "acks" | "transactionalId">,
   topicRef: TopicRef,
   index: number,
   records: Uint8Array | null,
@@ -100,36 +116,65 @@ async function append(
   try {
     const topic = topicNameOf(host, topicRef, index);
     partition = partitionFor(host, context, "produce", topic, index);
+    if (acks !== -1 && acks !== 0 && acks !== 1) {
+      const message = `Cannot produce: acks must be -1, 0 or 1, not ${acks}`;
+      throw new KafkaRefusal(kafkaError.invalidRequiredAcks, message);
+    }
     if (records === null) {
       throw new TrilogError("invalid_batch", "Cannot produce: the request contains no records");
     }
     firstBatches.requireInOrder(incoming, partition);
     const nowMs = host.clock.wallMs();
-    const batch = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
-    const logAppendTimeMs = applyTopicSettings(configs, topic, batch, nowMs);
+    const sent = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
+    const { batch, logAppendTimeMs } = applyTopicSettings(configs, topic, sent, nowMs);
     const ticket = batchTicketOf(context, partition);
+    // A client that expects no response may disconnect immediately. Its batches are still stored.
+    const signal = acks === 0 ? null : context.peer.signal;
     const stored = batches.produce(context.peer, partition, batch, signal, ticket);
     partition.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
-    const { baseOffset } = await stored;
+    const { baseOffset, duplicate } = await stored;
+    const isStampedRetry = duplicate && baseOffset !== null && logAppendTimeMs !== NO_TIMESTAMP;
     return {
       index,
       errorCode: kafkaError.none,
       baseOffset: baseOffset ?? -1,
-      logAppendTimeMs,
+      logAppendTimeMs: (isStampedRetry ? appendTimeAt(partition, baseOffset) : null) ??
+        logAppendTimeMs,
       logStartOffset: partition.startOffset,
     };
   } catch (thrown) {
     const { message: errorMessage, retryable } = toTrilogError(thrown);
     if (retryable) firstBatches.recordRefusal(incoming);
-    const recordErrors =
-      (thrown instanceof MissingKeysError ? thrown.indexes.slice(0, MAX_RECORD_ERRORS) : [])
-        .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "The record has no key." }));
-    const errorCode = kafkaErrorOf(thrown);
-    const logStartOffset = reportsStartOffset(errorCode, incoming.batch)
-      ? partition?.startOffset
-      : -1;
+    const recordErrors = recordErrorsOf(thrown);
+    const code = kafkaErrorOf(thrown);
+    const logStartOffset = reportsStartOffset(code, incoming.batch) ? partition?.startOffset : -1;
+    const errorCode = thrown instanceof NotInTransaction
+      ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(incoming.batch))
+      : code;
     return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
+}
+
+/** Returns the time of the batch at an offset, or null if it has been deleted or cannot be read. */
+function appendTimeAt(partition: ServedPartition, offset: number): number | null {
+  try {
+    const batch = batchAt(partition, offset, "all");
+    const header = batch && readBatchHeader(batch);
+    return header?.baseOffset === offset ? header.maxTimestampMs : null;
+  } catch (thrown) {
+    // The batch is committed, so its retry must not fail.
+    if (thrown instanceof TrilogError) return null;
+    throw thrown;
+  }
+}
+
+function recordErrorsOf(thrown: unknown) {
+  if (!(thrown instanceof MissingKeysError || thrown instanceof TimestampsRefused)) return [];
+  const batchIndexErrorMessage = thrown instanceof MissingKeysError
+    ? "The record has no key."
+    : "The record's timestamp is out of range.";
+  return thrown.indexes.slice(0, MAX_RECORD_ERRORS)
+    .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage }));
 }
 
 /**
@@ -139,6 +184,7 @@ async function append(
 function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
   const { outOfOrderSequenceNumber, invalidProducerEpoch, invalidRecord } = kafkaError;
   if (errorCode === outOfOrderSequenceNumber || errorCode === invalidProducerEpoch) return true;
+  if (errorCode === kafkaError.invalidTimestamp) return true;
   // Kafka refuses anything but a single batch before it looks up the partition.
   return errorCode === invalidRecord && records.length >= BATCH_PREFIX_BYTES &&
     viewOf(records).getInt32(field.length) === records.length - BATCH_PREFIX_BYTES;

@@ -191,8 +191,7 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "message.timestamp.type": oneOf(
     ["CreateTime", "LogAppendTime"],
     "CreateTime",
-    "With LogAppendTime, the timestamps in a Kafka client's batch are shifted so that the " +
-      "latest one equals the broker's time.",
+    "With LogAppendTime, the messages of Kafka clients get the broker's time.",
   ),
   "min.cleanable.dirty.ratio": {
     type: SettingType.double,

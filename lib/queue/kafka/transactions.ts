@@ -122,6 +122,9 @@ export function initProducerIdHandler(host: GroupsHost & KafkaHost): Handler<"In
     if (id === null) {
       return { errorCode: none, producerId: newProducerId(random), producerEpoch: 0 };
     }
+    if (id === "" || (existing.producerId < 0) !== (existing.producerEpoch < 0)) {
+      return { errorCode: kafkaError.invalidRequest, producerEpoch: -1 };
+    }
     if (timeoutMs < 1 || timeoutMs > MAX_TRANSACTION_MS) {
       return { errorCode: invalidTransactionTimeout, producerEpoch: -1 };
     }
@@ -167,11 +170,11 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
   return async (request, context) => {
     const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
     const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request;
-    const responseWith = (codeFor: (topic: string) => KafkaErrorCode) => ({
+    const responseWith = (codeFor: (topic: string, partition: number) => KafkaErrorCode) => ({
       resultsByTopicV3AndBelow: topics.map(({ name, partitions }) => ({
         name,
         resultsByPartition: partitions.map((partitionIndex) => {
-          return { partitionIndex, partitionErrorCode: codeFor(name) };
+          return { partitionIndex, partitionErrorCode: codeFor(name, partitionIndex) };
         }),
       })),
     });
@@ -187,7 +190,14 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
     );
     const forwarded = { id, producerId, producerEpoch, partitions, groups: [] };
     const code = await addParticipants(host, context, forwarded);
-    return responseWith(() => code);
+    if (code !== kafkaError.unknownTopicOrPartition) return responseWith(() => code);
+    const found = await host.topicIds.raftGroupsOf(topicsIn(partitions)).catch(() => null);
+    const exists = (topic: string, index: number) => found?.get(topic)?.[index] !== undefined;
+    // Clients retry only if a partition has the retriable code, even if all exist by now.
+    const areAllFound = partitions.every(({ topic, partition }) => exists(topic, partition));
+    return responseWith((topic, index) =>
+      !areAllFound && exists(topic, index) ? kafkaError.operationNotAttempted : code
+    );
   };
 }
 

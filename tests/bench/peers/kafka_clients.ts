@@ -10,6 +10,9 @@ export const KAFKA_VERSION = "4.4.0";
 const LIBRARIES = join(import.meta.dirname!, "../../../dist/peers/kafka");
 const TOOLS = join(import.meta.dirname!, "../../clients/kafka/java/Tools.java");
 const TIMEOUT_MS = 180_000;
+/** The librdkafka of Debian 12 is too old to use leader hints (KIP-951), so this one is installed. */
+const CONFLUENT_KAFKA = "confluent-kafka==2.16.0";
+const VENV = join(LIBRARIES, "../python");
 
 /** A load, defined by the partition count, the message size and the number of messages. */
 export interface KafkaLoad {
@@ -133,16 +136,25 @@ export interface RestartableBrokers extends KafkaEndpoint {
   restart(port: number): Promise<void>;
 }
 
+/** Returns a Python that has `CONFLUENT_KAFKA`, or null if Python's venv module is missing. */
+async function installLibrdkafka(): Promise<string | null> {
+  const python = findPython("ensurepip");
+  if (python === null) return null;
+  if (!existsSync(join(VENV, "bin/pip"))) await outputOf([python, "-m", "venv", VENV]);
+  await outputOf([join(VENV, "bin/pip"), "install", "--quiet", CONFLUENT_KAFKA]);
+  return join(VENV, "bin/python");
+}
+
 /**
  * Kills the leader `kills` times, and returns for each kill how long librdkafka received no
- * acknowledgement. The result is empty if Python's confluent_kafka is not installed.
+ * acknowledgement. The result is empty if Python cannot install packages.
  */
 export async function measureFailovers(
   harness: Harness,
   brokers: RestartableBrokers,
   kills: number,
 ) {
-  const python = findPython("confluent_kafka");
+  const python = await installLibrdkafka();
   if (python === null) return [];
   const script = join(import.meta.dirname!, "kafka/failover.py");
   const killer = harness.startCommand(python, script, brokers.bootstrap, await brokers.topic(1));

@@ -33,10 +33,10 @@ async function produce(client: RawKafkaClient, topicIds: string[], batches: Uint
 }
 
 test("messages are written and read by the id of their topic", async (client, topicId) => {
-  const { notLeaderOrFollower } = kafkaError;
+  const { unknownTopicId } = kafkaError;
   assertEquals(await produce(client, [topicId, UNKNOWN], [batchOf(2)]), [
     [topicId, 0],
-    [UNKNOWN, notLeaderOrFollower],
+    [UNKNOWN, unknownTopicId],
   ]);
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
   const { responses } = await client.ask("Fetch", 18, {
@@ -46,7 +46,7 @@ test("messages are written and read by the id of their topic", async (client, to
   const found = responses.map(({ topicId, partitions: [one] }) => {
     return [topicId, one.errorCode, one.highWatermark];
   });
-  assertEquals(found, [[topicId, 0, 2], [UNKNOWN, notLeaderOrFollower, -1]]);
+  assertEquals(found, [[topicId, 0, 2], [UNKNOWN, unknownTopicId, -1]]);
 });
 
 test(
@@ -77,7 +77,7 @@ test(
     const asJava = await client.ask("Metadata", 12, named("", again.topicId));
     assertEquals(asJava.topics.map(({ name }) => name), ["t"]);
     assertEquals(await produce(client, [topicId, again.topicId], [batchOf(1)]), [
-      [topicId, kafkaError.notLeaderOrFollower],
+      [topicId, kafkaError.unknownTopicId],
       [again.topicId, 0],
     ]);
   },

@@ -21,7 +21,7 @@ import { withClient } from "./world.ts";
 function fetcherOf(world: PartitionWorld, maxBytes: number) {
   const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadResponses());
   return async (fetchOffset: number): Promise<readonly Uint8Array[]> => {
-    const request = { ...fetchRequest(fetchOffset, { maxBytes }), sessionId: 0 };
+    const request = { ...fetchRequest(fetchOffset, { maxBytes }), sessionEpoch: -1 };
     const response = await handler(request as never, { version: 11, clientId: null, peer: PEER });
     return response!.responses[0].partitions[0].records as readonly Uint8Array[];
   };

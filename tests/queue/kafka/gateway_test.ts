@@ -172,12 +172,14 @@ withClient.test("a request with large batches for many partitions is streamed pa
       ...partitionResponses.map(({ errorCode, baseOffset }) => errorCode || baseOffset),
     ]);
   };
-  const { messageTooLarge, notLeaderOrFollower } = kafkaError;
-  const refused = [["g", messageTooLarge], ["none", notLeaderOrFollower]];
+  const { messageTooLarge, unknownTopicOrPartition } = kafkaError;
+  const refused = [["g", messageTooLarge], ["none", unknownTopicOrPartition]];
   assertEquals(await outcomes(7), [["g", 0, 1, 2, 3, 4], ...refused]);
-  await client.send("Produce", 7, request(0));
+  await client.send("Produce", 7, { ...request(0), topicData: request(0).topicData.slice(0, 1) });
   assertEquals(await outcomes(2), [["g", 10, 11, 12, 13, 14], ...refused]);
   assertEquals(await outcomes(12), [["g", 15, 16, 17, 18, 19], ...refused]);
+  await client.send("Produce", 7, request(0));
+  assertEquals(await client.read(), null);
 });
 
 Deno.test("a batch that is too large when decompressed is split, and the order of requests is kept", async () => {

@@ -71,3 +71,33 @@ withClient.test(
     assertEquals([await send(0), await send(1), await send(2)], [none, none, none]);
   },
 );
+
+Deno.test("a follower closes the connection of a producer that uses acks=0", async () => {
+  await using world = await KafkaWorld.start(3);
+  using atLeader = await world.client("b1");
+  await atLeader.send("Produce", 8, produceRequest(batchOf(1), 0));
+  assertEquals(await atLeader.produce(batchOf(1)), [kafkaError.none, 1]);
+  using atFollower = await world.client("b2");
+  await atFollower.send("Produce", 8, produceRequest(batchOf(1), 0));
+  await atFollower.send("ApiVersions", 0, {});
+  assertEquals(await atFollower.read(), null);
+});
+
+withClient.test(
+  "a topic is reported as unknown only if the managers say so",
+  async (client, world) => {
+    const produce = async () => {
+      const { responses } = await client.ask(
+        "Produce",
+        8,
+        produceRequest(batchOf(1), 1, "missing"),
+      );
+      return responses[0].partitionResponses[0].errorCode;
+    };
+    assertEquals(await produce(), kafkaError.unknownTopicOrPartition);
+    for (const managers of ["hang", "refuse"] as const) {
+      world.managers = managers;
+      assertEquals(await produce(), kafkaError.notLeaderOrFollower);
+    }
+  },
+);

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { applyTopicSettings } from "../../../lib/queue/kafka/topic_rules.ts";
+import { applyTopicSettings, TimestampsRefused } from "../../../lib/queue/kafka/topic_rules.ts";
 import { batchWith } from "../batch/support.ts";
 
 const NOW_MS = 1_700_000_000_000;
@@ -13,7 +13,7 @@ function batchAt(...timesMs: number[]): Uint8Array {
 }
 
 /** Applies the given topic settings to a batch. */
-function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8Array): number {
+function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8Array) {
   return applyTopicSettings(
     { cachedValue: (_, name) => settings[name] ?? null },
     "t",
@@ -25,8 +25,7 @@ function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8A
 Deno.test("a topic without these settings accepts every batch unchanged", () => {
   const batch = batchAt(1, NOW_MS + 1e12);
   const before = batch.slice();
-  assertEquals(applySettings({}, batch), -1);
-  assertEquals(batch, before);
+  assertEquals(applySettings({}, batch), { batch: before, logAppendTimeMs: -1 });
 });
 
 Deno.test("a topic refuses a batch that is too large, too old or too far in the future", () => {
@@ -40,7 +39,15 @@ Deno.test("a topic refuses a batch that is too large, too old or too far in the 
     "message.timestamp.before.max.ms": "1000",
     "message.timestamp.after.max.ms": "500",
   };
-  assertEquals(applySettings(bounds, batchAt(NOW_MS - 1_000, NOW_MS + 500)), -1);
+  assertEquals(
+    applySettings(bounds, batchAt(NOW_MS - 1_000, -1, NOW_MS + 500)).logAppendTimeMs,
+    -1,
+  );
+  const { indexes } = assertThrows(
+    () => applySettings(bounds, batchAt(NOW_MS, 5, NOW_MS)),
+    TimestampsRefused,
+  );
+  assertEquals(indexes, [1]);
   assertThrows(
     () => applySettings(bounds, batchAt(NOW_MS - 1_001)),
     Error,
@@ -55,11 +62,11 @@ Deno.test("a topic refuses a batch that is too large, too old or too far in the 
 
 Deno.test("messages get the broker's time, and a corrupt batch is still detected", () => {
   const stamped = { "message.timestamp.type": "LogAppendTime" };
-  const batch = batchAt(5, 2, 9);
-  assertEquals(applySettings(stamped, batch), NOW_MS);
+  const { batch, logAppendTimeMs } = applySettings(stamped, batchAt(5, 2, 9));
+  assertEquals(logAppendTimeMs, NOW_MS);
   assertEquals(validateBatch(batch).maxTimestampMs, NOW_MS);
   const timesMs = [...recordsOf(batch)].map(({ timestampMs }) => timestampMs - NOW_MS);
-  assertEquals(timesMs, [-4, -7, 0]);
+  assertEquals(timesMs, [0, 0, 0]);
   const damaged = batchAt(5);
   damaged[damaged.length - 1] ^= 1;
   assertThrows(() => applySettings(stamped, damaged), Error, "checksum");

@@ -8,6 +8,7 @@ import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
 import { delegatedMethod } from "../../../lib/queue/access/delegation.ts";
 import { KafkaGateway } from "../../../lib/queue/kafka/gateway.ts";
+import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
 import {
   createTopicMethod,
   metadataMethod,
@@ -29,6 +30,8 @@ export class KafkaWorld {
   options: readonly { readonly topic: string; readonly options: readonly TopicOption[] }[] = [];
   /** The names of the brokers that the managers consider dead. */
   dead: readonly string[] = [];
+  /** The addresses that brokers have been given with `--public`, by name. */
+  publicAddresses: Readonly<Record<string, string>> = {};
   /** The names of recently deleted topics. */
   deleted: readonly string[] = [];
   /** The operations in the audit log, with their outcomes. */
@@ -78,24 +81,27 @@ export class KafkaWorld {
     await this.brokers.waitForLeader("b1", raftGroupId);
   }
 
-  private attach(name: string): void {
+  /** Returns what the gateway of a broker gets from that broker. */
+  hostOf(name: string): KafkaHost {
     const { broker } = this.brokers.get(name);
-    broker.process.mux.register(
-      new KafkaGateway({
-        ...HOST,
-        name,
-        level: () => (this.onLevelAsked(), this.level),
-        levelReceived: this.levelReceived.promise,
-        clock: this.brokers.clock,
-        managers: { request: (method, request) => this.response(method, request) },
-        clusterId: () => CLUSTER,
-        topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
-        served: (topic, partition) => broker.servedReplica(topic, partition),
-        hasConnection: (replicaId) =>
-          !this.disconnected.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
-        allows: (principal) => principal.kind !== "user",
-      }),
-    );
+    return {
+      ...HOST,
+      name,
+      level: () => (this.onLevelAsked(), this.level),
+      levelReceived: this.levelReceived.promise,
+      clock: this.brokers.clock,
+      managers: { request: (method, request) => this.response(method, request) },
+      clusterId: () => CLUSTER,
+      topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
+      served: (topic, partition) => broker.servedReplica(topic, partition),
+      hasConnection: (replicaId) =>
+        !this.disconnected.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
+      allows: (principal) => principal.kind !== "user",
+    };
+  }
+
+  private attach(name: string): void {
+    this.brokers.get(name).broker.process.mux.register(new KafkaGateway(this.hostOf(name)));
   }
 
   /** Responds as the managers would, and passes the messages through the real codecs. */
@@ -154,7 +160,11 @@ export class KafkaWorld {
       topics: topics.map(({ topic, raftGroupId, epoch, replicas }) =>
         topicOf(topic, 1, 1, { raftGroupId, epoch, replicas, ...this.reported })
       ),
-      brokers: this.registered().map((one) => ({ ...one, alive: !this.dead.includes(one.id) })),
+      brokers: this.registered().map((one) => ({
+        ...one,
+        publicAddress: this.publicAddresses[one.id] ?? "",
+        alive: !this.dead.includes(one.id),
+      })),
       managers: [],
     };
   }

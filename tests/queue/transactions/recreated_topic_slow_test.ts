@@ -1,8 +1,24 @@
-/** This test checks transactions on a topic that has just been deleted and created again. */
+/** These tests check transactions whose topic has been recreated, or whose producer is fenced. */
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { KafkaCluster, TOPIC } from "./kafka_cluster.ts";
+import { type Connection, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";
+
+async function recreateTopic(connection: Connection): Promise<void> {
+  await connection.ask("DeleteTopics", 4, { topicNames: [TOPIC], timeoutMs: 5_000 });
+  const topic = {
+    name: TOPIC,
+    numPartitions: 2,
+    replicationFactor: -1,
+    assignments: [],
+    configs: [],
+  };
+  await connection.ask("CreateTopics", 4, {
+    topics: [topic],
+    timeoutMs: 5_000,
+    validateOnly: false,
+  });
+}
 
 Deno.test("a transaction writes to the successor of a topic that it has added", async () => {
   const cluster = await KafkaCluster.start();
@@ -11,22 +27,37 @@ Deno.test("a transaction writes to the successor of a topic that it has added", 
   const producer = await coordinator.init();
   // The coordinator has the deleted topic's partition, as it would with outdated metadata.
   assertEquals(await coordinator.addPartition(producer), kafkaError.none);
-  await coordinator.ask("DeleteTopics", 4, { topicNames: [TOPIC], timeoutMs: 5_000 });
-  const topic = {
-    name: TOPIC,
-    numPartitions: 2,
-    replicationFactor: -1,
-    assignments: [],
-    configs: [],
-  };
-  await coordinator.ask("CreateTopics", 4, {
-    topics: [topic],
-    timeoutMs: 5_000,
-    validateOnly: false,
-  });
+  await recreateTopic(coordinator);
   await time.run(2_000);
   const leader = await cluster.connect();
   assertEquals(await leader.produce(producer, 0, "kept"), kafkaError.none);
   assertEquals(await coordinator.end(producer, "commit"), kafkaError.none);
   assertEquals(await cluster.committed(), ["kept"]);
+});
+
+Deno.test("a transaction commits offsets of a topic that has just been recreated", async () => {
+  const cluster = await KafkaCluster.start();
+  const connection = await cluster.connect();
+  const producer = await connection.init();
+  const commit = (offset: number) =>
+    succeed(
+      () => connection.addOffsets(producer),
+      () => connection.sendOffset(producer, offset),
+      () => connection.end(producer, "commit"),
+    );
+  await commit(5);
+  await recreateTopic(connection);
+  await commit(1);
+  assertEquals(await connection.committedOffset(), 1);
+});
+
+Deno.test("a replaced producer learns that it is fenced from a partition that it has never used", async () => {
+  const cluster = await KafkaCluster.start();
+  const connection = await cluster.connect();
+  const replaced = await connection.init();
+  const current = await connection.init();
+  const { invalidProducerEpoch, invalidTransactionState } = kafkaError;
+  assertEquals(await connection.produce(replaced, 0, "late"), invalidProducerEpoch);
+  assertEquals(await connection.sendOffset(replaced, 1), invalidProducerEpoch);
+  assertEquals(await connection.produce(current, 0, "early"), invalidTransactionState);
 });

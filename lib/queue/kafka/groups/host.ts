@@ -90,7 +90,7 @@ export function requestOnBehalfOf<
   Request extends PartitionRequest & { readonly asker: Requester | null },
   Reply,
 >(
-  host: GroupsHost,
+  host: Pick<GroupsHost, "queue" | "managers">,
   peer: KafkaPeer,
   coordinatorPartition: number,
   method: Method<Request, Reply>,

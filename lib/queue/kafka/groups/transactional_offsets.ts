@@ -12,6 +12,7 @@ import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
+import { whyNoTransaction } from "../producer_errors.ts";
 import { currentGrants } from "./consumer_commits.ts";
 import {
   type GroupsHost,
@@ -80,14 +81,16 @@ async function prepareCommits(
     partitions.map(({ partitionIndex }) => ({ partitionIndex, offset: null, errorCode }));
   if (!mayConsume(context, [topic])) return refuse(kafkaError.topicAuthorizationFailed);
   try {
+    // The cache of `host.queue` may still describe a deleted topic of the same name.
+    const raftGroupIds = (await host.topicIds.raftGroupsOf([topic])).get(topic);
+    if (raftGroupIds === undefined) return refuse(kafkaError.unknownTopicOrPartition);
     const generations = memberGenerations ?? await generationWithoutMember(host, group, topic);
-    const topicPartitions = (await host.queue.topic(topic)).partitions;
     return partitions.map((partition) => {
       const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
       const commitGeneration = typeof generations === "function"
         ? generations(topic, partitionIndex)
         : generations;
-      const raftGroupId = topicPartitions[partitionIndex]?.raftGroupId;
+      const raftGroupId = raftGroupIds[partitionIndex];
       const refused = (errorCode: KafkaErrorCode) => ({ partitionIndex, offset: null, errorCode });
       if (raftGroupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
       if ("errorCode" in commitGeneration) {
@@ -141,7 +144,7 @@ async function generationWithoutMember(
  */
 async function storeOffsets(
   host: GroupsHost,
-  { groupId: group, producerId, producerEpoch }: Request,
+  { transactionalId, groupId: group, producerId, producerEpoch }: Request,
   memberId: string | null,
   commits: readonly PartitionCommit[],
   context: RequestContext,
@@ -167,7 +170,9 @@ async function storeOffsets(
       toStore[index].errorCode = partitionError(errorFromWire(wireError as unknown as WireError));
     }
   } catch (thrown) {
-    const errorCode = errorCodeOf(thrown, context.version);
+    const errorCode = toTrilogError(thrown).code === "no_transaction"
+      ? await whyNoTransaction(host, context.peer, transactionalId, request)
+      : errorCodeOf(thrown, context.version);
     for (const commit of toStore) commit.errorCode = errorCode;
   }
 }

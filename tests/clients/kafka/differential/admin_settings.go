@@ -18,7 +18,7 @@ const (
 type settingChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
 func init() {
-	Register(Scenario{Name: "admin-setting-values", Run: adminScenario(settingValues)})
+	Register(Scenario{Name: "admin-setting-values", Slow: true, Run: adminScenario(settingValues)})
 	Register(Scenario{Name: "admin-setting-changes", Runs: 3, Run: adminScenario(changeSettings)})
 	Register(Scenario{Name: "admin-resources", Run: adminScenario(otherResources)})
 }

@@ -53,6 +53,7 @@ type Exchange struct {
 	versions  versionRange
 	isForced  bool
 	unchecked bool
+	isExact   bool
 	isFinal   []func(Side, kmsg.Response) bool
 	adjust    []func(Side, kmsg.Response)
 }
@@ -78,6 +79,9 @@ func Note(note string) Option { return func(e *Exchange) { e.Note = note } }
 
 // Unchecked sends a request that only prepares or cleans up. It is neither compared nor counted.
 func Unchecked() Option { return func(e *Exchange) { e.unchecked = true } }
+
+// ExactEpochs compares the values of leader epochs, and not only their presence.
+func ExactEpochs() Option { return func(e *Exchange) { e.isExact = true } }
 
 // Until repeats the request on each system until its response is final, for at most 20 seconds.
 // Only the last responses are compared.
@@ -152,6 +156,9 @@ func (e *Exchange) await(side Side, link *connection, written error) {
 		delay = min(delay, 100*time.Millisecond)
 		time.Sleep(delay)
 		response, outcome = link.roundTrip(e.Requests[side])
+	}
+	if side == Kafka && (outcome == TimedOut || outcome == Answered && slices.ContainsFunc(e.isFinal, isPending)) {
+		panic(kafkaTimeout(kmsg.NameForKey(e.Requests[side].Key()) + " " + render(e.Requests[side]) + "\nlast response: " + render(response)))
 	}
 	for _, edit := range e.adjust {
 		edit(side, response)

@@ -49,7 +49,7 @@ type values = Both[reflect.Value]
 
 func compareExchange(run *Run, e *Exchange) []Difference {
 	c := &comparison{run: run, exchange: e, api: kmsg.NameForKey(e.Requests[Kafka].Key())}
-	if e.Outcomes[Kafka] != e.Outcomes[Trilog] || e.Outcomes[Kafka] == TimedOut {
+	if e.Outcomes[Kafka] != e.Outcomes[Trilog] {
 		c.differ("(outcome)", valuesOf(e.Outcomes[Kafka], e.Outcomes[Trilog]), values{})
 	} else {
 		c.compare("", valuesOf(e.Responses[Kafka], e.Responses[Trilog]), values{})

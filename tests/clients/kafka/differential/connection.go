@@ -64,6 +64,8 @@ func (c *connection) finish(request kmsg.Request, err error) (kmsg.Response, str
 	}
 	var frame []byte
 	if err == nil {
+		// The time that was spent waiting for the other system does not count.
+		c.socket.SetDeadline(time.Now().Add(responseTimeout))
 		frame, err = c.readFrame()
 	}
 	if err != nil {

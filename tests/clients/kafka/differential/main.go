@@ -92,7 +92,7 @@ func runAll(systems *Systems, report *Report, selected []Scenario, alone bool) {
 		for index := 0; scenario.Alone == alone && index < runsOf(scenario); index++ {
 			slots <- struct{}{}
 			running.Go(func() {
-				newRun(systems, report, scenario, max(*seedFlag, 1)+uint64(index)).execute()
+				runSeed(systems, report, scenario, max(*seedFlag, 1)+uint64(index))
 				<-slots
 			})
 		}

@@ -79,7 +79,7 @@ func (c *comparison) equivalent(name string, pair Both[any]) (isEqual, isDecided
 	switch name {
 	case "LeaderEpoch", "CoordinatorEpoch":
 		// These epochs are Raft terms in trilog, so only their presence is compared.
-		isEqual = both(func(_ Side, epoch int64) bool { return epoch >= 0 })
+		isEqual = !c.exchange.isExact && both(func(_ Side, epoch int64) bool { return epoch >= 0 })
 	case "Generation", "MemberEpoch", "GroupEpoch", "AssignmentEpoch", "Epoch":
 		// trilog's groups share a counter for generations.
 		isEqual = both(func(_ Side, epoch int64) bool { return epoch > 0 })

@@ -21,8 +21,9 @@ export interface RunningSystems {
   readonly trilog?: string | undefined;
 }
 
+/** Finds a Go that is recent enough for this module. */
 function findGo(): string | null {
-  return findProgram("go", ["go"], ["version"]);
+  return findProgram("Go 1.26", ["go"], ["-C", import.meta.dirname!, "list", "-m"]);
 }
 
 /** Returns whether Java, Maven and Go are installed, and prints the name of each that is not. */

@@ -59,6 +59,26 @@ type Run struct {
 	ids      *idPairs
 	decks    map[[3]int16][]int16
 	cleanups []func()
+	// timeout is set if Kafka did not answer in time.
+	timeout kafkaTimeout
+}
+
+// kafkaTimeout describes a request that Kafka did not answer in time. It ends the run, because
+// there is nothing to compare trilog's response with.
+type kafkaTimeout string
+
+// runSeed runs a scenario with one seed. It repeats the run once if Kafka did not answer in time.
+func runSeed(systems *Systems, report *Report, scenario Scenario, seed uint64) {
+	run := newRun(systems, report, scenario, seed)
+	if run.execute(); run.timeout == "" {
+		return
+	}
+	fmt.Printf("Kafka did not answer in time, so %s runs again with seed %d\n", scenario.Name, seed)
+	run = newRun(systems, report, scenario, seed)
+	run.prefix = "again-" + run.prefix
+	if run.execute(); run.timeout != "" {
+		report.fail(run, scenario.Name+": Kafka did not answer in time, so trilog was not compared", string(run.timeout))
+	}
 }
 
 func newRun(systems *Systems, report *Report, scenario Scenario, seed uint64) *Run {
@@ -85,7 +105,10 @@ func (r *Run) execute() {
 // guarded reports a panic as a failure. A scenario panics if a response lacks a part that it needs.
 func (r *Run) guarded(work func()) {
 	defer func() {
-		if cause := recover(); cause != nil {
+		cause := recover()
+		if timeout, isTimeout := cause.(kafkaTimeout); isTimeout {
+			r.timeout = timeout
+		} else if cause != nil {
 			r.report.fail(r, fmt.Sprintf("%s stopped: %v", r.scenario.Name, cause), string(debug.Stack()))
 		}
 	}()

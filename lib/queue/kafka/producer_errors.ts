@@ -1,0 +1,34 @@
+/**
+ * This module explains why a producer has no open transaction. A partition or a group's coordinator
+ * only knows that it has none, but clients recover differently from each cause. Kafka Streams, for
+ * example, rejoins its group if it has been fenced, and stops after INVALID_TXN_STATE.
+ */
+
+import { coordinatorPartitionOf } from "../client/coordinators.ts";
+import { type ProducerIdentity, transactionalIdsMethod } from "../protocol/mod.ts";
+import type { KafkaPeer } from "./dispatcher.ts";
+import { kafkaError, type KafkaErrorCode } from "./error_codes.ts";
+import { type GroupsHost, requestOnBehalfOf } from "./groups/host.ts";
+
+/** Asks the producer's coordinator. The result is INVALID_TXN_STATE if that does not respond. */
+export async function whyNoTransaction(
+  host: Pick<GroupsHost, "queue" | "managers">,
+  peer: KafkaPeer,
+  id: string | null,
+  { producerId, producerEpoch }: ProducerIdentity,
+): Promise<KafkaErrorCode> {
+  const { invalidTransactionState, invalidProducerIdMapping, invalidProducerEpoch } = kafkaError;
+  if (!id) return invalidTransactionState;
+  const request = requestOnBehalfOf(
+    host,
+    peer,
+    coordinatorPartitionOf(id),
+    transactionalIdsMethod,
+    { id },
+  );
+  const response = await request.catch(() => null);
+  if (response === null) return invalidTransactionState;
+  const [current] = response.ids;
+  if (current?.producerId !== producerId) return invalidProducerIdMapping;
+  return current.producerEpoch === producerEpoch ? invalidTransactionState : invalidProducerEpoch;
+}
