@@ -39,6 +39,7 @@ const BATCH = 10;
 const BODY = "x".repeat(100);
 const ENTRIES = Array.from({ length: BATCH }, (_, at) => ({ Id: `m${at}`, MessageBody: BODY }));
 const POLL_SECONDS = 20;
+const SDK_ATTEMPTS = 3;
 
 /** The response during a failover, which an overloaded machine can cause. */
 class Unavailable extends Error {}
@@ -60,7 +61,13 @@ async function call(address: string, action: string, input: object, signal?: Abo
 
 export async function createQueue({ addresses }: SqsServers, QueueName: string): Promise<string> {
   const Attributes = { VisibilityTimeout: "300" };
-  return (await call(addresses[0], "CreateQueue", { QueueName, Attributes })).QueueUrl;
+  for (let attempt = 1;; attempt += 1) {
+    try {
+      return (await call(addresses[0], "CreateQueue", { QueueName, Attributes })).QueueUrl;
+    } catch (thrown) {
+      if (!(thrown instanceof Unavailable) || attempt === SDK_ATTEMPTS) throw thrown;
+    }
+  }
 }
 
 /** Sends, receives and deletes messages for some time, and leaves the queue empty. */
