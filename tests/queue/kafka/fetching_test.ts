@@ -81,7 +81,7 @@ Deno.test("only the first batch of a response exceeds its size limit", async () 
   const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadResponses());
   const batchCounts = async (maxBytes: number, partitionMaxBytes: number) => {
     const options = { maxBytes, partitionMaxBytes, partitions: [0, 1, 2] };
-    const request = { ...fetchRequest(0, options), sessionId: 0 };
+    const request = { ...fetchRequest(0, options), sessionEpoch: -1 };
     const response = await handler(request as never, { version: 11, clientId: null, peer: PEER });
     return response!.responses[0].partitions.map(({ records }) => records!.length);
   };
