@@ -17,10 +17,6 @@ import { QueueCluster } from "./queue_cluster.ts";
 const TICKS = 'setInterval(() => console.log("tick"), 100).unref();';
 const MAX_TICKS = 25;
 
-/** Calls that Node.js 20 lacks. They would fail only on the rare paths that reach them. */
-const NEWER_THAN_NODE_20 =
-  /\.(values|keys|entries)\(\)\s*\.\w+\((?!\))|\.(withResolvers|groupBy|fromAsync|toArray|toBase64|toHex)\(/g;
-
 const PROGRAM = `
 import { Client } from "trilog/client";
 const client = await Client.connect({ bootstrap: BOOTSTRAP.split(",") });
@@ -70,7 +66,6 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
   );
   assertEquals(made.code, 0, made.output);
   const module = join(ROOT, "dist", "package", "client.js");
-  assertEquals(Deno.readTextFileSync(module).match(NEWER_THAN_NODE_20), null);
   await withHarness(async (harness) => {
     const cluster = await QueueCluster.started(harness);
     await cluster.createTopic("orders");

@@ -346,7 +346,7 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
   /** Evicts the oldest checksum, except that of an open dispute. */
   private forgetOldest(byIndex: Map<Index, unknown>): void {
     if (byIndex.size <= MAX_CHECKSUMS) return;
-    byIndex.delete(byIndex.keys().find((index) => index !== this.disputedIndex)!);
+    byIndex.delete([...byIndex.keys()].find((index) => index !== this.disputedIndex)!);
   }
 
   private sendToAll(index: Index, wantsChecksums: boolean): void {
