@@ -4,6 +4,7 @@
  */
 
 import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { sqsGroupOf } from "../../queue/protocol/sqs.ts";
 import { clientCommand } from "./commands.ts";
 import type { Evidence, Finding } from "./evidence.ts";
 import type { QueueReport, RetentionReport, UnclaimedReport } from "./job_reports.ts";
@@ -105,6 +106,16 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   }
   // A new coordinator learns of a busy worker only when that worker renews its leases.
   if (workers === 0 && running === 0) {
+    // `trilog work` would take the messages away from the application that uses the queue.
+    if (group === sqsGroupOf(topic)) {
+      return {
+        level: "trouble",
+        text: `SQS queue ${topic} has no receiver, and ${jobs} in it`,
+        advice: "Start the program that receives from it. If it is a dead-letter queue, " +
+          "StartMessageMoveTask moves its messages back. To see them",
+        command: command(`job list ${group}`),
+      };
+    }
     return {
       level: "trouble",
       text: `Group ${group} has no worker, and ${jobs} in ${topic}`,

@@ -51,6 +51,14 @@ Deno.test("waiting jobs are a problem only if nothing will run them", () => {
   ]);
 });
 
+Deno.test("the advice for an SQS queue without a receiver does not take its messages", () => {
+  const queue = { ...HEALTHY, group: "sqs.logs", ready: 3, oldestReadyMs: 60_000, workers: 0 };
+  const [finding] = explainSubject("cluster", evidence({ queues: [queue] }))
+    .filter(({ level }) => level !== "fine");
+  assertEquals(finding.text, "SQS queue logs has no receiver, and 3 jobs wait in it");
+  assertStringIncludes(finding.command ?? "", "trilog job list sqs.logs");
+});
+
 Deno.test("dead and lost jobs are reported for an hour", () => {
   assertEquals(problemsOf({ dead: 2, sinceDeathMs: 5_000 }), [
     "suspect: Group g has 2 dead jobs in logs, and the newest died 5s ago",
