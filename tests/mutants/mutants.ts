@@ -27,6 +27,7 @@ import { sqsDeliveryMutants } from "./sqs_delivery.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { kafkaDataMutants } from "./kafka_data.ts";
+import { kafkaGroupMutants } from "./kafka_groups.ts";
 import { largeBatchMutants } from "./large_batches.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobSupplyMutants,
   ...ticketMutants,
   ...kafkaDataMutants,
+  ...kafkaGroupMutants,
   ...largeBatchMutants,
   ...workerMutants,
   ...lockMutants,

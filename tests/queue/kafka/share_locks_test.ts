@@ -3,8 +3,9 @@
  * time.
  */
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import type { GroupsHost } from "../../../lib/queue/kafka/groups/host.ts";
 import { shareHandlers } from "../../../lib/queue/kafka/share.ts";
@@ -22,8 +23,10 @@ const RENEWAL = { isRenewAck: true, maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxR
 const topicId = "id";
 
 /** Sets up one message in the topic `jobs`, and a share group `g` that starts before it. */
-async function shareWorld() {
+async function shareWorld(level: number = THIRD_LEVEL) {
   const world = new WorkWorld();
+  world.level = level;
+  world.newLeader();
   world.produce(0);
   const topics = new Map([[topicId, "jobs"]]);
   let made = 0;
@@ -96,7 +99,21 @@ async function shareWorld() {
         Array.from({ length: lastOffset - firstOffset + 1 }, (_, at) => firstOffset + at)
       );
     };
-    return { fetch, poll, connection };
+    /** Returns the number of newly acquired messages, and the size of their batches. */
+    const measure = async (maxBytes: number) => {
+      const response = await settle(ShareFetch!({
+        ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs: 200, minBytes: 1 },
+        ...{ maxBytes, maxRecords: 99, batchSize: 99, shareAcquireMode: 0, isRenewAck: false },
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
+        forgottenTopicsData: [],
+      }, context));
+      const { acquiredRecords, records } = response!.responses[0].partitions[0];
+      return {
+        count: acquiredRecords.reduce((sum, one) => sum + one.lastOffset - one.firstOffset + 1, 0),
+        bytes: [records ?? []].flat().reduce((sum, batch) => sum + batch.length, 0),
+      };
+    };
+    return { fetch, poll, measure, connection };
   };
   return { world, host, topics, set, settle, member };
 }
@@ -113,6 +130,18 @@ Deno.test("a share group delivers a message five times, or as often as is config
   );
   assertEquals(changed.map(({ value }) => value), ["earliest", "7"]);
 });
+
+for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
+  Deno.test(`a share fetch exceeds its size limit only for one message, at level ${level}`, async () => {
+    const { member, world } = await shareWorld(level);
+    for (let at = 0; at < 6; at += 1) world.produce(0, null, { trace: "x".repeat(3_000) });
+    const { measure } = member("a");
+    const limited = [await measure(5_000), await measure(8_000)];
+    assertEquals(limited.map(({ count }) => count), [2, 2]);
+    assert(limited[0].bytes <= 5_000 && limited[1].bytes <= 8_000);
+    assertEquals([(await measure(1)).count, (await measure(90_000)).count], [1, 2]);
+  });
+}
 
 Deno.test("a lock expires even though its member keeps fetching, unless it is renewed", async () => {
   const { member, set } = await shareWorld();

@@ -116,8 +116,10 @@ func init() {
 		Applies: func(d Difference) bool { return d.Values[Kafka].(int64) < d.Values[Trilog].(int64) },
 	}, Accepted{
 		API: "DescribeConfigs", Field: "Resources.Configs, Resources.Configs.Value",
-		When:    "`share.isolation.level` reports its effective value, `read_committed`, whatever was set.",
-		Reason:  "Share groups are work groups, which never run the jobs of an aborted transaction.",
-		Applies: func(d Difference) bool { return d.Note == groupIsolation },
+		When:   "`share.isolation.level` reports its effective value, `read_committed`, whatever was set.",
+		Reason: "Share groups are work groups, which never run the jobs of an aborted transaction.",
+		Applies: func(d Difference) bool {
+			return d.Note == groupIsolation && *d.Responses[Trilog].(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0].Value == "read_committed"
+		},
 	})
 }

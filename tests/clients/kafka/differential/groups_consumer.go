@@ -19,6 +19,7 @@ func init() {
 	Register(Scenario{Name: "group-consumer-joins", Runs: 2, Run: consumerJoins})
 	Register(Scenario{Name: "group-consumer-subscriptions", Runs: 1, Run: consumerSubscriptions})
 	Register(Scenario{Name: "group-consumer-timeout", Runs: 1, Run: consumerTimeout})
+	Register(Scenario{Name: "group-wide-pattern", Runs: 1, Slow: true, Alone: true, Run: consumerWidePattern})
 }
 
 type consumerMember struct {
@@ -307,7 +308,6 @@ func consumerSubscriptions(r *Run) {
 	subscribe([]string{}, "(", 0)
 	subscribe([]string{g.topic.Name, "not a topic"}, "", consumerPartitions)
 	subscribe([]string{}, "", 0)
-	// A pattern that matches this many topics has the same effect in trilog, at a higher cost.
 	many := []string{g.topic.Name}
 	for index := range 1_500 {
 		many = append(many, r.Name(fmt.Sprint("later-", index)))
@@ -316,6 +316,41 @@ func consumerSubscriptions(r *Run) {
 	subscribe([]string{}, "", 0)
 	subscribe([]string{}, regexp.QuoteMeta(r.Name(""))+"[s-t]", consumerPartitions)
 	g.describe(Note(groupPattern))
+}
+
+// consumerWidePattern subscribes to a pattern that matches more than 1,024 topics.
+func consumerWidePattern(r *Run) {
+	const count, perRequest = 1_050, 50
+	g := &consumerGroup{Run: r, name: r.Name("g"), tool: r.NewClient()}
+	for first := 0; first < count; first += perRequest {
+		create, remove := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000}, &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000}
+		for index := range perRequest {
+			name := r.Name(fmt.Sprint("t", first+index))
+			create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: -1})
+			remove.TopicNames = append(remove.TopicNames, name)
+		}
+		Send[kmsg.Response](g.tool, Same(create), Version(4), Unchecked())
+		// The next topics are created when these have leaders, so that both systems stay responsive.
+		ends := &kmsg.ListOffsetsRequest{ReplicaID: -1}
+		for _, name := range remove.TopicNames {
+			ends.Topics = append(ends.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}})
+		}
+		Send[kmsg.Response](g.tool, Same(ends), Version(3), Unchecked(), RetryOn(3, 5, 6))
+		r.Cleanup(func() { Send[kmsg.Response](g.tool, Same(remove), Version(5), Unchecked()) })
+	}
+	m := g.newMember(false)
+	m.edit = func(h *kmsg.ConsumerGroupHeartbeatRequest) {
+		h.SubscribedTopicNames, h.SubscribedTopicRegex = []string{}, new(regexp.QuoteMeta(r.Name("t"))+"[0-9]+")
+	}
+	Send[kmsg.Response](m.client, g.fullRequest(m), Version(1), Until(func(_ Side, response *kmsg.ConsumerGroupHeartbeatResponse) bool {
+		isRefused := response.ErrorCode != 0 && response.ErrorCode != 14
+		return isRefused || response.Assignment != nil && len(response.Assignment.Topics) == count
+	}), Adjust(func(s Side, response *kmsg.ConsumerGroupHeartbeatResponse) {
+		if response.ErrorCode == 0 && len(response.Assignment.Topics) != count {
+			r.Failf("%s assigned %d of %d topics", s, len(response.Assignment.Topics), count)
+		}
+		response.Assignment = nil
+	}))
 }
 
 // consumerTimeout has a member send heartbeats without ever releasing its revoked partitions.

@@ -59,6 +59,18 @@ Deno.test("a member that lost its generation keeps its identity", async () => {
   assertEquals(await codesOf({ ...late, memberId: "nobody" }), [25, 25, 25]);
 });
 
+Deno.test("a group leader that sends heartbeats but never assigns the partitions is removed", async () => {
+  using world = await GroupsWorld.start();
+  const { memberId, generationId } = await world.ask("JoinGroup", joinOf("g"), { version: 3 });
+  const member = { groupId: "g", memberId, generationId: generationId! };
+  const codes = [];
+  for (let round = 0; round < 3; round += 1) {
+    await world.advance(4_000);
+    codes.push((await world.ask("Heartbeat", member)).errorCode);
+  }
+  assertEquals(codes, [0, 0, 25]);
+});
+
 Deno.test("later versions request several groups at once, and identify topics by id", async () => {
   using world = await GroupsWorld.start();
   const newest = { version: 10 };

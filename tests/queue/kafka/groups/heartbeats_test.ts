@@ -6,7 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
+import { reserveGenerationMethod } from "../../../../lib/queue/protocol/mod.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
+import { commitOf, joinOf, NO_MEMBER } from "./fixture.ts";
 
 type Heartbeat = KafkaRequestInput<"ConsumerGroupHeartbeat">;
 type Assignment = {
@@ -146,6 +148,40 @@ Deno.test("a member may subscribe to thousands of topics, and a tool may remove 
   const members = [{ memberId: "", groupInstanceId: "i" }];
   const left = await cluster.kafka("LeaveGroup", 3, { groupId: "g", members });
   assertEquals([left.members[0].errorCode, await a.heartbeat()], [0, kafkaError.unknownMemberId]);
+});
+
+Deno.test("a member may commit for a topic that it does not read, and tools find that offset", async () => {
+  const cluster = await GroupCluster.start(1);
+  const a = new Member(cluster, "a");
+  await a.heartbeat({ ...a.full([]), subscribedTopicNames: ["other"] });
+  const member = { groupId: "g", memberId: "a", generationId: a.epoch };
+  const committed = await cluster.kafka("OffsetCommit", 9, { ...member, ...commitOf(0, 7) });
+  assertEquals(committed.topics[0].partitions[0].errorCode, kafkaError.none);
+  await cluster.failOver();
+  const { topics } = await cluster.kafka("OffsetFetch", 7, { groupId: "g", topics: null });
+  assertEquals(topics.map(({ name, partitions }) => [name, partitions[0].committedOffset]), [[
+    "t",
+    7,
+  ]]);
+});
+
+Deno.test("consumers cannot take the name of a share group, but a restore can", async () => {
+  const cluster = await GroupCluster.start(1);
+  const topics = [{ topicName: "t", partitions: [{ partitionIndex: 0, startOffset: 0 }] }];
+  await cluster.kafka("AlterShareGroupOffsets", 0, { groupId: "g", topics });
+  assertEquals(await new Member(cluster, "a").join(), kafkaError.groupIdNotFound);
+  const joined = await cluster.kafka("JoinGroup", 3, joinOf("g"));
+  assertEquals(joined.errorCode, kafkaError.inconsistentGroupProtocol);
+  const commit = async () => {
+    const request = { groupId: "g", ...NO_MEMBER, ...commitOf(0, 1) };
+    return (await cluster.kafka("OffsetCommit", 9, request)).topics[0].partitions[0].errorCode;
+  };
+  assertEquals(await commit(), kafkaError.groupIdNotFound);
+  // A backup of an earlier release may have both kinds of group under one name.
+  const { client, time } = cluster;
+  const reservation = { requestId: client.newRequestId(), group: "g", topic: "t" };
+  await time.settle(client.managers.request(reserveGenerationMethod, reservation, 20_000));
+  assertEquals(await commit(), kafkaError.none);
 });
 
 Deno.test("an instance id has one owner, and is released by epoch -2 across brokers and a failover", async () => {
