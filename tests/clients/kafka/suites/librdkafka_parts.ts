@@ -61,7 +61,9 @@ export function verdictOfPart(test: string, part: string, printed: string): Verd
   const description = decisive ? (decisive[1] ?? "").replace(/\S+#\w+-\d+ /, "") : "no case began";
   const caseName = description === "" ? name : `${name}: ${description}`;
   if (outcome === "failed") return { test: caseName, outcome, printed };
-  const hasPassed = outcome === "passed" && cases.some(([line]) => line.includes(": PASS"));
+  // Some parts do not report that they passed, so the skipped cases are counted instead.
+  const skipped = cases.filter(([line]) => line.includes(": SKIP"));
+  const hasPassed = outcome === "passed" && begun.length > skipped.length;
   return {
     test: Object.hasOwn(CASE_SELECTORS, part) ? caseName : name,
     outcome: hasPassed ? "passed" : "skipped",

@@ -42,6 +42,8 @@ Deno.test("a failure of a librdkafka part is named after the case that failed", 
   assertEquals(judge(...first, reported, second), "failed 0001_a.do_one: first");
   assertEquals(judge(), "failed 0001_a.do_one: no case began");
   assertEquals(judge(...first, passed), "passed 0001_a.do_one");
+  assertEquals(judge(second, passed), "passed 0001_a.do_one");
+  assertEquals(judge(passed), "skipped 0001_a.do_one");
   assertEquals(judge(second, "[ do_one:7: second: SKIP: no ]", passed), "skipped 0001_a.do_one");
 });
 
