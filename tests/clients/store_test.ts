@@ -31,9 +31,9 @@ Deno.test("a server's store works under TLS, survives kill -9, and appears in in
     const directory = join(servers.cluster.data, "1", "broker");
     const inspect = ["inspect", directory, "--group", "trilog.internal.groups/16"];
     const state = await harness.runOk([...inspect, "--at", "1000000"]);
-    assertStringIncludes(state.stdout, "maintenance");
+    assertStringIncludes(state, "maintenance");
     const records = await harness.runOk([...inspect, "--records"]);
-    assertStringIncludes(records.stdout, 'set "app/mode" to 11 bytes on a condition');
+    assertStringIncludes(records, 'set "app/mode" to 11 bytes on a condition');
     await harness.runOk(["verify", directory]);
   }));
 

@@ -9,19 +9,22 @@ import { type Figures, type Peer, versionOf } from "./peer.ts";
 /** The load has as many keys as that on etcd, and values of the same size. */
 const KEYS = Array.from({ length: 1_000 }, (_, number) => String(number));
 const VALUE = new Uint8Array(100).fill(97);
-const START_MS = 60_000;
+/** A stall of a busy machine lowers the figures, but must not end the run. */
+const PATIENT = { timeoutMs: 60_000 };
 
 /** Sets and then gets keys. Each of the two loads takes about 1.5 seconds. */
 export async function measureStore(kv: KeyValueStore, inFlight: number): Promise<Figures> {
-  await kv.revision({ timeoutMs: START_MS });
+  await kv.revision(PATIENT);
   const { signal } = new AbortController();
   const key = (number: number) => KEYS[number % KEYS.length];
   const load = (messages: number) => ({ messages: inFlight > 1 ? messages : 1_500, inFlight });
   const sets = await measure(load(60_000), signal, async (number) => {
-    await kv.set(key(number), VALUE);
+    await kv.set(key(number), VALUE, PATIENT);
   });
   const gets = await measure(load(150_000), signal, async (number) => {
-    if (await kv.get(key(number)) === null) throw new Error(`the key ${key(number)} is missing`);
+    if (await kv.get(key(number), PATIENT) === null) {
+      throw new Error(`the key ${key(number)} is missing`);
+    }
   });
   return { setPerSecond: sets.perSecond, setP50Ms: sets.p50Ms, getPerSecond: gets.perSecond };
 }
