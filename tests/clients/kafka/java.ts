@@ -14,6 +14,7 @@ const PROGRAMS = {
     library: "flink-connector-kafka-5.0.0-2.2.jar",
     options: ["-Xmx700m", "--add-opens=java.base/java.util=ALL-UNNAMED"],
   },
+  mirror: { library: "connect-mirror-4.3.2.jar", options: ["-Xmx512m"] },
   spring: { library: "spring-kafka-4.2.0.jar", options: ["-Xmx256m"] },
 } as const;
 
@@ -21,6 +22,7 @@ const PROGRAMS = {
 async function compile(javac: string, sources: string, directory: string): Promise<void> {
   const files = [...Deno.readDirSync(sources)].map(({ name }) => join(sources, name))
     .filter((path) => path.endsWith(".java")).sort();
+  if (files.length === 0) return;
   const text = files.map((path) => Deno.readTextFileSync(path)).join("");
   const compiled = join(directory, "classes", "sources.txt");
   if (existsSync(compiled) && Deno.readTextFileSync(compiled) === text) return;

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -91,9 +92,13 @@ var settingDifferences = []Accepted{{
 	API: "CreateTopics, DescribeConfigs", Field: "Topics.Configs.Value, Resources.Configs.Value, Resources.Configs.ConfigSynonyms.Value",
 	When:   "The defaults or effective values of retention, sizes, timestamps and durability differ.",
 	Reason: "trilog reports the value that [takes effect](#settings).",
-	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "min.insync.replicas", "unclean.leader.election.enable",
+	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "unclean.leader.election.enable",
 		"segment.bytes", "log.segment.bytes", "max.message.bytes", "message.max.bytes", "max.decompressed.message.bytes",
 		"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
+}, {
+	API: "CreateTopics", Field: "Topics.Configs.Value",
+	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](#settings).",
+	Applies: func(d Difference) bool { return settingOf(d) == "min.insync.replicas" && d.Is(2, 1) },
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
 	When: "A value such as `+2` or `TRUE` is reported in its canonical form.", Reason: "Kafka's DescribeConfigs reports that form too.",
@@ -106,7 +111,10 @@ var settingDifferences = []Accepted{{
 	When:   "More than 2 in-sync replicas, messages above 16 MiB and dead-letter topics of share groups are refused.",
 	Reason: "trilog could not honour them.",
 	Applies: func(d Difference) bool {
-		return d.Is(0, 40) && ofSettings("min.insync.replicas", "max.message.bytes", "errors.deadletterqueue.group.enable")(d)
+		_, value, _ := strings.Cut(d.Note, "=")
+		number, _ := strconv.Atoi(strings.TrimSpace(value))
+		highest, isLimited := map[string]int{"min.insync.replicas": 2, "max.message.bytes": 16842752}[settingOf(d)]
+		return d.Is(0, 40) && (isLimited && number > highest || settingOf(d) == "errors.deadletterqueue.group.enable")
 	},
 }, {
 	API: "CreateTopics", Field: "Topics.ErrorCode",

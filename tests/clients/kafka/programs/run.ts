@@ -76,6 +76,11 @@ const rows: Readonly<Record<string, Row>> = {
     KILLS,
   ),
   "connect": tested("Connect as shipped, and exactly once; worker killed", "Connect", JAVA, KILLS),
+  "mirror": tested(
+    "MirrorMaker 4.3.2: [moving from Kafka](moving-from-kafka.md)",
+    "MirrorMaker",
+    "kafka/programs/moving.ts",
+  ),
   "spring": tested("Spring Boot 4.2: `TopicBuilder`, retry topics", "Spring", CHECKS),
   "flink": tested("Flink 2.2: exactly-once sink", "Flink", ONCE, KILLS),
   "share": tested("`KafkaShareConsumer`", "KafkaShareConsumer", CHECKS),
