@@ -126,7 +126,11 @@ var settingDifferences = []Accepted{{
 	API: "DescribeConfigs", Field: "Resources.Configs",
 	When: "`min.insync.replicas` comes from the defaults, and brokers lack the settings of Kafka's internals.", Reason: "trilog has no dynamic broker settings.",
 	Applies: func(d Difference) bool {
-		return d.Note == "internals" || strings.Contains(fmt.Sprint(d.Values), "min.insync.replicas")
+		// The sources differ, so each system's entry is reported alone. Both must have the value 1.
+		return d.Note == "internals" || slices.ContainsFunc(d.Values[:], func(entry any) bool {
+			setting, _ := entry.(kmsg.DescribeConfigsResponseResourceConfig)
+			return setting.Name == "min.insync.replicas" && setting.Value != nil && *setting.Value == "1"
+		})
 	},
 }, {
 	API: "AlterConfigs, IncrementalAlterConfigs, DescribeConfigs", Field: "Resources.ErrorCode, Resources.Configs.ReadOnly, Resources.Configs.Value",

@@ -153,6 +153,10 @@ func (c *comparison) keyOf(side Side, name string, element reflect.Value) string
 	if element.Kind() != reflect.Struct {
 		return c.run.ids.keyOf(side, name, element.Interface())
 	}
+	// A new topic may have an id in only one of the systems, which must not prevent the pairing.
+	if created, isCreated := element.Interface().(kmsg.CreateTopicsResponseTopic); isCreated {
+		return created.Topic
+	}
 	key := ""
 	for _, name := range keyFields {
 		field := reflect.Indirect(element.FieldByName(name))
