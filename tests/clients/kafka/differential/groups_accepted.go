@@ -18,6 +18,7 @@ const (
 	groupClosedSession      = "the session was closed while it held the message"
 	groupNotHeld            = "the message is finished or was never delivered"
 	groupNoProtocol         = "the request names no protocol"
+	groupRestartedMember    = "a restarted static member commits with epoch 0"
 	groupIsolation          = "share.isolation.level was set to read_uncommitted"
 )
 
@@ -69,6 +70,11 @@ func init() {
 		Applies: func(d Difference) bool {
 			return len(d.Values[Trilog].([]byte)) == 0 && d.Responses[Trilog].(*kmsg.DescribeGroupsResponse).Groups[0].State == "CompletingRebalance"
 		},
+	}, Accepted{
+		API: "OffsetCommit", Field: "Topics.Partitions.ErrorCode",
+		When:    "A restarted static member that commits with epoch 0 gets error 113, like any other member.",
+		Reason:  "A member has epoch 0 only while it joins, and it then owns no partition.",
+		Applies: func(d Difference) bool { return d.Note == groupRestartedMember && d.Is(0, 113) },
 	}, Accepted{
 		API: "JoinGroup", Field: "ErrorCode",
 		When:    "A member whose protocols do not match is first given an id (79) and then refused.",

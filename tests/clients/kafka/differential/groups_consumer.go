@@ -27,6 +27,7 @@ type consumerMember struct {
 	client *Client
 	// assigned is the last assignment, and owned is what the member reports.
 	assigned, owned Both[[]int32]
+	isRestarted     bool
 	edit            func(*kmsg.ConsumerGroupHeartbeatRequest)
 }
 
@@ -184,7 +185,7 @@ func (g *consumerGroup) remove(index int) {
 // restart replaces a static member, which must first release its instance id.
 func (g *consumerGroup) restart(index int) {
 	former, next := g.members[index], g.newMember(false)
-	next.instance = former.instance
+	next.instance, next.isRestarted = former.instance, true
 	g.heartbeat(next, 0)
 	Send[kmsg.Response](former.client, former.withEpoch(-2).shortRequest)
 	g.members[index] = next
@@ -200,8 +201,12 @@ func (g *consumerGroup) commit() {
 	if g.Chance(3) {
 		offset = groupOffsetIn(g.other, 0, g.lastOffset)
 	}
-	// Epoch 0 is older than every assignment.
-	wrong := Pick(g.Run, m.withEpoch(0), m.withGeneration(1_000_000), m.withID("nobody"), groupOutsider(g.name))
+	// Epoch 0 is older than every assignment, except in Kafka those that a static member has taken over.
+	outdated := m.withEpoch(0)
+	if m.isRestarted {
+		outdated = m.withGeneration(1_000)
+	}
+	wrong := Pick(g.Run, outdated, m.withGeneration(1_000_000), m.withID("nobody"), groupOutsider(g.name))
 	committer := Pick(g.Run, m.groupIdentity, m.groupIdentity, wrong)
 	if g.Chance(3) {
 		committer.commitInTransaction(g.Run, g.tool, offset, Adjust(func(_ Side, response *kmsg.TxnOffsetCommitResponse) {

@@ -15,7 +15,7 @@ func init() {
 
 func groupStaleCommits(r *Run) {
 	consumers := newConsumerGroup(r)
-	first, second := consumers.newMember(false), consumers.newMember(false)
+	first, second := consumers.newMember(true), consumers.newMember(false)
 	consumers.add(first, nil)
 	outdated := first.groupIdentity
 	consumers.add(second, func() {})
@@ -24,6 +24,11 @@ func groupStaleCommits(r *Run) {
 	for _, committer := range []groupIdentity{outdated, first.withGeneration(1_000), first.groupIdentity} {
 		committer.commitInEveryVersion(r, consumers.tool, offset)
 	}
+	consumers.restart(0)
+	restarted := consumers.members[0]
+	offset.partition = Both[int32]{restarted.owned[Kafka][0], restarted.owned[Trilog][0]}
+	Send[kmsg.Response](consumers.tool, restarted.withEpoch(0).commitRequest(offset), Since(9), Note(groupRestartedMember),
+		Adjust(func(_ Side, response *kmsg.OffsetCommitResponse) { response.Topics[0].Partitions[0].Partition = 0 }))
 
 	classic := &classicGroup{Run: r, name: r.Name("classic"), tool: consumers.tool, topic: consumers.topic}
 	leader := classic.newMember(false)
