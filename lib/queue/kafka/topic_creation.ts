@@ -147,7 +147,10 @@ function validateTopic(
     const assignments = assignedBrokers(view, action, nodeIds, defaults.replicationFactor);
     return { name, partitions: assignments.length, config, assignments };
   }
+  const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
   const { partitionReplicas } = limits;
+  // Kafka notices that a factor is too high only when it places the partitions.
+  if (replicationFactor > partitionReplicas) requirePartitionCount(action, partitions, 1);
   // Any factor up to three is accepted, but the topic gets the cluster's number of replicas.
   const isSupported = replicationFactor >= 1 && replicationFactor <= partitionReplicas;
   if (replicationFactor !== USE_DEFAULT && !isSupported) {
@@ -155,7 +158,6 @@ function validateTopic(
       `each partition has ${defaults.replicationFactor} replicas, not ${replicationFactor}`;
     throw new KafkaRefusal(kafkaError.invalidReplicationFactor, `Cannot ${action}: ${reason}`);
   }
-  const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
   requirePartitionCount(action, partitions, 1);
   return { name, partitions, config, assignments: [] };
 }

@@ -135,7 +135,9 @@ var settingDifferences = []Accepted{{
 }, {
 	API: "AlterConfigs, IncrementalAlterConfigs, DescribeConfigs", Field: "Resources.ErrorCode, Resources.Configs.ReadOnly, Resources.Configs.Value",
 	When: "The settings of brokers are read-only, and a missing `broker.rack` is empty.", Reason: "Flags configure trilog's servers.",
-	Applies: func(d Difference) bool { return isOfBroker(d) && (d.Is(0, 42) || d.Is(40, 42) || d.Is(false, true) || settingOf(d) == "broker.rack" && d.Is(nil, "")) },
+	Applies: func(d Difference) bool {
+		return isOfBroker(d) && (d.Is(0, 42) || d.Is(40, 42) || d.Is(false, true) || settingOf(d) == "broker.rack" && d.Is(nil, ""))
+	},
 }}
 
 var securityDifferences = []Accepted{{

@@ -58,6 +58,11 @@ func changeTopics(a *adminRun) {
 			}
 		}
 	}
+	// Most of the deletions above need the latest version, so the others might not be drawn.
+	for range 5 {
+		request := &kmsg.DeleteTopicsRequest{TopicNames: []string{Pick(a.Run, names...)}, TimeoutMillis: adminTimeoutMs}
+		Send[kmsg.Response](a.c, Same(request), Versions(1, 5))
+	}
 }
 
 func drawTopic(r *Run, name string) kmsg.CreateTopicsRequestTopic {

@@ -10,7 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const retryTimeout = 20 * time.Second
+const (
+	retryTimeout          = 20 * time.Second
+	requestTimedOut int16 = 7
+)
 
 // Client has one connection to each system. It has at most one request in flight.
 type Client struct {
@@ -138,6 +141,10 @@ func Start[R kmsg.Response](c *Client, build Build, options ...Option) func() Bo
 		for _, side := range []Side{Kafka, Trilog} {
 			e.await(side, c.links[side], written[side])
 		}
+		timedOut := func(s Side) bool { return slices.Contains(ErrorCodes(e.Responses[s]), requestTimedOut) }
+		if timedOut(Trilog) && !timedOut(Kafka) && !c.run.isRepeated {
+			panic(&timeout{side: Trilog})
+		}
 		if !e.unchecked {
 			c.run.report.add(c.run, e, compareExchange(c.run, e))
 		}
@@ -158,7 +165,7 @@ func (e *Exchange) await(side Side, link *connection, written error) {
 		response, outcome = link.roundTrip(e.Requests[side])
 	}
 	if side == Kafka && (outcome == TimedOut || outcome == Answered && slices.ContainsFunc(e.isFinal, isPending)) {
-		panic(kafkaTimeout(kmsg.NameForKey(e.Requests[side].Key()) + " " + render(e.Requests[side]) + "\nlast response: " + render(response)))
+		panic(&timeout{Kafka, kmsg.NameForKey(e.Requests[side].Key()) + " " + render(e.Requests[side]) + "\nlast response: " + render(response)})
 	}
 	for _, edit := range e.adjust {
 		edit(side, response)

@@ -59,25 +59,29 @@ type Run struct {
 	ids      *idPairs
 	decks    map[[3]int16][]int16
 	cleanups []func()
-	// timeout is set if Kafka did not answer in time.
-	timeout kafkaTimeout
+	// timeout is set if the run has ended because a system did not answer in time.
+	timeout    *timeout
+	isRepeated bool
 }
 
-// kafkaTimeout describes a request that Kafka did not answer in time. It ends the run, because
-// there is nothing to compare trilog's response with.
-type kafkaTimeout string
+// timeout describes a request that a system did not answer in time.
+type timeout struct {
+	side    Side
+	details string
+}
 
-// runSeed runs a scenario with one seed. It repeats the run once if Kafka did not answer in time.
+// runSeed runs a scenario with one seed. It repeats the run once after a timeout, which an overloaded
+// machine can cause. In the second run, a timeout of trilog is compared like any other response.
 func runSeed(systems *Systems, report *Report, scenario Scenario, seed uint64) {
 	run := newRun(systems, report, scenario, seed)
-	if run.execute(); run.timeout == "" {
+	if run.execute(); run.timeout == nil {
 		return
 	}
-	fmt.Printf("Kafka did not answer in time, so %s runs again with seed %d\n", scenario.Name, seed)
+	fmt.Printf("%s did not answer in time, so %s runs again with seed %d\n", run.timeout.side, scenario.Name, seed)
 	run = newRun(systems, report, scenario, seed)
-	run.prefix = "again-" + run.prefix
-	if run.execute(); run.timeout != "" {
-		report.fail(run, scenario.Name+": Kafka did not answer in time, so trilog was not compared", string(run.timeout))
+	run.prefix, run.isRepeated = "again-"+run.prefix, true
+	if run.execute(); run.timeout != nil {
+		report.fail(run, scenario.Name+": Kafka did not answer in time, so trilog was not compared", run.timeout.details)
 	}
 }
 
@@ -106,8 +110,8 @@ func (r *Run) execute() {
 func (r *Run) guarded(work func()) {
 	defer func() {
 		cause := recover()
-		if timeout, isTimeout := cause.(kafkaTimeout); isTimeout {
-			r.timeout = timeout
+		if late, isTimeout := cause.(*timeout); isTimeout {
+			r.timeout = late
 		} else if cause != nil {
 			r.report.fail(r, fmt.Sprintf("%s stopped: %v", r.scenario.Name, cause), string(debug.Stack()))
 		}
