@@ -7,8 +7,9 @@ import { utf8 } from "../../base/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
-import { BatchBuilder } from "../batch/batch_writer.ts";
+import { BatchBuilder, checkMessage } from "../batch/batch_writer.ts";
 import { partitionOfKey } from "../batch/murmur2.ts";
+import { isLargeMessage, sizeLimitsOf } from "../batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../protocol/mod.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
 import { appendUniquePrefix, type UniqueDelivery } from "./job_ids.ts";
@@ -28,6 +29,16 @@ interface Append {
   readonly partition: number;
   readonly indexes: number[];
   bytes: number;
+}
+
+/** Returns whether a job fits only into a topic whose size limit has been raised. */
+export function isLargeJob({ message }: EncodedJob): boolean {
+  return isLargeMessage(message.value, message.sizeBytes);
+}
+
+/** Throws `message_too_large` if a job exceeds a topic's `maxMessageBytes`. */
+export function checkJobSize({ message }: EncodedJob, maxMessageBytes: number): void {
+  checkMessage(message.value, message.sizeBytes, sizeLimitsOf(maxMessageBytes));
 }
 
 /**

@@ -6,8 +6,9 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { principalName } from "../access/access.ts";
 import { type EncodedJob, encodeJob } from "../client/enqueue.ts";
-import { enqueueBatch } from "../client/enqueue_batch.ts";
+import { checkJobSize, enqueueBatch, isLargeJob } from "../client/enqueue_batch.ts";
 import { formatJobAddress } from "../client/job_address.ts";
+import { TopicAdmin } from "../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "./declarations/messages.ts";
@@ -25,14 +26,16 @@ export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
       const nowMs = queue.clock.wallMs();
       // One invalid message refuses the whole batch before anything is stored.
       const jobs = given.map((message, index) =>
-        messages === undefined ? jobOf(message, nowMs) : jobOfBatch(message, index, nowMs)
+        messages === undefined ? jobOf(message, nowMs) : namingIndex(index, () => jobOf(message, nowMs))
       );
+      const client = callerClient(queue, exchange);
+      if (messages !== undefined) await checkSizes(client, topic, jobs);
       // Programs that share a token may use the same request ids, so the content is hashed too.
       const caller = principalName(exchange.principal);
       const seed = request_id === undefined
         ? queue.newRequestId()
         : new RequestHash(caller, request_id, contentOf(given)).id;
-      const results = await enqueueBatch(callerClient(queue, exchange), topic, jobs, {
+      const results = await enqueueBatch(client, topic, jobs, {
         identityOf: (index) => new RequestHash("send", seed, index).number52,
         deadlineMs: exchange.remainingMs(),
       });
@@ -69,9 +72,21 @@ function jobOf(message: NewMessage, nowMs: number): EncodedJob {
   }, nowMs);
 }
 
-function jobOfBatch(message: NewMessage, index: number, nowMs: number): EncodedJob {
+/** Throws `message_too_large` if a job of a batch exceeds the topic's limit. */
+async function checkSizes(queue: Queue, topic: string, jobs: readonly EncodedJob[]): Promise<void> {
+  // Every topic accepts a job that is not large, so most batches need no request to the managers.
+  if (!jobs.some(isLargeJob)) return;
+  const [details] = await new TopicAdmin(queue).list([topic]);
+  if (details === undefined) return;
+  for (const [index, job] of jobs.entries()) {
+    namingIndex(index, () => checkJobSize(job, details.maxMessageBytes));
+  }
+}
+
+/** Calls `run`, and adds the index of a batch's message to its error. */
+function namingIndex<T>(index: number, run: () => T): T {
   try {
-    return jobOf(message, nowMs);
+    return run();
   } catch (thrown) {
     const error = toTrilogError(thrown);
     throw new TrilogError(error.code, `${error.message} (in messages[${index}])`, { cause: error });
