@@ -26,7 +26,9 @@ export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
       const nowMs = queue.clock.wallMs();
       // One invalid message refuses the whole batch before anything is stored.
       const jobs = given.map((message, index) =>
-        messages === undefined ? jobOf(message, nowMs) : namingIndex(index, () => jobOf(message, nowMs))
+        messages === undefined
+          ? jobOf(message, nowMs)
+          : namingIndex(index, () => jobOf(message, nowMs))
       );
       const client = callerClient(queue, exchange);
       if (messages !== undefined) await checkSizes(client, topic, jobs);

@@ -99,7 +99,8 @@ export class ClusterView implements TopicIds {
     try {
       const all = await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS);
       // Below level 3, a topic with the internal topic's name may belong to a user.
-      const metadata = this.host.level() < STORE_FEATURE.since ? all : withoutStore(all);
+      const level = this.host.level?.() ?? STORE_FEATURE.since;
+      const metadata = level < STORE_FEATURE.since ? all : withoutStore(all);
       this.serveFromCacheUntilMs = -Infinity;
       this.updateCache(metadata, names);
       await this.fetchNodeIds(metadata.brokers);

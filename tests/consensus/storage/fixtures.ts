@@ -61,7 +61,7 @@ export function storeSnapshot(
   log: LogStore,
   index: number,
   term: number,
-  state = new Uint8Array(100).fill(index),
+  state: Uint8Array = new Uint8Array(100).fill(index),
   membership = initialMembership,
 ) {
   const meta = { last: { index, term }, timeMs: command(index, term).timeMs, membership };
