@@ -69,8 +69,9 @@ export async function execute(
   const signal = AbortSignal.timeout(timeoutMs);
   const options = { args, ...commandOptions, signal, stdin: "null" } as const;
   const { success, code, ...output } = await new Deno.Command(command, options).output();
-  const decoder = new TextDecoder();
-  const [stdout, stderr] = [decoder.decode(output.stdout), decoder.decode(output.stderr)];
+  // A failing test of franz-go can print more than a string can hold, so only the end is kept.
+  const [stdout, stderr] = [output.stdout, output.stderr]
+    .map((bytes) => new TextDecoder().decode(bytes.subarray(-128 * 2 ** 20)));
   return { success, code, stdout, stderr, printed: stdout + stderr, timedOut: signal.aborted };
 }
 
