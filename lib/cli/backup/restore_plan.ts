@@ -94,8 +94,8 @@ export function checkRestorable(file: string, sizes = RESTORE_LIMITS): CheckedBa
   const warnings = new Set<string>();
   if (!summary.cluster.withData) {
     warnings.add(
-      "this backup holds no messages, committed offsets or job states, only the settings of " +
-        "topics and work groups, and users; `trilog cluster backup --with-data` includes them",
+      "this backup holds no messages, keys, committed offsets or job states, only the settings " +
+        "of topics and work groups, and users; `trilog cluster backup --with-data` includes them",
     );
   }
   const partitions = summary.topics.reduce((sum, topic) => sum + topic.partitions, 0);
