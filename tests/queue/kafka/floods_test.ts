@@ -202,7 +202,7 @@ Deno.test("attack: one request asks for thousands of partitions that do not exis
   using client = await world.client("b1");
   const partitions = Array.from({ length: 10_000 }, (_, at) => at + 1);
   const responses = await assertYields(() => client.fetch(0, { maxBytes: 1_000, partitions }));
-  assert(responses.every(({ errorCode }) => errorCode === 6));
+  assert(responses.every(({ errorCode }) => errorCode === 3));
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {

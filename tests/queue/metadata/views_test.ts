@@ -32,6 +32,8 @@ Deno.test("metadata for clients passes the protocol's own check", () => {
     topics: topicsView(state, null),
     brokers: brokersView(state),
     managers: [],
+    defaultRetentionMs: 0,
+    replicationFactor: 3,
   };
   const { answer: codec } = metadataMethod;
   assertEquals(codec.decode(codec.encode(response), "metadata"), response);
