@@ -11,11 +11,13 @@ import { controlBuild, sourcesCommand } from "./control.ts";
 
 /** The time limit, which is longer than any run in this file. */
 const TIMEOUT_MS = 180_000;
+/** The runs follow each other and leave no server behind, so they share their ports. */
+const BASE_PORT = portBlock();
 
 async function chaos(harness: Harness, ...words: string[]) {
   const directory = harness.temporaryDirectory();
   const page = join(directory, "run.html");
-  const common = ["--base-port", String(portBlock()), "--html", page];
+  const common = ["--base-port", String(BASE_PORT), "--html", page];
   const process = harness.start("chaos", ...words, ...common);
   await process.endInput();
   const code = await process.status(TIMEOUT_MS);
