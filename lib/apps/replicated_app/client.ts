@@ -243,8 +243,8 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   protected failedWithoutEffect(request: AnyRequest, { error, reason }: Attempts): Failed {
     const { op } = request;
     const code = error === null || error.retryable ? "unavailable" : error.code;
-    // Errors about membership changes are already complete sentences.
-    if (op === "member") return failed({ op, code, message: reason });
+    // Errors about membership changes and missing permissions are already complete sentences.
+    if (op === "member" || code === "not_authorized") return failed({ op, code, message: reason });
     const { noEffectError } = this.language.application.options;
     const message = `Cannot ${this.textOf(request)}: ${noEffectError?.text ?? ""}${reason}`;
     const leader = error?.leader === undefined ? {} : { leader: error.leader };
