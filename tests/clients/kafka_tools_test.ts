@@ -56,7 +56,7 @@ const commands: Readonly<Record<string, readonly [line: string, printed: RegExp]
   "get-offsets": ["GetOffsetShell --topic t", /t:0:116/],
   "consumer-groups": ["consumer.group.ConsumerGroupCommand --describe --group g", /g +t +0 +106/],
   "groups": ["GroupsCommand --list", /g +Classic +consumer/],
-  "streams-application-reset": ["StreamsResetter --application-id s --input-topics t", /Done/],
+  "streams-application-reset": ["StreamsResetter --application-id a --input-topics t", /Done/],
   "delete-records": ["DeleteRecordsCommand --offset-json-file FILE", /low_watermark: 5\n/],
   "configs": ["ConfigCommand --describe --all --topic t", /cleanup\.policy=delete/],
   "client-metrics": ["ClientMetricsCommand --list", /^(?!.*Exception)/s],
