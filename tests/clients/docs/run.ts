@@ -1,0 +1,134 @@
+/**
+ * This script runs pages of the manual as a reader would, and prints the first step of each that
+ * fails.
+ *
+ *     deno run -A tests/clients/docs/run.ts README.md docs/jobs/README.md
+ */
+
+import { existsSync } from "@std/fs";
+import { dirname, join } from "@std/path";
+import { binary } from "../../e2e/harness.ts";
+import { execute, findProgram, findPython, outputOf } from "../../programs.ts";
+import { readPage, ROOT } from "./page.ts";
+import { scriptOf } from "./script.ts";
+
+/**
+ * A page has its own network, so it can use the default ports and cannot reach a server of the
+ * user. It has its own process ids, so everything that it starts ends with it.
+ */
+const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
+const PAGE_TIMEOUT_MS = 300_000;
+
+/** The optional programs that pages use, each with the arguments that test it. */
+const OPTIONAL_PROGRAMS = {
+  curl: ["--version"],
+  jq: ["--version"],
+  kcat: ["-V"],
+  node: ["--version"],
+  python3: ["--version"],
+  promtool: ["--version"],
+};
+const PYTHON_MODULES = ["confluent_kafka", "kafka", "boto3"];
+
+/** Returns whether this machine can run a script. The missing programs are printed. */
+export function canRun(script: string): boolean {
+  const found = [
+    findProgram("unshare, with ip", ["unshare"], [...NAMESPACES, "ip", "link", "set", "lo", "up"]),
+    ...Object.entries(OPTIONAL_PROGRAMS)
+      .filter(([name]) => new RegExp(`\\b${name} `).test(script))
+      .map(([name, probe]) => findProgram(name, [name], probe)),
+    ...pythonsFor(script),
+  ];
+  return !found.includes(null);
+}
+
+/** Returns an interpreter for each optional Python module that the script imports. */
+function pythonsFor(script: string): (string | null)[] {
+  return PYTHON_MODULES.filter((name) => new RegExp(`\\b(import|from) ${name}\\b`).test(script))
+    .map(findPython);
+}
+
+let library: Promise<string> | undefined;
+
+/** Installs the client library as a package that both Node.js and Deno find from below `folder`. */
+async function installLibrary(folder: string): Promise<void> {
+  const bundle = ["bundle", "--quiet", "--platform", "deno", "lib/queue/client/mod.ts"];
+  library ??= outputOf([Deno.execPath(), ...bundle], { cwd: ROOT });
+  const target = join(folder, "node_modules/trilog");
+  const exports = { ".": "./client.js", "./client": "./client.js" };
+  Deno.mkdirSync(target, { recursive: true });
+  Deno.writeTextFileSync(join(target, "client.js"), await library);
+  const manifests = [
+    [target, { name: "trilog", version: "0.0.0", type: "module", exports }],
+    [folder, { type: "module", dependencies: { trilog: "*" } }],
+  ] as const;
+  for (const [directory, manifest] of manifests) {
+    Deno.writeTextFileSync(join(directory, "package.json"), JSON.stringify(manifest));
+  }
+}
+
+/** Creates the reader's directories in `folder`, and returns the reader's environment. */
+async function prepare(folder: string, script: string): Promise<Record<string, string>> {
+  const [home, bin, logs] = ["home", "bin", "logs"].map((name) => join(folder, name));
+  for (const directory of [home, bin, logs]) Deno.mkdirSync(directory);
+  Deno.symlinkSync(await binary(), join(bin, "trilog"));
+  Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
+  if (/["']trilog(\/client)?["']|REPOSITORY/.test(script)) await installLibrary(folder);
+  const inherited = Deno.env.toObject();
+  const pythons = pythonsFor(script).map((python) => dirname(python!));
+  return {
+    PATH: [bin, ...pythons, inherited.PATH].join(":"),
+    HOME: home,
+    // The self-extracting executable and Deno keep their caches, which take seconds to fill.
+    XDG_CACHE_HOME: inherited.XDG_CACHE_HOME ?? join(inherited.HOME, ".cache"),
+    ...inherited.DENO_DIR === undefined ? {} : { DENO_DIR: inherited.DENO_DIR },
+    LC_ALL: "C.UTF-8",
+    NO_COLOR: "1",
+    DENO_NO_UPDATE_CHECK: "1",
+    REPOSITORY: ROOT,
+    _logs: logs,
+  };
+}
+
+/**
+ * Runs the script of a page, and returns a report on the step that failed, or null if none did. A
+ * step waits for at most `patienceSeconds` for a condition.
+ */
+export async function runScript(
+  script: string,
+  { patienceSeconds = 60, timeoutMs = PAGE_TIMEOUT_MS } = {},
+): Promise<string | null> {
+  const folder = Deno.makeTempDirSync({ prefix: "trilog-docs-" });
+  try {
+    const environment = await prepare(folder, script);
+    const functions = Deno.readTextFileSync(join(import.meta.dirname!, "reader.sh"));
+    const path = join(folder, "page.sh");
+    const steps = ["ip link set lo up", `_patience=${patienceSeconds}`, script, "_finish"];
+    Deno.writeTextFileSync(path, [functions, ...steps].join("\n"));
+    const variables = Object.entries(environment).map((entry) => entry.join("="));
+    const limit = ["timeout", "--signal=KILL", String(timeoutMs / 1_000)];
+    const words = ["env", "-i", ...variables, ...limit, "unshare", ...NAMESPACES, "bash", path];
+    const { stdout, stderr } = await execute(words, { cwd: environment.HOME });
+    if (existsSync(join(folder, "logs/finished"))) return null;
+    if (stdout !== "") return stdout;
+    const logs = ["step", "printed"].map((name) => join(folder, "logs", name));
+    const last = logs.filter((log) => existsSync(log)).map((log) => Deno.readTextFileSync(log));
+    return `The page timed out or exited at ${last.join("").slice(0, 4_000)}${stderr}`;
+  } finally {
+    await execute(["rm", "-rf", folder]);
+  }
+}
+
+if (import.meta.main) {
+  for (const page of Deno.args) {
+    const [script, startMs] = [scriptOf(readPage(page)), performance.now()];
+    if (!canRun(script)) {
+      console.log(`${page}: skipped`);
+      continue;
+    }
+    const failure = await runScript(script, { patienceSeconds: 15, timeoutMs: 90_000 });
+    const seconds = Math.round((performance.now() - startMs) / 1_000);
+    console.log(`${page}: ${failure ?? `ok in ${seconds} s`}`);
+    if (failure !== null) Deno.exitCode = 1;
+  }
+}

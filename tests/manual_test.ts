@@ -1,0 +1,100 @@
+/**
+ * These tests check the manual without running it: every code block is run by a test or says why it
+ * is not, every link leads somewhere, and every page is at most two clicks from the README.
+ */
+
+import { assertEquals } from "@std/assert";
+import { existsSync, walkSync } from "@std/fs";
+import { basename, dirname, join, relative } from "@std/path";
+import { patternOfOutput } from "./clients/docs/expected_output.ts";
+import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "./clients/docs/page.ts";
+import { PENDING } from "./clients/docs/pending.ts";
+import { PROGRAMS } from "./clients/docs/script.ts";
+
+const SHELL = ["sh", "console"];
+const DATA = ["text", "json", "yaml", "ini", "http", "mermaid", "properties"];
+const REASONS_NOT_TO_RUN = /machine|Docker|Kubernetes|systemd|macOS|Windows|GitHub/;
+
+/** Returns a description of each code block of a page that no test would run. */
+function untestedBlocksOf(page: string, markdown: string): string[] {
+  const parts = partsOf(markdown);
+  return parts.flatMap((block, at) => {
+    if (block.kind !== "block") return [];
+    const { language, annotations, line } = block;
+    const problem = (text: string) => [`${page}:${line}: ${text}`];
+    const { "tested by": test, "not run": reason } = annotations;
+    if (test !== undefined && !(existsSync(join(ROOT, test)) && readPage(test).includes(page))) {
+      return problem(`${test} does not name this page`);
+    }
+    if (reason !== undefined && !REASONS_NOT_TO_RUN.test(reason)) return problem("it can be run");
+    if (reason !== undefined && !/not\s+(been\s+)?run/.test(proseOf(markdown))) {
+      return problem('the page does not say "not run"');
+    }
+    if (isExempt(block) || DATA.includes(language)) return [];
+    const file = annotations.file ?? annotations.append;
+    if (file !== undefined) {
+      const name = basename(file).replace(/\.\w+$/, "");
+      const isUsed = parts.some(({ text }, other) => other !== at && text.includes(name));
+      return isUsed ? [] : problem(`nothing runs ${file}`);
+    }
+    const isRun = "program" in annotations ? language in PROGRAMS : SHELL.includes(language);
+    return isRun ? [] : problem("the block lacks a language or an annotation");
+  });
+}
+
+function anchorsOf(page: string): string[] {
+  return [...proseOf(readPage(page)).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+    heading.toLowerCase().replaceAll(/[^\p{L}\d_\- ]/gu, "").replaceAll(" ", "-")
+  );
+}
+
+/** Returns the links of a page that stay within the repository. */
+function linksOf(page: string): { readonly path: string; readonly anchor?: string }[] {
+  const prose = proseOf(readPage(page)).replaceAll(/`[^`\n]*`/g, "");
+  return [...prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")(?!\w+:)([^)"\s]+)/g)].map(([, link]) => {
+    const [path, anchor] = link.split("#");
+    return { path: path === "" ? page : join(dirname(page), path), anchor };
+  });
+}
+
+Deno.test("every code block of the manual is run by a test, or says why it is not", () => {
+  const pages = allPages().filter((page) => !PENDING.includes(page));
+  assertEquals(pages.flatMap((page) => untestedBlocksOf(page, readPage(page))), []);
+});
+
+Deno.test("a code block that no test would run is reported", () => {
+  const count = (annotation: string, language: string) =>
+    untestedBlocksOf("docs/none", `${annotation}\n\`\`\`${language}\nx\n\`\`\`\n`).length;
+  assertEquals([count("", "sh"), count("", "json"), count("<!-- program -->", "js")], [0, 0, 0]);
+  const annotations = ["", "<!-- file: a.js -->", "<!-- not run: Docker -->"];
+  for (const annotation of [...annotations, "<!-- tested by: tests/run.ts -->"]) {
+    assertEquals(count(annotation, "js"), 1, annotation);
+  }
+});
+
+Deno.test("shown output matches other durations and times, but no other counts", () => {
+  const pattern = new RegExp(`^${patternOfOutput(["10 sent  in 3ms at 2026-01-02T03:04:05Z"])}$`);
+  assertEquals(pattern.test("10 sent in 1.2s at 2027-11-12T13:14:15.678Z\n"), true);
+  assertEquals(pattern.test("11 sent in 3ms at 2026-01-02T03:04:05Z\n"), false);
+});
+
+Deno.test("every link in a Markdown file leads to a file and a heading that exist", () => {
+  const others = ["lib", "tests"].flatMap((folder) => [
+    ...walkSync(join(ROOT, folder), { exts: [".md"], skip: [/node_modules|vendor/] }),
+  ]).map(({ path }) => relative(ROOT, path));
+  const broken = [...allPages(), "DESIGN.md", ...others].flatMap((page) =>
+    linksOf(page).filter(({ path, anchor }) =>
+      !existsSync(join(ROOT, path)) ||
+      (anchor !== undefined && path.endsWith(".md") && !anchorsOf(path).includes(anchor))
+    ).map(({ path, anchor = "" }) => `${page}: ${path}#${anchor}`)
+  );
+  assertEquals(broken, []);
+});
+
+Deno.test("every page of the manual is at most two clicks from the README", () => {
+  const next = (pages: readonly string[]) =>
+    pages.flatMap((page) => [page, ...linksOf(page).map(({ path }) => path)])
+      .filter((path) => path.endsWith(".md") && existsSync(join(ROOT, path)));
+  const reached = new Set(next(next(["README.md"])));
+  assertEquals(allPages().filter((page) => !reached.has(page)), []);
+});
