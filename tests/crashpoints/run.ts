@@ -2,11 +2,10 @@
  * This script implements `deno task crashpoints`, which takes several minutes. It crashes both
  * scripts after every disk operation in every crash mode, injects every possible disk error
  * followed by a crash, and flips a bit in every byte of a small directory. It prints a table for
- * each of these and records the total in tests/README.md, or exits with 1 if data was lost. The
- * arguments `"crash points"`, `"disk errors"` and `"flipped bytes"` select one table.
+ * each of these and exits with 1 if data was lost. The arguments
+ * `"crash points"`, `"disk errors"` and `"flipped bytes"` select one table.
  */
 
-import { recordResult } from "../readme_table.ts";
 import { brokerScript } from "./broker_script.ts";
 import { DISK_ERRORS } from "./disk_errors.ts";
 import { nodeScript } from "./node_script.ts";
@@ -129,5 +128,5 @@ for (const name of wanted) {
     console.error(`${failures} failed`);
     Deno.exit(1);
   }
-  await recordResult(`deno task crashpoints "${name}"`, `${attempts} runs, nothing lost`);
+  console.log(`${name}: ${attempts} runs, nothing lost`);
 }

@@ -1,8 +1,7 @@
 /**
  * This script (`deno task mutants`) applies one mutant at a time to a copy of the repository and
  * searches for a test that kills it. It tries the mutant's test files, the mutant's seeds, the
- * other fast tests of its area, and finally default seeds of the simulator. The result of a
- * complete run is recorded in tests/README.md.
+ * other fast tests of its area, and finally default seeds of the simulator.
  *
  *     --only=a,b     runs only these mutants
  *     --from=NAME    starts at this mutant
@@ -15,7 +14,6 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { MUTANTS } from "./mutants.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
-import { recordResult } from "../readme_table.ts";
 import { copyOfTree, mutated } from "./tree.ts";
 import { runDeno } from "../programs.ts";
 
@@ -137,5 +135,4 @@ try {
 }
 const verdict = `${killed} of ${mutants.length} mutants killed`;
 console.log(verdict);
-if (mutants.length === MUTANTS.length) await recordResult("deno task mutants", verdict);
 Deno.exit(killed === mutants.length ? 0 : 1);

@@ -1,9 +1,7 @@
 /**
  * This script implements `deno task scenarios [--real] [--seeds N] [--seed N] [--only TEXT]`. It
- * runs every scenario with 20 seeds in virtual time, or with one seed on the real clock, and
- * records the result in tests/README.md. `--seed` runs a single seed, and `--only` runs the
- * scenarios whose names contain a text. The result is not recorded for these options or for fewer
- * seeds.
+ * runs every scenario with 20 seeds in virtual time, or with one seed on the real clock. `--seed` runs
+ * a single seed, and `--only` runs the scenarios whose names contain a text.
  *
  * `--raft FILE` tests the implementation in a file, and `--assignment NAME` runs the scenarios of
  * one assignment of `docs/course`. A failed scenario writes a page that replays the run.
@@ -17,7 +15,6 @@ import { failureOf } from "../../lib/verify/failure/failure.ts";
 import { bundlePage } from "../../lib/course/lab/deno_page.ts";
 import { pageHtml, type PageParts } from "../../lib/course/lab/page_html.ts";
 import { Rejections } from "../../lib/verify/sim/rejections.ts";
-import { recordResult } from "../readme_table.ts";
 import { assignments } from "../../lib/course/scenarios/assignments.ts";
 import {
   implementationIn,
@@ -189,10 +186,5 @@ await Promise.all(Array.from({ length: real ? REAL_CLOCK_CONCURRENCY : 1 }, asyn
   for (const scenario of waiting) await playSeeds(scenario);
 }));
 if (total.failed > 0) Deno.exit(1);
-const isFullRun = seed === null && only === undefined && args.assignment === undefined &&
-  count >= (real ? 1 : VIRTUAL_SEEDS);
-if (isFullRun && implementation === referenceImplementation) {
-  const each = `${count} ${count === 1 ? "seed" : "seeds"} each`;
-  const result = `${chosen.length} scenarios passed with ${each}, in ${seconds(total.tookMs)}`;
-  await recordResult(`deno task scenarios${real ? " --real" : ""}`, result);
-}
+const each = `${count} ${count === 1 ? "seed" : "seeds"} each`;
+console.log(`${chosen.length} scenarios passed with ${each}, in ${seconds(total.tookMs)}`);

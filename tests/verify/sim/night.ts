@@ -1,9 +1,7 @@
 /**
  * This script implements `deno task sim:night [--seeds N] [--from N] [--cores N] [--systems
  * atm,kv,queue,cluster,servers] [--minutes N]`. It runs many seeds of every system in parallel
- * processes, and prints a failing seed immediately. `--minutes` or Ctrl-C ends a run early. The
- * result is written to tests/README.md after each batch, so that a killed run still leaves its
- * result.
+ * processes, and prints a failing seed immediately. `--minutes` or Ctrl-C ends a run early.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -13,7 +11,6 @@ import { exitStatus } from "../../../lib/terminal/program.ts";
 import { isDeployment, type SystemName, SYSTEMS } from "../../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
 import type { SimResult } from "../../../lib/verify/sim/simulate.ts";
-import { recordResult } from "../../readme_table.ts";
 
 const MAIN = join(import.meta.dirname!, "../../../main.ts");
 /**
@@ -102,28 +99,6 @@ function firstOf(system: SystemName): number {
   return isDeployment(system) ? CLUSTER_FROM : DENSE_FROM + 1;
 }
 
-/**
- * Returns the commit that is checked out, with a mark if the working tree differs from it in more
- * than documents.
- */
-async function commitOf(): Promise<string> {
-  const git = (...args: string[]) =>
-    new Deno.Command("git", { args, cwd: import.meta.dirname!, stderr: "null" }).output();
-  const { success, stdout } = await git("rev-parse", "--short=7", "HEAD");
-  if (!success) return "no commit";
-  const { code } = await git("diff", "--quiet", "HEAD", "--", ":/", ":(exclude,top,glob)**/*.md");
-  return new TextDecoder().decode(stdout).trim() + (code === 0 ? "" : "-dirty");
-}
-
-/**
- * Writes the results of the finished seeds. A short run does not overwrite the result of a full
- * one.
- */
-async function store(): Promise<void> {
-  if (seeds < SEEDS) return;
-  await recordResult("deno task sim:night", `${commit}: ${[...sums].map(textOf).join("; ")}`);
-}
-
 function textOf([system, { seeds, last, hours, faults, failed }]: [SystemName, Sum]): string {
   const verdict = failed.length === 0 ? "none failed" : `failed: ${failed.join(", ")}`;
   const amount = `${seeds.toLocaleString("en-US")} seeds up to ${last}`;
@@ -160,19 +135,15 @@ if (!isValid || systems.length === 0) {
   console.error("Cannot run simulations: a flag has no sensible value");
   Deno.exit(2);
 }
-const commit = await commitOf();
 const sums = new Map<SystemName, Sum>();
 const children = new Set<Deno.ChildProcess>();
 let stopped = false;
-/** Writes are serialised, because the file is formatted after each write. */
-let stored = Promise.resolve();
 Deno.addSignalListener("SIGINT", stop);
 const timer = minutes > 0 ? setTimeout(stop, minutes * 60_000) : undefined;
 const todo = batches();
 await Promise.all(Array.from({ length: cores }, async () => {
   for (const batch of todo) {
     await run(batch);
-    await (stored = stored.then(store));
     if (stopped) return;
   }
 }));

@@ -2,8 +2,8 @@
  * This script measures how quickly the simulator finds known bugs. Run it as `deno run -A
  * tests/verify/sim/put_back.ts [--only=a,b] [--seconds=N] [--from=N] [--dense]`. It reintroduces
  * each bug in a copy of the source tree, and searches the regular seeds and the dense seeds for one
- * that fails, using at most `--seconds` of CPU time per search. It prints a row for each bug, and
- * records the result of a full run in tests/README.md. `--dense` searches only the dense seeds.
+ * that fails, using at most `--seconds` of CPU time per search. It prints a row for each bug.
+ * `--dense` searches only the dense seeds.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -12,7 +12,6 @@ import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
 import type { AnyFaultKind } from "../../../lib/verify/sim/simulate.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
-import { recordResult } from "../../readme_table.ts";
 import { runDeno } from "../../programs.ts";
 import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
 
@@ -113,7 +112,4 @@ try {
 } finally {
   Deno.removeSync(copy, { recursive: true });
 }
-if (only === undefined) {
-  const command = "deno run -A tests/verify/sim/put_back.ts";
-  await recordResult(command, `${found} of ${tried} mistakes found within ${seconds} s each`);
-}
+console.log(`${found} of ${tried} mistakes found within ${seconds} s each`);
