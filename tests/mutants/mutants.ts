@@ -11,6 +11,7 @@ import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
+import { followerBatchingMutants } from "./follower_batching.ts";
 import { journalMutants } from "./journal.ts";
 import { lockMutants } from "./locks.ts";
 import { storeBackupMutants } from "./store_backups.ts";
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...pacingMutants,
   ...replicaMutants,
+  ...followerBatchingMutants,
   ...joinMutants,
   ...sqsActionMutants,
   ...jobIdMutants,

@@ -16,10 +16,11 @@
  * - If the group is new, it is the preferred leader. The others wait for at least three seconds.
  * - If the group has lost its leader, it is one of the remaining voters, chosen by a hash of the
  *   group's name. The others campaign only after the groups in which they are the first leader.
+ *   If the chosen voter turns out to have the shorter log, the other one takes over at once.
  */
 
 import type { Raft } from "../raft/raft.ts";
-import type { HardState, Input, ReplicaId, VoteRequest } from "../raft/types.ts";
+import type { HardState, Input, LogId, ReplicaId, VoteRequest } from "../raft/types.ts";
 import { extensionForGroupCountMs } from "./starvation.ts";
 
 /** A placeholder which means that the first leader is another member whose id is unknown. */
@@ -210,11 +211,9 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
     this.lastVoteRequestMs.set(from, nowMs).set(UNKNOWN_MEMBER, nowMs);
     if (replica.firstLeader === UNKNOWN_MEMBER) replica.firstLeader = from;
     if (replica.firstLeader !== from) return;
-    const localLast = replica.raft.last;
     // A candidate with a shorter log will not get this replica's vote, so there is no reason to
     // wait for that candidate.
-    const isBehind = last.term < localLast.term ||
-      last.term === localLast.term && last.index < localLast.index;
+    const isBehind = isShorter(last, replica.raft.last);
     this.firstLeaderCampaignMs.set(
       replica,
       isBehind ? -Infinity : this.firstLeaderCampaignMs.get(replica) ?? nowMs,
@@ -222,6 +221,26 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
     if (!replica.isWaitingForSlot) return;
     if (!this.isAwaitingOutcome(replica, nowMs)) this.enqueue(replica, this.retrying);
     else if (!this.awaitingOutcome.has(replica)) this.enqueue(replica, this.awaitingOutcome);
+  }
+
+  /**
+   * Gives priority to a replica whose group has lost its leader, if its campaign is due and the
+   * candidate that requested its vote cannot win with a shorter log. Returns whether the replica has
+   * a slot now.
+   */
+  takeOver({ last }: VoteRequest, replica: HostedReplica, nowMs: number): boolean {
+    const { raft, firstLeader } = replica;
+    if (firstLeader !== null || !isShorter(last, raft.last) || !raft.isCampaignDue(nowMs)) {
+      return false;
+    }
+    if (this.inFlight.has(replica)) return true;
+    if (this.inFlight.size >= MAX_CAMPAIGNS) {
+      this.enqueue(replica, this.preferred);
+      return false;
+    }
+    if (this.dequeue(replica)) this.context.activate(replica);
+    this.inFlight.set(replica, nowMs);
+    return true;
   }
 
   /** Records that this process opened a replica. */
@@ -340,6 +359,11 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
     replica.isWaitingForSlot = false;
     return this.queueByReplica.delete(replica);
   }
+}
+
+/** Whether a log that ends with `last` is less up to date than one that ends with `other`. */
+function isShorter(last: LogId, other: LogId): boolean {
+  return last.term < other.term || last.term === other.term && last.index < other.index;
 }
 
 /** Returns a hash of a group's name that is the same in every process. */

@@ -19,9 +19,17 @@ import type { Random } from "../../base/prng.ts";
 import type { PeerHandler, PeerTransport } from "../net/transport.ts";
 import { relaxedHeartbeatMs } from "../raft/heartbeat.ts";
 import { messageFromWire } from "../raft/message.ts";
-import type { Input, Membership, NodeInfo, ProgressStatus, ReplicaId } from "../raft/types.ts";
+import type {
+  Input,
+  Membership,
+  NodeInfo,
+  ProgressStatus,
+  ReplicaId,
+  VoteRequest,
+} from "../raft/types.ts";
 import { CampaignLimiter } from "./campaigns.ts";
 import { stateChecksumCodec } from "./divergence.ts";
+import { FollowerBatcher } from "./follower_batching.ts";
 import {
   claimCodec,
   coalescedHeartbeatCodec,
@@ -128,6 +136,7 @@ export class Host implements PeerHandler {
   private readonly logMarks: LogMarks;
   private readonly transfers: SnapshotTransfers;
   private readonly syncPacer: SyncPacer;
+  private readonly batcher: FollowerBatcher;
   private readonly context: ReplicaContext<Replica>;
   /**
    * The time of the last frame from each peer. `startedMs` applies to peers that have sent none.
@@ -150,6 +159,7 @@ export class Host implements PeerHandler {
     this.events = new RaftEvents(clock);
     this.startedMs = clock.monotonicMs();
     this.syncPacer = new SyncPacer(clock);
+    this.batcher = new FollowerBatcher(self, clock, heartbeatMs);
     this.tickMs = Math.max(MIN_TICK_MS, heartbeatMs / TICKS_PER_HEARTBEAT);
     const maxExtensionMs = MAX_EXTENSION_TIMEOUTS * electionTimeoutMs;
     this.starvationMonitor = new StarvationMonitor(this.tickMs, maxExtensionMs, this.startedMs);
@@ -211,6 +221,7 @@ export class Host implements PeerHandler {
     this.coalescer.forgetGroup(replica);
     this.campaigns.forget(replica);
     this.returningMembers.forget(replica);
+    this.batcher.forget(replica);
     this.transfers.forgetGroup(replica);
     replica.close();
   }
@@ -344,7 +355,7 @@ export class Host implements PeerHandler {
           replica.raft.term,
         );
         replica.step({ kind: "message", message });
-        if (message.kind === "vote_request") this.campaigns.onVoteRequest(message, replica, nowMs);
+        if (message.kind === "vote_request") this.onVoteRequest(message, replica, nowMs);
         break;
       }
       case FrameKind.quiesce:
@@ -383,6 +394,12 @@ export class Host implements PeerHandler {
     }
   }
 
+  /** Starts a campaign without waiting for the next tick if a vote request has made it due. */
+  private onVoteRequest(request: VoteRequest, replica: Replica, nowMs: number): void {
+    this.campaigns.onVoteRequest(request, replica, nowMs);
+    if (this.campaigns.takeOver(request, replica, nowMs)) this.tickReplica(replica, nowMs);
+  }
+
   // Event-loop turns and ticks.
 
   private replicaContext(): ReplicaContext<Replica> {
@@ -406,6 +423,7 @@ export class Host implements PeerHandler {
         this.unsynced.add(replica);
         this.scheduleTurn();
       },
+      beforeProposal: (replica, nowMs) => this.batcher.beforeProposal(replica, nowMs),
       starvationMonitor: this.starvationMonitor,
       wake: (replica, input) => this.coalescer.wake(replica, input && senderOf(input)),
       isQuiescentWith: (replica, member) => this.coalescer.isQuiescentWith(replica, member),

@@ -92,6 +92,7 @@ export class Replica {
   private readonly logger: Logger;
   private readonly rejoinFence: LogId | undefined;
   private readonly observer: ReplicaObserver | undefined;
+  private readonly batchesFollower: boolean;
   readonly applied: AppliedState;
   /** The membership that was last reported to the host. */
   private reportedMembership: Membership | null = null;
@@ -130,6 +131,7 @@ export class Replica {
     this.machine = options.machine;
     this.rejoinFence = options.rejoinFence;
     this.observer = options.observer;
+    this.batchesFollower = options.batchesFollower ?? false;
     this.logger = context.logger.with({ group: options.group });
     this.awakeSinceMs = context.clock.monotonicMs();
     this.totalPausedMs = context.starvationMonitor.totalPausedMs;
@@ -382,6 +384,9 @@ export class Replica {
         this.totalPausedMs < this.context.starvationMonitor.totalPausedMs || isVoteRequest(input)
       ) {
         this.tick(true, nowMs);
+      }
+      if (input.kind === "propose" && this.batchesFollower) {
+        this.context.beforeProposal(this, nowMs);
       }
       this.stepCore(input, nowMs);
     }

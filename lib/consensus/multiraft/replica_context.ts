@@ -38,6 +38,8 @@ export interface ReplicaContext<HostedReplica> {
   markDirty(replica: HostedReplica): void;
   /** Schedules a sync of the replica's log. */
   markUnsynced(replica: HostedReplica): void;
+  /** Reports a proposal of a replica that may serve one follower in batches. */
+  beforeProposal(replica: HostedReplica, nowMs: number): void;
   /** The measurements of how long this process was prevented from running. */
   readonly starvationMonitor: Pick<
     StarvationMonitor,

@@ -34,6 +34,12 @@ export interface ReplicaOptions {
   readonly store: LogStore;
   readonly raft: Omit<RaftOptions, "id">;
   readonly compaction: Compaction;
+  /**
+   * Whether one follower of a busy leader may receive its entries in batches (see
+   * `follower_batching.ts`). Groups whose followers serve clients leave this off, because their
+   * watches and stale reads would lag by a batch.
+   */
+  readonly batchesFollower?: boolean | undefined;
   /** The number of checkpoint bytes that are written at a time. Tests set this. */
   readonly sliceBytes?: number | undefined;
   /**

@@ -90,6 +90,8 @@ export class Leadership {
   needsNewRound = false;
   /** Whether there may be something to send to followers. */
   sendPending = true;
+  /** The follower whose entries the host wants to defer (see deferral.ts), or null. */
+  deferredFollower: ReplicaId | null = null;
 
   constructor(noop: Index, nowMs: number, leaseWaitUntilMs: number) {
     this.noop = noop;

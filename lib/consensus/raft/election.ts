@@ -188,6 +188,7 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
   if (request.preVote) {
     const granted = !refused && request.term > core.term && core.log.isUpToDate(request.last);
     core.send(voteResponse(core, request, granted));
+    if (!refused && !core.log.isUpToDate(request.last)) campaignInPlaceOf(core, request.from);
     return;
   }
   if (request.term > core.term) {
@@ -204,6 +205,22 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
     core.resetElectionTimer();
   }
   core.sendAfterSync(voteResponse(core, request, granted));
+}
+
+/**
+ * Makes a campaign due at once after this node refused a pre-vote for a shorter log. If the leader
+ * of three voters is gone, only this node can win, and waiting for its own timer would make failover
+ * slower whenever one follower lags (see deferral.ts). If the leader is not known to be the missing
+ * voter, or there are more voters, several nodes could react to the request and split the vote.
+ */
+function campaignInPlaceOf(core: Core, candidate: ReplicaId): void {
+  const { role, leader, hasFailureHint, membership: { voters, outgoing } } = core;
+  if (voters.length !== 3 || outgoing.length > 0 || !voters.includes(candidate)) return;
+  const hasLostLeader = role === "follower" && leader !== candidate &&
+    (hasFailureHint || leader !== null);
+  // The candidate refused this node's pre-vote while it still followed the leader.
+  const wasTooEarly = role === "pre_candidate" && core.votes.get(candidate) === false;
+  if (hasLostLeader || wasTooEarly) core.electionDeadlineMs = 0;
 }
 
 function voteResponse(core: Core, request: VoteRequest, granted: boolean): VoteResponse {

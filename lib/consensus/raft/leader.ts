@@ -15,7 +15,7 @@ import { renewDeadlineMs } from "./lease.ts";
 import { enterMembership, isJoint, validateTarget } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
 import { needsRound } from "./reads.ts";
-import { continueTransfer, replicate } from "./replication.ts";
+import { continueTransfer, replicate, sendDeferred } from "./replication.ts";
 import { EntryKind, type Input, type MembershipTarget, type ReplicaId } from "./types.ts";
 
 /**
@@ -145,6 +145,7 @@ export function transferLeadership(core: Core, to: ReplicaId): void {
   const deadlineMs = core.nowMs + core.options.electionTimeoutMs;
   leadership.leaseReleased = true;
   leadership.transfer = { to, deadlineMs, requested: false };
+  sendDeferred(core, leadership);
   continueTransfer(core, leadership);
 }
 

@@ -65,6 +65,8 @@ export class Progress {
   private inflights: Inflight[] = [];
   private inflightHead = 0;
   inflightBytes = 0;
+  /** The time that the follower took to acknowledge its last entries. */
+  lastAckDelayMs = 0;
 
   constructor(id: ReplicaId, next: Index, nowMs: number, sinceRound: number) {
     this.id = id;
@@ -99,9 +101,10 @@ export class Progress {
   }
 
   /** Records an acknowledgement up to `index`, and returns whether `match` advanced. */
-  recordAck(index: Index): boolean {
+  recordAck(index: Index, nowMs: number): boolean {
     while (this.inflightHead < this.inflights.length && this.oldest!.last <= index) {
       this.inflightBytes -= this.oldest!.bytes;
+      this.lastAckDelayMs = nowMs - this.oldest!.sentMs;
       this.inflightHead += 1;
     }
     if (this.inflightHead === this.inflights.length) this.clearInflights();

@@ -36,12 +36,14 @@ import { assembleReady } from "./ready.ts";
 import { onRemovalNotice } from "./removal.ts";
 import { forwardReads, onReadIndexRequest, onReadIndexResponse, read, tickReads } from "./reads.ts";
 import {
+  deferFollower,
   evictEntries,
   followerUnreachable,
   onAppendResponse,
   onFetchedFor,
   onHeartbeatResponse,
   onSnapshotSent,
+  sendDeferred,
 } from "./replication.ts";
 import { caughtUpMembers, isIdle, nextDeadlineMs, statusOf } from "./status.ts";
 import type {
@@ -111,6 +113,8 @@ export class Raft {
         return onSnapshotSent(core, input.to, input.ok);
       case "peer_unreachable":
         return onPeerUnreachable(core, input.peer);
+      case "defer_follower":
+        return deferFollower(core, input.follower);
       case "campaign":
         if (core.leader === null && core.leadership === null) scheduleEarlyElection(core);
         return;
@@ -211,6 +215,24 @@ export class Raft {
    */
   get leaseWaitUntilMs(): number | null {
     return this.core.leadership?.leaseWaitUntilMs ?? null;
+  }
+
+  /** The follower whose entries this leader was asked to defer, or null. */
+  get deferredFollower(): ReplicaId | null {
+    return this.core.leadership?.deferredFollower ?? null;
+  }
+
+  /** Returns the time that a follower of this leader took to acknowledge its last entries. */
+  lastAckDelayMs(follower: ReplicaId): number {
+    return this.core.leadership?.progress.get(follower)?.lastAckDelayMs ?? 0;
+  }
+
+  /**
+   * Returns the time at which this leader sent the oldest entries that a follower has not
+   * acknowledged, or null if there are none.
+   */
+  unacknowledgedSinceMs(follower: ReplicaId): number | null {
+    return this.core.leadership?.progress.get(follower)?.oldest?.sentMs ?? null;
   }
 
   /** A cheap way to read {@link RaftStatus.idle}. */
@@ -368,6 +390,8 @@ function onOtherMessage(
       if (isCurrentTerm) onHeartbeatResponse(core, message);
       return;
     case "read_index_request":
+      // The follower can serve the read only when it has the entries up to the read index.
+      if (core.leadership?.deferredFollower === message.from) sendDeferred(core, core.leadership);
       return onReadIndexRequest(core, message.from, message.context);
     case "read_index_response":
       if (isCurrentTerm) onReadIndexResponse(core, message.context, message.index);
@@ -429,6 +453,8 @@ function onFetched(core: Core, to: ReplicaId, entries: readonly Entry[]): void {
 function onCompacted(core: Core, snapshot: SnapshotMeta): void {
   const { log } = core;
   if (snapshot.last.index <= log.base.index) return;
+  // After the compaction, a follower would need the snapshot in place of its deferred entries.
+  if (core.leadership !== null) sendDeferred(core, core.leadership);
   log.compact(snapshot.last);
   core.memberships.compact(snapshot.last.index, snapshot.membership);
   if (core.leadership !== null) core.leadership.sendPending = true;

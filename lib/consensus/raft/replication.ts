@@ -8,6 +8,7 @@
 
 import type { Core, Leadership } from "./core.ts";
 import { advanceCommit } from "./commit.ts";
+import { isDeferred } from "./deferral.ts";
 import { requestedLeaseMs } from "./lease.ts";
 import { entryBytes } from "./log.ts";
 import type { Progress } from "./progress.ts";
@@ -18,8 +19,37 @@ import type { AppendResponse, Entry, HeartbeatResponse, Index, LogId, ReplicaId 
 export function replicate(core: Core, leadership: Leadership): void {
   if (!leadership.sendPending) return;
   leadership.sendPending = false;
-  for (const progress of leadership.progress.values()) sendTo(core, leadership, progress);
+  let deferred: Progress | null = null;
+  for (const progress of leadership.progress.values()) {
+    if (progress.id === leadership.deferredFollower) deferred = progress;
+    else sendTo(core, leadership, progress);
+  }
+  if (deferred !== null && !isDeferred(core, leadership, deferred)) {
+    sendTo(core, leadership, deferred);
+  }
   evictEntries(core);
+}
+
+/**
+ * Defers the entries of `follower` from now on, or of no follower if it is null. Entries that were
+ * deferred so far are sent at once, so that a series of deferrals cannot delay them for ever.
+ */
+export function deferFollower(core: Core, follower: ReplicaId | null): void {
+  const { leadership } = core;
+  if (leadership === null) return;
+  sendDeferred(core, leadership);
+  leadership.deferredFollower = follower;
+}
+
+/** Sends the deferred follower the entries that it lacks, within the flow control limits. */
+export function sendDeferred(core: Core, leadership: Leadership): void {
+  const { deferredFollower } = leadership;
+  const progress = deferredFollower === null
+    ? undefined
+    : leadership.progress.get(deferredFollower);
+  if (progress === undefined) return;
+  sendTo(core, leadership, progress);
+  leadership.sendPending = true;
 }
 
 /**
@@ -149,6 +179,8 @@ export function followerUnreachable(core: Core, leadership: Leadership, id: Repl
   if (progress?.state !== "replicate") return;
   progress.toProbe(progress.match + 1);
   progress.recordProbe(leadership.rounds.latest, core.nowMs);
+  // The other follower is now needed for a majority, so its entries can no longer be deferred.
+  leadership.sendPending = true;
 }
 
 /** Records a response, which proves that the sender followed this leader when `round` was sent. */
@@ -195,7 +227,7 @@ function onSnapshotAcknowledged(
 function onAccepted(core: Core, leadership: Leadership, progress: Progress, match: Index): void {
   // Ignore a stale response, and one that claims to match entries that this leader does not have.
   if (match < progress.match || match > core.log.last.index) return;
-  const matchAdvanced = progress.recordAck(match);
+  const matchAdvanced = progress.recordAck(match, core.nowMs);
   if (progress.state !== "replicate" && match >= core.log.base.index) progress.toReplicate();
   leadership.sendPending = true;
   if (!matchAdvanced) return;

@@ -343,6 +343,11 @@ export type Input =
    * prove, that the peer's process died.
    */
   | { readonly kind: "peer_unreachable"; readonly peer: ReplicaId }
+  /**
+   * The leader sends the entries that it has deferred, and then defers those of `follower` until
+   * the next such input. Null defers none. See deferral.ts.
+   */
+  | { readonly kind: "defer_follower"; readonly follower: ReplicaId | null }
   /** The host wants this node to lead. The node campaigns at once if there is no leader. */
   | { readonly kind: "campaign" }
   /**

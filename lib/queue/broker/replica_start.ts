@@ -101,6 +101,7 @@ function openReplica(
     ...storage,
     group: raftGroupName(manifest),
     raft: raftOptions(options),
+    batchesFollower: true,
     rejoinFence: manifest.rejoinFence.term === 0 ? undefined : manifest.rejoinFence,
   });
 }

@@ -191,6 +191,8 @@ export class SimNode extends SimMachine {
         entryCacheBytes: options.cacheBytes,
       },
       compaction: system.compaction,
+      // One node in three sends every entry to both followers, so that most runs cover both ways.
+      batchesFollower: this.world.nodes.indexOf(this) % 3 !== 2,
       sliceBytes: options.sliceBytes,
       rejoinFence: this.hostedGroups.rejoinFences.get(group.name),
     });

@@ -62,7 +62,7 @@ export interface Node {
   fatal: unknown;
 }
 
-type HostSettingKeys = "observer" | "quiesceAfterMs" | "lease" | "raft";
+type HostSettingKeys = "observer" | "quiesceAfterMs" | "lease" | "raft" | "batchesFollower";
 type LogSettingKeys = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
 type Settings = Partial<Pick<TestCluster, HostSettingKeys | LogSettingKeys>>;
 
@@ -86,6 +86,7 @@ export class TestCluster extends VirtualTime {
   observer: ((node: Node) => ReplicaObserver) | undefined;
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
+  batchesFollower = false;
   compaction: Compaction = "previous";
   /** Overrides of the production Raft settings. */
   readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
@@ -154,9 +155,10 @@ export class TestCluster extends VirtualTime {
     });
     const machine = this.newMachine();
     const raft = { ...raftOptions(TIMING, this.lease), ...this.raft };
-    const { compaction, sliceBytes } = this;
+    const { compaction, sliceBytes, batchesFollower } = this;
     const observer = this.observer?.(node);
-    node.host.open({ group, machine, store, raft, compaction, sliceBytes, observer });
+    const settings = { raft, compaction, sliceBytes, observer, batchesFollower };
+    node.host.open({ group, machine, store, ...settings });
   }
 
   kill(node: Node, kind: "kill" | "power" = "kill"): void {

@@ -53,6 +53,8 @@ class Schedule {
     else if (dice < 680) cluster.sync(id, random.between(1, 2));
     else if (dice < 760) cluster.apply(id);
     else if (dice < 860) this.tick(id);
+    else if (dice < 865) cluster.step(id, { kind: "defer_follower", follower: this.other() });
+    else if (dice < 870) cluster.step(id, { kind: "defer_follower", follower: null });
     else if (dice < 930) cluster.propose(cluster.leader()?.id ?? id, `c${dice}`);
     else if (dice < 945) cluster.read(id);
     else if (dice < 955) cluster.fetch(id);
@@ -116,6 +118,7 @@ class Schedule {
     const { cluster } = this;
     cluster.heal();
     for (const node of cluster.nodes.values()) if (!node.alive) cluster.restart(node.id);
+    for (const id of this.ids) cluster.step(id, { kind: "defer_follower", follower: null });
     for (let waited = 0; waited < 5_000; waited += 100) {
       cluster.advance(100);
       if (this.isRecovered()) return;
