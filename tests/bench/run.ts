@@ -1,7 +1,7 @@
 /**
- * This benchmark (`deno task bench`) measures the compiled binary and writes the first table of
- * docs/figures.md. Every result is the median of several rounds, and results that are compared come
- * from the same run.
+ * This benchmark (`deno task bench`) measures the compiled binary and prints the table "The
+ * client library" of docs/figures.md. Every result is the median of several rounds, and results
+ * that are compared come from the same run.
  */
 
 import { parseArgs } from "@std/cli/parse-args";

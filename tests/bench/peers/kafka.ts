@@ -17,6 +17,8 @@ import { type Peer, queueSetResizer, waitForPorts } from "./peer.ts";
 
 /** The JVM options that kafka-server-start.sh uses. */
 const JVM_OPTIONS = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
+/** The JIT compilers of three JVMs on two cores need minutes. */
+const WARM_UP_MS = 300_000;
 const CLUSTER_ID = "dHJpbG9nLWJlbmNoLXBlZQ";
 
 export const kafka: Peer = {
@@ -46,8 +48,13 @@ export const kafka: Peer = {
         return waitForPorts([port]);
       },
     };
-    // Only one failover is measured, because a kill and a restart take half a minute.
-    return { pids: () => pids, kafka: side, failover: () => measureFailovers(harness, brokers, 1) };
+    return {
+      pids: () => pids,
+      kafka: side,
+      warmUpMs: WARM_UP_MS,
+      // Only one failover is measured, because a kill and a restart take half a minute.
+      failover: () => measureFailovers(harness, brokers, 1),
+    };
   },
 };
 
@@ -87,6 +94,7 @@ log.segment.delete.delay.ms=0
 auto.create.topics.enable=false
 min.insync.replicas=2
 offsets.topic.num.partitions=5
+transaction.state.log.num.partitions=5
 group.initial.rebalance.delay.ms=0
 `,
   );

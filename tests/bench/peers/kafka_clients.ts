@@ -10,6 +10,7 @@ export const KAFKA_VERSION = "4.4.0";
 const LIBRARIES = join(import.meta.dirname!, "../../../dist/peers/kafka");
 const TOOLS = join(import.meta.dirname!, "../../clients/kafka/java/Tools.java");
 const TIMEOUT_MS = 180_000;
+const KCAT_TIMEOUT_MS = 60_000;
 /** The librdkafka of Debian 12 is too old to use leader hints (KIP-951), so this one is installed. */
 const CONFLUENT_KAFKA = "confluent-kafka==2.16.0";
 const VENV = join(LIBRARIES, "../python");
@@ -68,7 +69,7 @@ export class KafkaClients {
     const words = ["-P", "-b", kafka.bootstrap, "-t", topic, "-l", this.lines(size, messages)];
     const settings = ["-X", "acks=all", "-X", "queue.buffering.max.messages=200000"];
     const startMs = nowMs();
-    await outputOf(["kcat", ...words, ...settings]);
+    await outputOf(["kcat", ...words, ...settings], { timeoutMs: KCAT_TIMEOUT_MS });
     return { perSecond: messages / (nowMs() - startMs) * 1_000 };
   }
 

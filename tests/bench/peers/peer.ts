@@ -14,6 +14,8 @@ export interface QueueLoad {
   /** The message size in bytes. */
   readonly size: number;
   readonly inFlight: number;
+  /** The number of messages that trilog is sent. By default they take about 1.5 seconds. */
+  readonly messages?: number;
 }
 
 /** The interface of a system that speaks Kafka's protocol. */
@@ -32,6 +34,13 @@ export interface Nodes {
   /** The address of the first node, for loads that this interface does not cover. */
   readonly address?: string;
   readonly kafka?: KafkaEndpoint;
+  /** The addresses of the minimal replicators, separated by commas. */
+  readonly replicators?: string;
+  /**
+   * The length of the warm-up before the steady loads, if the system needs a long one. Such a system
+   * keeps running from one part to the next.
+   */
+  readonly warmUpMs?: number;
   /** Publishes with the native client. Returns `perSecond`, `p50Ms`, `p99Ms` and `serverMicros`. */
   publish?(load: QueueLoad): Promise<Figures> | null;
   /** Returns `setPerSecond`, `setP50Ms` and, for linearizable reads, `getPerSecond`. */
@@ -51,6 +60,8 @@ export interface Peer {
   readonly confirms: string;
   /** Whether this is another form of trilog, against which no ratio is computed. */
   readonly isOurs?: true;
+  /** The build of trilog that the system's harness runs. */
+  readonly binary?: string;
   /**
    * Returns the installed version. If the system cannot run here, prints the reason and returns
    * null.

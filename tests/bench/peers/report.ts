@@ -1,23 +1,17 @@
-/** This module writes the measurements to docs/ as raw results, a table of medians and a chart. */
+/** This module writes the measurements to docs/ as raw results, tables of medians and a chart. */
 
 import { join } from "@std/path";
 import { outputOf } from "../../programs.ts";
 import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
 import { barChart } from "./chart.ts";
+import { comparisonTable, type Result } from "./comparison.ts";
+import { type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
 import type { Peer } from "./peer.ts";
 import { median } from "../figures.ts";
-import { formatFigure, PARTS, type Row } from "./rows.ts";
+import { formatFigure, PARTS } from "./rows.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../docs");
 const RESULTS = join(DOCS, "figures/peers.jsonl");
-
-export interface Result {
-  readonly row: string;
-  readonly round: number;
-  readonly system: string;
-  readonly version: string;
-  readonly value: number;
-}
 
 /** Returns the median of each system that has results for the row. */
 function mediansOf(results: readonly Result[], { title }: Row): Map<string, number> {
@@ -40,13 +34,48 @@ function ratioOf(
     .toFixed(1);
 }
 
+function rowsOf({ loads }: Part): Row[] {
+  return loads.flatMap(({ rows }) => rows);
+}
+
 function rowsIn(results: readonly Result[]): Row[] {
-  return PARTS.flatMap(({ loads }) => loads.flatMap(({ rows }) => rows))
-    .filter(({ title }) => results.some(({ row }) => row === title));
+  return PARTS.flatMap(rowsOf).filter(({ title }) => results.some(({ row }) => row === title));
+}
+
+function partsIn(table: TableName): Part[] {
+  return PARTS.filter(({ tables = ["peers"] }) => tables.includes(table));
+}
+
+/** Returns the results for the table of all systems and for its chart. */
+function peerResults(results: readonly Result[]): Result[] {
+  const titles = new Set(partsIn("peers").flatMap(rowsOf).map(({ title }) => title));
+  return results.filter(({ row, system }) => titles.has(row) && system !== PREVIOUS);
+}
+
+/** Returns the tables that have results, by the names of their markers in docs/figures.md. */
+export function tablesOf(results: readonly Result[], peers: readonly Peer[]): Map<string, string> {
+  const besideFirstPeer = (table: TableName) =>
+    comparisonTable(
+      results,
+      partsIn(table).flatMap((part) => rowsOf(part).map((row) => [row, part.peers[0]] as const)),
+    );
+  const previousRows = rowsIn(results.filter(({ system }) => system === PREVIOUS));
+  const ofPeers = peerResults(results);
+  const tables = {
+    targets: besideFirstPeer("targets"),
+    previous: comparisonTable(results, previousRows.map((row) => [row, PREVIOUS] as const)),
+    transactions: besideFirstPeer("transactions"),
+    peers: ofPeers.length === 0 ? null : tableOf(ofPeers, peers),
+  };
+  return new Map(
+    Object.entries(tables).flatMap(([mark, table]) =>
+      table === null ? [] : [[mark, table] as const]
+    ),
+  );
 }
 
 /** Returns the table of medians. The first element of `peers` is trilog. */
-export function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
+function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
   const versions = new Map(results.map(({ system, version }) => [system, version]));
   const present = peers.filter(({ name }) => versions.has(name));
   const lines = rowsIn(results).map((row) => {
@@ -86,7 +115,10 @@ export async function saveResults(fresh: readonly Result[], peers: readonly Peer
   const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
   Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
   const chart = join(DOCS, "figures/peers.svg");
-  Deno.writeTextFileSync(chart, chartOf(results, peers));
+  Deno.writeTextFileSync(chart, chartOf(peerResults(results), peers));
   await outputOf([Deno.execPath(), "fmt", "--quiet", chart]);
-  await writeReadmeTable("peers", tableOf(results, peers), join(DOCS, "figures.md"));
+  const tables = tablesOf(results, peers);
+  // A run without `--previous` may have replaced all rows of this table.
+  if (!tables.has("previous")) tables.set("previous", "");
+  for (const [mark, table] of tables) await writeReadmeTable(mark, table, join(DOCS, "figures.md"));
 }

@@ -5,44 +5,10 @@
 
 import { formatInteger, median } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
-import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
-import type { Figures, Nodes } from "./peer.ts";
-
-/** The unit of a result. Higher is better only for rates. Plain counts are not compared. */
-export type Unit = "/s" | " ms" | " us" | " %" | " MiB" | "";
-
-export interface Row {
-  readonly title: string;
-  /** The key of this row's value in the results of its load. */
-  readonly field: string;
-  readonly unit: Unit;
-  readonly isInChart?: boolean;
-}
-
-export interface Context {
-  readonly clients: KafkaClients;
-  readonly kills: number;
-}
-
-/** One load and the table rows that it produces. */
-export interface Load {
-  readonly rows: readonly Row[];
-  /**
-   * The number of warm-up runs (default 1). If it is null, there is no warm-up and only one round.
-   */
-  readonly warmUps?: number | null;
-  /** Runs the load. Returns null if the system does not support it. */
-  run(nodes: Nodes, context: Context): Promise<Figures | null> | null | undefined;
-}
-
-export interface Part {
-  readonly name: string;
-  /** The systems that are compared with trilog. */
-  readonly peers: readonly string[];
-  /** Returns whether the required clients are installed. */
-  readonly canRun?: () => boolean;
-  readonly loads: readonly Load[];
-}
+import { EVERYDAY_PARTS } from "./everyday.ts";
+import { hasJava, hasKcat } from "./kafka_clients.ts";
+import { type Load, type Part, PREVIOUS, type Row, type Unit } from "./part.ts";
+import type { Nodes } from "./peer.ts";
 
 const ALL_PEERS = ["Kafka", "NATS JetStream", "RabbitMQ", "etcd"];
 const PARTITION_COUNTS = [1, 8, 64, 500];
@@ -52,6 +18,7 @@ const IDLE_MS = 3_000;
  * more because its loads are smaller.
  */
 const FIRST_WARM_UPS = { librdkafka: 4, producer: 8 };
+const TARGETS = { librdkafka: { Kafka: 1, [PREVIOUS]: 0.95 }, producer: {} };
 
 function shape(size: number, count: number): string {
   return `${size === 1_024 ? "1 KiB" : `${size} B`}, ${count} partition${count === 1 ? "" : "s"}`;
@@ -65,10 +32,15 @@ function rate(title: string, isInChart = false, field = "perSecond"): Row {
 function kafkaLoads(client: "librdkafka" | "producer", title: string, messages: number[]): Load[] {
   return PARTITION_COUNTS.flatMap((partitions) =>
     [100, 1_024].map((size, at): Load => ({
-      rows: [rate(`${title}, ${shape(size, partitions)}`, partitions === 8)],
+      rows: [{
+        ...rate(`${title}, ${shape(size, partitions)}`, partitions === 8),
+        targets: TARGETS[client],
+      }],
       warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS[client] : 1,
-      run: ({ kafka }, { clients }) =>
-        kafka && clients[client](kafka, { partitions, size, messages: messages[at] }),
+      run({ kafka }, { clients, scale }) {
+        const thousands = Math.ceil(messages[at] * scale / 1_000);
+        return kafka && clients[client](kafka, { partitions, size, messages: thousands * 1_000 });
+      },
     }))
   );
 }
@@ -156,9 +128,11 @@ const failover: Load = {
  */
 export const PARTS: readonly Part[] = [
   { name: "idle", peers: ALL_PEERS, loads: [idle] },
+  ...EVERYDAY_PARTS,
   {
     name: "librdkafka",
-    peers: ["Kafka"],
+    peers: ["Kafka", PREVIOUS],
+    tables: ["peers", "targets"],
     canRun: hasKcat,
     loads: kafkaLoads("librdkafka", "librdkafka", [1_000_000, 100_000]),
   },
@@ -179,7 +153,7 @@ export const PARTS: readonly Part[] = [
     ],
   },
   { name: "store", peers: ["trilog kv", "etcd"], loads: storeLoads },
-  { name: "failover", peers: ALL_PEERS, loads: [failover] },
+  { name: "failover", peers: [...ALL_PEERS, PREVIOUS], loads: [failover] },
 ];
 
 /** Formats a result with its unit. */

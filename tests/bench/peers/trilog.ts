@@ -18,6 +18,7 @@ export function trilog(binary: string): Peer {
   return {
     name: "trilog",
     confirms: "synced",
+    binary,
     version: () => versionOf(binary, "--version"),
 
     async start(harness) {
@@ -61,13 +62,12 @@ class Queue implements RestartableBrokers {
   }
 
   /** Works like `trilog bench produce`, but in this process, which stays warmed up. */
-  async publish({ queues, size, inFlight }: QueueLoad): Promise<Figures> {
+  async publish({ queues, size, inFlight, messages }: QueueLoad): Promise<Figures> {
     const topic = await this.topic(queues);
     this.client ??= await Client.connect({ bootstrap: this.servers.addresses });
     const producer = this.client.producer(inFlight === 1 ? { lingerMs: 0 } : {});
     await producer.prepare(topic);
-    // Each load takes about 1.5 seconds.
-    const messages = inFlight === 1 ? 2_000 : Math.round(4e7 / Math.sqrt(queues * size * 100));
+    messages ??= inFlight === 1 ? 2_000 : Math.round(4e7 / Math.sqrt(queues * size * 100));
     const load = { topic, partitions: queues, size, messages, inFlight };
     return await withServerMicros(this.pids, async () => {
       const { messagesPerSecond, p50Ms, p99Ms } = await produceMany(producer, load);
