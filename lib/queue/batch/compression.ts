@@ -6,8 +6,8 @@
 import * as zlib from "node:zlib";
 import { concatBytes } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { decodeLz4, encodeLz4 } from "./lz4.ts";
-import { decodeSnappy, encodeSnappy } from "./snappy.ts";
+import { decodeLz4, encodeLz4, encodeLz4InSteps } from "./lz4.ts";
+import { decodeSnappy, encodeSnappy, encodeSnappyInSteps } from "./snappy.ts";
 import { invalidBatch, tooLarge, UNPACKED_TOO_LARGE } from "./varint.ts";
 
 /** The codec numbers are stored in the attributes of batches, so never change one. */
@@ -115,13 +115,20 @@ export async function decompressInParts(
   throw invalidBatch(BYTES_FOLLOW);
 }
 
-/** Like {@link compress}, but awaits `yieldNow` after each chunk if the codec is gzip or zstd. */
+/** Like {@link compress}, but awaits `yieldNow` after each chunk. */
 export async function compressInParts(
   compression: Compression,
   bytes: Uint8Array,
   yieldNow: () => Promise<void>,
 ): Promise<Uint8Array> {
-  if (compression !== "gzip" && compression !== "zstd") return compress(compression, bytes);
+  if (compression === "none") return bytes;
+  if (compression === "lz4" || compression === "snappy") {
+    const steps = compression === "lz4" ? encodeLz4InSteps(bytes) : encodeSnappyInSteps(bytes);
+    for (let step = steps.next();; step = steps.next()) {
+      if (step.done) return step.value;
+      await yieldNow();
+    }
+  }
   if (compression === "zstd") requireZstd();
   const options = { chunkSize: maxZstdBytes(bytes.length) };
   const stream = compression === "gzip" ? zlib.createGzip() : zlib.createZstdCompress(options);

@@ -14,7 +14,7 @@
  */
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";
-import { DecodedBytes, findMatches } from "./lz77.ts";
+import { DecodedBytes, type EncodingSteps, findMatches, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 import { xxHash32 } from "./xxhash32.ts";
 
@@ -101,6 +101,10 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
 
 /** Encodes `bytes` as a frame of independent blocks. */
 export function encodeLz4(bytes: Uint8Array): Uint8Array {
+  return runAll(encodeLz4InSteps(bytes));
+}
+
+export function* encodeLz4InSteps(bytes: Uint8Array): EncodingSteps {
   const header = Uint8Array.of(0x04, 0x22, 0x4d, 0x18, VERSION | flag.independent, 0x40, 0);
   header[6] = xxHash32(header.subarray(4, 6)) >>> 8;
   const parts: Uint8Array[] = [header];
@@ -112,6 +116,7 @@ export function encodeLz4(bytes: Uint8Array): Uint8Array {
     const length = new Uint8Array(4);
     viewOf(length).setUint32(0, smaller ? block.length : block.length + STORED, true);
     parts.push(length, block);
+    yield;
   }
   parts.push(new Uint8Array(4));
   return concatBytes(parts);

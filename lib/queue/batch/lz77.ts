@@ -87,6 +87,17 @@ export class DecodedBytes {
   }
 }
 
+/** An encoder that yields between its steps, so that its caller can let other work run. */
+export type EncodingSteps = Generator<void, Uint8Array, undefined>;
+
+/** Runs all steps of an encoder without a break. */
+export function runAll(steps: EncodingSteps): Uint8Array {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
 /**
  * LZ4 requires that the last match starts at least 12 bytes before the end, and that the last 5
  * bytes are literals.

@@ -8,7 +8,7 @@
  */
 
 import { viewOf } from "../../base/bytes.ts";
-import { DecodedBytes, findMatches } from "./lz77.ts";
+import { DecodedBytes, type EncodingSteps, findMatches, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 
 /**
@@ -92,15 +92,26 @@ function littleEndian(bytes: Uint8Array, at: number, count: number): number {
   return number;
 }
 
+/** The number of bytes that are encoded in one step. No match reaches into an earlier step. */
+const STEP_BYTES = 1024 * 1024;
+
 /** Encodes `bytes` as one raw block. */
 export function encodeSnappy(bytes: Uint8Array): Uint8Array {
+  return runAll(encodeSnappyInSteps(bytes));
+}
+
+export function* encodeSnappyInSteps(bytes: Uint8Array): EncodingSteps {
   const writer = new SnappyWriter(bytes);
   let literalFrom = 0;
-  findMatches(bytes, 0, bytes.length, (at, count, distance) => {
+  const onMatch = (at: number, count: number, distance: number) => {
     writer.literal(literalFrom, at);
     writer.match(distance, count);
     literalFrom = at + count;
-  });
+  };
+  for (let from = 0; from < bytes.length; from += STEP_BYTES) {
+    findMatches(bytes, from, Math.min(bytes.length, from + STEP_BYTES), onMatch);
+    yield;
+  }
   writer.literal(literalFrom, bytes.length);
   return writer.output.subarray(0, writer.at);
 }
