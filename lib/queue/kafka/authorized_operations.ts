@@ -47,14 +47,19 @@ export function clusterOperations(client: Client): number {
 
 /**
  * Returns the operations on a group that the client may describe. Groups have no grants of their
- * own, so the operations follow from the permissions for the group's topics.
+ * own, so the operations follow from the permissions for the group's recorded `topics`, and for
+ * the topics to which its members have `subscribed`. Deleting depends only on the former.
  */
-export function groupOperations(client: Client, topics: readonly string[]): number {
+export function groupOperations(
+  client: Client,
+  topics: readonly string[],
+  subscribed: readonly string[] = [],
+): number {
   const mayConsume = (topic: string) => client.allows("consume", topic);
   // A group without recorded topics may have offsets in any topic.
   const mayDelete = (topics.length === 0 ? [CLUSTER] : topics).every(mayConsume);
   return bitsIf(true, "describe", "describeConfigs") |
-    bitsIf(topicsOrAny(topics).every(mayConsume), "read") |
+    bitsIf(topicsOrAny([...topics, ...subscribed]).every(mayConsume), "read") |
     bitsIf(mayDelete, "delete") |
     bitsIf(client.allows("admin", CLUSTER), "alterConfigs");
 }

@@ -47,4 +47,9 @@ Deno.test("each kind of group reports the operations that the user's grants allo
     assertEquals(groups[0].authorizedOperations, OF_CONSUMER & ~DELETE);
     const { results } = await kafka.ask("DeleteGroups", 1, { groupsNames: ["new", "classic"] });
     assertEquals(results.map(({ errorCode }) => errorCode), [groupAuthorizationFailed, none]);
+
+    await shop.join("idle", "member", []);
+    const idle = { groupIds: ["idle"], includeAuthorizedOperations: true };
+    const [described] = (await kafka.ask("ConsumerGroupDescribe", 0, idle)).groups;
+    assertEquals(described.authorizedOperations, OF_CONSUMER & ~DELETE);
   }));

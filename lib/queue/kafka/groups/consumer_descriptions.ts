@@ -1,6 +1,6 @@
 /** This module handles ConsumerGroupDescribe, which describes the groups of KIP-848. */
 
-import { describedTopics, visibleDescription } from "../../access/group_visibility.ts";
+import { visibleDescription } from "../../access/group_visibility.ts";
 import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { describeGroupMethod, type GroupDescription } from "../../protocol/mod.ts";
 import { groupOperations } from "../authorized_operations.ts";
@@ -33,7 +33,9 @@ export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"Consume
       const isEmptyOrClassic = description.members.length === 0 ||
         description.group.strategy === "kafka";
       if (isEmptyOrClassic) return groupWithError(groupId, kafkaError.groupIdNotFound);
-      const authorizedOperations = groupOperations(context.peer, describedTopics(description));
+      const { group: { topics }, members } = description;
+      const subscribed = members.flatMap((member) => member.topics);
+      const authorizedOperations = groupOperations(context.peer, topics, subscribed);
       return {
         ...await describedGroup(host, groupId, visible),
         ...request.includeAuthorizedOperations && { authorizedOperations },
