@@ -26,6 +26,7 @@ import {
 } from "../protocol/mod.ts";
 import { encodeCommand, type OffsetCommand } from "../partition/commands.ts";
 import { OffsetRanges } from "../partition/offset_ranges.ts";
+import { requireLevel } from "./feature_level.ts";
 import { firstMessageFrom } from "./fetching.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import {
@@ -117,6 +118,12 @@ export class CommittedOffsets {
    * errors as `Replica.propose`.
    */
   async change(partition: ServedPartition, command: OffsetCommand): Promise<Packable> {
+    // Only coordinator partitions store a leader epoch. A commit has one only if the cluster's
+    // feature level is at least 2, so the partition can leave level 1.
+    const hasEpoch = command.kind === "keep_offset" && command.leaderEpoch !== null;
+    if (hasEpoch && this.coordinators !== null && !usesCoordinators(partition)) {
+      await requireLevel(partition, COORDINATOR_LEVEL, this, "commit an offset in");
+    }
     const local = usesCoordinators(partition)
       ? null
       : await changeInPartition(partition, command, this);
