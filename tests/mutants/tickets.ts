@@ -41,6 +41,14 @@ export const ticketMutants: readonly Mutant[] = [
     killers: [TICKETS],
   },
   {
+    name: "abort-keeps-epoch-of-librdkafka",
+    file: "lib/queue/kafka/transactions.ts",
+    find: "needsNewEpoch ? kafkaError.unknownProducerId : errorCode",
+    put: "errorCode",
+    breaks: "librdkafka's next batch is rejected for its ticket, which can make an abort hang.",
+    killers: [TICKETS],
+  },
+  {
     name: "queued-request-uses-new-ticket",
     file: "lib/queue/kafka/tickets.ts",
     find: "requestNumber <= responseCount && ",

@@ -11,6 +11,7 @@ import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
+import { canBumpEpochInAbort } from "./client_software.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { featuresAt } from "./features.ts";
 import {
@@ -45,6 +46,8 @@ export interface KafkaPeer {
   readonly order: ProduceOrder;
   /** Reports when a response has been sent. The connection sets it when it starts. */
   responsePath?: ResponsePath;
+  /** Whether the client can obtain a new epoch during an abort. ApiVersions sets it. */
+  canBumpEpochInAbort?: boolean;
   /**
    * Sends requests to the managers on behalf of the client. The managers check the client's
    * permissions and record its operations in the audit log.
@@ -139,7 +142,10 @@ export class Dispatcher {
     const { rebootstrapRequired, none } = kafkaError;
     this.handlers = {
       ...handlers,
-      ApiVersions: (request) => this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none),
+      ApiVersions: (request, { peer }) => {
+        peer.canBumpEpochInAbort = canBumpEpochInAbort(request);
+        return this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none);
+      },
     };
   }
 

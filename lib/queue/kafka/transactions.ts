@@ -20,7 +20,7 @@ import {
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
-import { subjectOfId, withTicket } from "./coordinator_tickets.ts";
+import { subjectOfId, usesTickets, withTicket } from "./coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
 import {
@@ -51,29 +51,36 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
       const request = { id, ...producer, partitions: [], groups: [group] };
       return { errorCode: await addParticipants(host, context, request) };
     },
-    EndTxn: async ({ transactionalId: id, committed: commit, ...producer }, context) => {
-      const { peer, version } = context;
-      const request = { id, ...producer, commit, renew: false };
-      const forward = (ticket: string | null) =>
-        requestOnBehalfOf(host, peer, coordinatorPartitionOf(id), endTransactionMethod, {
-          ...request,
-          ticket,
-        });
-      const response = withTicket(
-        host,
-        context,
-        subjectOfId(id),
-        commit ? "commit" : "abort",
-        forward,
-      );
-      return { errorCode: await codeOf(response, version >= 2) };
-    },
+    EndTxn: endHandler(host),
     DescribeTransactions: async ({ transactionalIds }, { peer }) => ({
       transactionStates: await Promise.all(
         [...new Set(transactionalIds)].map((id) => describe(host, peer, id)),
       ),
     }),
     ListTransactions: listHandler(host),
+  };
+}
+
+/**
+ * Returns the handler of EndTxn. After a successful abort, it makes librdkafka obtain a new epoch,
+ * in which its batches need no ticket. librdkafka would neither resend nor discard a batch that is
+ * rejected for its ticket during the next abort, so that abort would hang.
+ */
+function endHandler(host: GroupsHost): Handler<"EndTxn"> {
+  return async ({ transactionalId: id, committed: commit, ...producer }, context) => {
+    const { peer, version } = context;
+    const request = { id, ...producer, commit, renew: false };
+    const forward = (ticket: string | null) =>
+      requestOnBehalfOf(host, peer, coordinatorPartitionOf(id), endTransactionMethod, {
+        ...request,
+        ticket,
+      });
+    const operation = commit ? "commit" : "abort";
+    const response = withTicket(host, context, subjectOfId(id), operation, forward);
+    const errorCode = await codeOf(response, version >= 2);
+    const isAborted = !commit && errorCode === kafkaError.none;
+    const needsNewEpoch = isAborted && peer.canBumpEpochInAbort === true && usesTickets(host);
+    return { errorCode: needsNewEpoch ? kafkaError.unknownProducerId : errorCode };
   };
 }
 

@@ -17,7 +17,6 @@ const CASE_SELECTORS: Readonly<Record<string, readonly string[]>> = {
     "temp queue, null bytes: false",
     "main queue, null bytes: true",
   ],
-  do_test_basic_producer_txn: [": without compression", ": with compression"],
   do_test_control_records_filtered: ["read_committed", "read_uncommitted"]
     .map((level) => `do_test_control_records_filtered:547: isolation.level=${level}`),
 };

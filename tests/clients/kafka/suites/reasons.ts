@@ -101,14 +101,6 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       `${ADMIN}DescribeConsumerGroups: DescribeConsumerGroups with main queue, request_timeout 1500`,
     ],
   }, {
-    reason: "It aborts while the first batch after an earlier abort is in flight. trilog rejects " +
-      "that batch once, and librdkafka then neither sends it again nor discards it.",
-    symptom: /txn\[4\]: [^\n]*Abort[^\n]* transaction\n(?![^]*txn\[5\])[^]*Failed to flush all/,
-    cases: [
-      `${TRANSACTIONS}basic_producer_txn: without compression`,
-      `${TRANSACTIONS}basic_producer_txn: with compression`,
-    ],
-  }, {
     reason: MARKERS,
     symptom: /consumer_lag \d+, expected|should be 7, but it is 2|Local: No offset stored/,
     cases: [
