@@ -57,6 +57,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       groups: broker.queue.groups,
       clusterId: () => directory.cluster,
       topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
+      assignments: broker.assignments,
       served: (topic, partition) => broker.servedReplica(topic, partition),
       upgradeFromLevel1: (partition) => broker.leaveFirstLevel(partition),
       hasConnection: (replicaId) => peers.hasConnection(replicaId),

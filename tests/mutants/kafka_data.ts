@@ -37,12 +37,27 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "append-time-shifts-timestamps",
-    file: "lib/queue/kafka/topic_rules.ts",
-    find: "const records = recordsUnlessLarge(batch);\n  if (records === null) {\n    if (crc32c",
-    put:
-      "const records = recordsUnlessLarge(batch);\n  if (records !== undefined) {\n    if (crc32c",
-    breaks: "Only the latest message of a batch gets the broker's time.",
-    killers: ["tests/queue/kafka/topic_rules_test.ts"],
+    file: "lib/queue/kafka/large_timestamps.ts",
+    find: "earliestMs === baseTimestampMs && maxTimestampMs === baseTimestampMs",
+    put: "true",
+    breaks: "Only the first message of a large batch gets the broker's time.",
+    killers: ["tests/queue/kafka/topic_settings_test.ts"],
+  },
+  {
+    name: "assigned-settings-ignored",
+    file: "lib/queue/kafka/topic_configs.ts",
+    find: "this.newerOptionsOf(topic, partition) ?? ",
+    put: "",
+    breaks: "A batch escapes a topic's limits while the managers respond slowly.",
+    killers: ["tests/queue/kafka/topic_settings_test.ts"],
+  },
+  {
+    name: "leader-epoch-dropped-at-level-1",
+    file: "lib/queue/broker/committed_offsets.ts",
+    find: "hasEpoch && this.coordinators !== null",
+    put: "false",
+    breaks: "A commit in a new cluster loses its leader epoch if its coordinator is slow.",
+    killers: ["tests/queue/kafka/committed_epoch_test.ts"],
   },
   {
     name: "cached-metadata-reports-unknown-topic",

@@ -4,6 +4,7 @@
  * when a line exceeds the default.
  */
 
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { checkMessage } from "../../queue/batch/batch_writer.ts";
 import {
@@ -15,6 +16,7 @@ import {
 import type { Client } from "../../queue/client/client.ts";
 import { encodeMessage } from "../../queue/client/outgoing.ts";
 import { messageLimitOf } from "../../queue/protocol/mod.ts";
+import { howToRaiseLimit } from "../../queue/protocol/message_limit.ts";
 import { readLineBatches } from "../../terminal/lines.ts";
 import { managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import type { MessageReader } from "./message_readers.ts";
@@ -29,14 +31,18 @@ export class TopicLimit {
   constructor(private readonly client: Client, private readonly topic: string) {}
 
   /** Reads lines. `lineBytes` returns the length of the longest line that can be within the limits. */
-  lines(
+  async *lines(
     input: AsyncIterable<Uint8Array>,
     lineBytes: (sizeLimits: SizeLimits) => number,
   ): AsyncGenerator<Uint8Array[], void, void> {
-    return readLineBatches(
-      this.watching(input),
-      () => lineBytes(this.sizeLimits ?? STANDARD_LIMITS),
-    );
+    try {
+      yield* readLineBatches(
+        this.watching(input),
+        () => lineBytes(this.sizeLimits ?? STANDARD_LIMITS),
+      );
+    } catch (thrown) {
+      throw this.withAdvice(thrown);
+    }
   }
 
   /** Returns a reader that throws `message_too_large` for a message that exceeds the limit. */
@@ -44,10 +50,22 @@ export class TopicLimit {
     return (line) => {
       const message = toMessage(line);
       if (message === null || line.length < LONG_LINE_BYTES) return message;
-      const { value, sizeBytes } = encodeMessage(message);
-      checkMessage(value, sizeBytes, this.sizeLimits ?? STANDARD_LIMITS);
-      return message;
+      try {
+        const { value, sizeBytes } = encodeMessage(message);
+        checkMessage(value, sizeBytes, this.sizeLimits ?? STANDARD_LIMITS);
+        return message;
+      } catch (thrown) {
+        throw this.withAdvice(thrown);
+      }
     };
+  }
+
+  /** Adds to the refusal of a large message how the limit is raised, unless it is the highest. */
+  private withAdvice(thrown: unknown): unknown {
+    const { code, message } = toTrilogError(thrown);
+    const isHighest = (this.sizeLimits?.valueBytes ?? 0) >= LARGEST_LIMITS.valueBytes;
+    if (code !== "message_too_large" || isHighest) return thrown;
+    return new TrilogError(code, `${message}; ${howToRaiseLimit(this.topic)}`, { cause: thrown });
   }
 
   /** Passes the input on, and requests the limit before a long line reaches the default. */

@@ -262,11 +262,13 @@ export function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number): 
   view.setUint32(field.crc, crc32c(batch, CRC_START));
 }
 
-/** Shifts the timestamps of all records in place. The bytes must not be shared. */
-export function shiftTimestamps(batch: Uint8Array, byMs: number): void {
-  const { baseTimestampMs, maxTimestampMs } = readBatchHeader(batch);
-  writeInt64(viewOf(batch), field.baseTimestamp, baseTimestampMs + byMs);
-  correctMaxTimestamp(batch, maxTimestampMs + byMs);
+/**
+ * Changes the timestamp of a batch in place, all of whose records have its base timestamp. The bytes
+ * must not be shared.
+ */
+export function setTimestamps(batch: Uint8Array, timestampMs: number): void {
+  writeInt64(viewOf(batch), field.baseTimestamp, timestampMs);
+  correctMaxTimestamp(batch, timestampMs);
 }
 
 /** Writes a safe integer as a big-endian int64. */

@@ -111,7 +111,7 @@ export class Broker {
   readonly queue: Client;
   private readonly coordinators: CoordinatorService;
   private readonly committedOffsets: CommittedOffsets;
-  private readonly assignments = new LatestAssignments();
+  readonly assignments = new LatestAssignments();
   /**
    * The users' permissions. They are unknown until the users have been loaded from a manager or
    * from the disk.

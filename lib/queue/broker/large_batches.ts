@@ -13,6 +13,7 @@ import { type BatchHeader, correctMaxTimestamp, readBatchHeader } from "../batch
 import { recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { validateLarge } from "../batch/large_validation.ts";
 import { type SizeLimits, sizeLimitsOf, whyTooLarge } from "../batch/size_limits.ts";
+import { howToRaiseLimit } from "../protocol/message_limit.ts";
 import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
@@ -47,6 +48,15 @@ export function newValidationMutex(): LargeBatchHost["validations"] {
  */
 export type BatchSource = "kafka" | "trilog" | "backup";
 
+/**
+ * Applies a topic's settings to a large batch, and returns the batch to store. `yieldNow` resolves
+ * in a later turn of the event loop.
+ */
+export type LargeBatchRule = (
+  batch: Uint8Array,
+  yieldNow: () => Promise<void>,
+) => Promise<Uint8Array>;
+
 /** Returns whether the validation for a single log entry has failed because a batch is large. */
 export function isTooLarge(thrown: unknown): boolean {
   return toTrilogError(thrown).code === "message_too_large";
@@ -67,13 +77,15 @@ export class LargeBatches {
 
   /**
    * Validates a large batch, and then calls `append`, which must propose it and resolve when it is
-   * committed. `signal` stops the work when the sender no longer waits.
+   * committed. `signal` stops the work when the sender no longer waits. `rule` may replace the
+   * batch after its size has been checked, and `append` receives the result.
    */
   async admit<Result>(
     batch: Uint8Array,
     source: BatchSource,
     signal: AbortSignal | null,
-    append: (header: BatchHeader) => Promise<Result>,
+    append: (header: BatchHeader, batch: Uint8Array) => Promise<Result>,
+    rule: LargeBatchRule | null = null,
   ): Promise<Result> {
     const { partition, clock } = this;
     const { validations, coordinators } = this.host!;
@@ -85,14 +97,14 @@ export class LargeBatches {
       throw new TrilogError("cancelled", `Cannot produce to ${partition.label}: ${reason}`);
     };
     return await this.inTurn(async () => {
-      const header = await validations.run(
-        "validate",
-        () => this.validate(batch, source, yieldNow),
-      );
+      const header = await validations.run("validate", async () => {
+        if (rule !== null) batch = await rule(batch, yieldNow);
+        return await this.validate(batch, source, yieldNow);
+      });
       await requireLevel(partition, THIRD_LEVEL, coordinators, "store a large batch in");
       await yieldNow();
       partition.requireLeader("produce to");
-      return await append(header);
+      return await append(header, batch);
     });
   }
 
@@ -160,9 +172,8 @@ function whyMessageTooLarge(batch: Uint8Array, max: SizeLimits): string | null {
 }
 
 function overLimitError({ label, topic }: Partition, reason: string): TrilogError {
-  const remedy = `\`trilog topic alter ${topic} --max-message-bytes SIZE\` raises the limit`;
   return new TrilogError(
     "message_too_large",
-    `Cannot send message to ${label}: ${reason}; ${remedy} up to 16 MiB`,
+    `Cannot send message to ${label}: ${reason}; ${howToRaiseLimit(topic)}`,
   );
 }

@@ -18,7 +18,7 @@ import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
 import { produceResponse } from "../partition/commands.ts";
 import { type BatchTicket, requireTicket, requireTrueDuplicate } from "./batch_tickets.ts";
-import { isTooLarge } from "./large_batches.ts";
+import { isTooLarge, type LargeBatchRule } from "./large_batches.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import { entriesOfLarge } from "../partition/pieces.ts";
 import {
@@ -66,10 +66,11 @@ export function appendLarge(
   source: "kafka" | "trilog",
   signal: AbortSignal | null,
   ticket: BatchTicket | null = null,
+  rule: LargeBatchRule | null = null,
 ): Promise<ResponseOf<typeof produceMethod>> {
-  const request = { batch, acks: "quorum", isLarge: true } as const;
-  const append = (header: BatchHeader) => appendChecked(partition, request, header, ticket);
-  return partition.largeBatches.admit(batch, source, signal, append);
+  const append = (header: BatchHeader, batch: Uint8Array) =>
+    appendChecked(partition, { batch, acks: "quorum", isLarge: true }, header, ticket);
+  return partition.largeBatches.admit(batch, source, signal, append, rule);
 }
 
 /**

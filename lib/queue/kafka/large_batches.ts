@@ -11,7 +11,7 @@ import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { type BatchHeader, readBatchHeader } from "../batch/batch_header.ts";
 import { isSplittable, splitBatch } from "../batch/split.ts";
 import type { BatchTicket } from "../broker/batch_tickets.ts";
-import { isTooLarge } from "../broker/large_batches.ts";
+import { isTooLarge, type LargeBatchRule } from "../broker/large_batches.ts";
 import { appendChecked, appendLarge, checkUnlessLarge, requireKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
@@ -37,7 +37,7 @@ export class LargeBatches {
   /**
    * Appends one batch and resolves when it is committed. A batch that does not have to wait is
    * proposed before this method returns. `signal` cancels a large batch when the client no longer waits
-   * for the response.
+   * for the response. `rule` applies only to a large batch.
    */
   async produce(
     peer: KafkaPeer,
@@ -45,12 +45,13 @@ export class LargeBatches {
     batch: Uint8Array,
     signal: AbortSignal | null,
     ticket: BatchTicket | null = null,
+    rule: LargeBatchRule | null = null,
   ): Promise<AppendResult> {
     const { raftGroupId } = partition;
     const storeLarge = () =>
       partition.largeBatches.areSupported
-        ? appendLarge(partition, batch, "kafka", signal, ticket)
-        : this.split(partition, batch, signal);
+        ? appendLarge(partition, batch, "kafka", signal, ticket, rule)
+        : this.split(partition, batch, signal, rule);
     if (this.queues.get(peer)?.has(raftGroupId) !== true) {
       const header = validateUnsplit(partition, batch);
       if (header !== null) return await append(partition, batch, header, ticket);
@@ -83,6 +84,7 @@ export class LargeBatches {
     partition: ServedPartition,
     batch: Uint8Array,
     signal: AbortSignal | null,
+    rule: LargeBatchRule | null,
   ): Promise<AppendResult> {
     const yieldToEventLoop = async () => {
       await sleep(this.clock, 0);
@@ -90,7 +92,10 @@ export class LargeBatches {
     };
     const parts = await this.splitMutex.run("split", async () => {
       await yieldToEventLoop();
-      return await splitBatch(batch, yieldToEventLoop);
+      const parts = await splitBatch(batch, yieldToEventLoop);
+      if (rule === null) return parts;
+      for (const [at, part] of parts.entries()) parts[at] = await rule(part, yieldToEventLoop);
+      return parts;
     });
     partition.requireLeader("produce to");
     for (const part of parts) requireKeys(partition, part);

@@ -126,11 +126,12 @@ async function append(
     firstBatches.requireInOrder(incoming, partition);
     const nowMs = host.clock.wallMs();
     const sent = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
-    const { batch, logAppendTimeMs } = applyTopicSettings(configs, topic, sent, nowMs);
+    const settings = configs.settingsOf(topic, index);
+    const { batch, logAppendTimeMs, rule } = applyTopicSettings(settings, topic, sent, nowMs);
     const ticket = batchTicketOf(context, partition);
     // A client that expects no response may disconnect immediately. Its batches are still stored.
     const signal = acks === 0 ? null : context.peer.signal;
-    const stored = batches.produce(context.peer, partition, batch, signal, ticket);
+    const stored = batches.produce(context.peer, partition, batch, signal, ticket, rule);
     partition.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
     const { baseOffset, duplicate } = await stored;
     const isStampedRetry = duplicate && baseOffset !== null && logAppendTimeMs !== NO_TIMESTAMP;

@@ -2,19 +2,25 @@
  * This module caches the topic settings that the managers store. Requests that describe or change
  * settings always fetch the settings from the managers. Batches are validated against the cache,
  * which is refreshed in the background while a topic is in use. Only the first batches for a topic
- * wait for a refresh.
+ * wait for a refresh. While the cache is older than the broker's assignments, the settings come from
+ * the partition's assignment, so a slow refresh lets no batch of a new topic pass unchecked.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import { withTimeout } from "../../base/retry.ts";
-import { AUTO_CREATE, topicOptionsMethod } from "../protocol/topic_options.ts";
+import { AUTO_CREATE, type TopicOption, topicOptionsMethod } from "../protocol/topic_options.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { noSuchTopicError } from "./outcomes.ts";
 import { effectiveValue, explicitSettings, NO_CONFIG, type TopicConfig } from "./configs.ts";
 import type { KafkaHost } from "./host.ts";
 
 type Options = ReadonlyMap<string, string>;
+
+/** Returns the value of a setting that applies to batches, or null if the topic does not set it. */
+export type ProduceSettings = (name: string) => string | null;
+
+const NO_SETTINGS: ProduceSettings = () => null;
 
 const MANAGER_TIMEOUT_MS = 3_000;
 /** The cache is refreshed when it is used and is older than this. */
@@ -29,6 +35,8 @@ export class TopicConfigs {
   private optionsByTopic: ReadonlyMap<string, Options> = new Map();
   private deletedTopics: ReadonlySet<string> = new Set();
   private refreshedAtMs = -Infinity;
+  /** The version of the broker's assignments at the time at which the cached settings were requested. */
+  private assignmentsVersion = 0;
   /**
    * The topics that have been written to recently. The set is cleared when the cache has not been
    * refreshed for twice `MAX_AGE_MS`.
@@ -40,7 +48,7 @@ export class TopicConfigs {
    */
   private pendingRefresh: Promise<void> | null = null;
 
-  constructor(private readonly host: Pick<KafkaHost, "clock" | "managers">) {}
+  constructor(private readonly host: Pick<KafkaHost, "clock" | "managers" | "assignments">) {}
 
   /** Fetches the current settings of a topic. Rejects if the topic does not exist. */
   async read(view: Pick<ClusterView, "read">, name: string): Promise<TopicConfig> {
@@ -92,19 +100,29 @@ export class TopicConfigs {
     return this.pendingRefresh = pendingRefresh;
   }
 
-  /** Returns the cached value of a setting, or null if the topic does not set it. */
-  cachedValue(topic: string, name: string): string | null {
+  /** Returns the newest settings that this broker has for a partition. */
+  settingsOf(topic: string, partition: number): ProduceSettings {
     if (this.host.clock.monotonicMs() - this.refreshedAtMs > MAX_AGE_MS) {
       void this.refresh().catch(() => {});
     }
-    const options = this.optionsByTopic.get(topic);
-    if (options === undefined) return null;
+    const options = this.newerOptionsOf(topic, partition) ?? this.optionsByTopic.get(topic);
+    if (options === undefined) return NO_SETTINGS;
     const config = { ...NO_CONFIG, options };
-    return explicitSettings(config).has(name) ? effectiveValue(config, name) : null;
+    const explicit = explicitSettings(config);
+    return (name) => explicit.has(name) ? effectiveValue(config, name) : null;
+  }
+
+  /** Returns the options in a partition's assignment, if the cache may be older than that. */
+  private newerOptionsOf(topic: string, partition: number): Options | null {
+    const { assignments } = this.host;
+    if (assignments === undefined || assignments.version <= this.assignmentsVersion) return null;
+    const options = assignments.replicaOf(topic, partition)?.produceOptions ?? null;
+    return options && mapOf(options);
   }
 
   private async refresh(): Promise<void> {
     this.refreshedAtMs = this.host.clock.monotonicMs();
+    const assignmentsVersion = this.host.assignments?.version ?? 0;
     try {
       const request = { consistency: "linearizable" } as const;
       const response = await this.host.managers.request(
@@ -112,14 +130,18 @@ export class TopicConfigs {
         request,
         MANAGER_TIMEOUT_MS,
       );
-      this.optionsByTopic = new Map(response.topics.map(({ topic, options }) => [
-        topic,
-        new Map(options.map(({ name, value }) => [name, value])),
-      ]));
+      this.optionsByTopic = new Map(
+        response.topics.map(({ topic, options }) => [topic, mapOf(options)]),
+      );
+      this.assignmentsVersion = assignmentsVersion;
       this.deletedTopics = new Set(response.deleted.map(({ topic }) => topic));
     } catch (thrown) {
       // Managers of earlier releases do not store these settings.
       if (toTrilogError(thrown).code !== "unsupported_version") throw thrown;
     }
   }
+}
+
+function mapOf(options: readonly TopicOption[]): Options {
+  return new Map(options.map(({ name, value }) => [name, value]));
 }

@@ -1,18 +1,18 @@
 /**
  * This module applies a topic's size and timestamp settings to the batches that Kafka clients send.
- * It decodes a batch only if the topic has a timestamp setting. A large batch is judged and changed
- * by its header alone, because decoding it in one turn of the event loop would stall the broker.
+ * It decodes a batch only if the topic has a timestamp setting. A large batch is decoded later, in
+ * steps (`large_timestamps.ts`).
  */
 
-import { crc32c } from "../../base/crc32c.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { CRC_START, readBatchHeader, shiftTimestamps } from "../batch/batch_header.ts";
-import { recordsAsStored, type StoredRecord, validateBatch } from "../batch/batch_reader.ts";
+import { readBatchHeader } from "../batch/batch_header.ts";
+import { recordsAsStored, validateBatch } from "../batch/batch_reader.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
-import { CorruptBatchError, TimestampOutOfRange } from "../batch/varint.ts";
-import { isTooLarge } from "../broker/large_batches.ts";
-import type { TopicConfigs } from "./topic_configs.ts";
+import { TimestampOutOfRange } from "../batch/varint.ts";
+import { isTooLarge, type LargeBatchRule } from "../broker/large_batches.ts";
+import { largeWithTimestamp, refusedInLarge } from "./large_timestamps.ts";
+import type { ProduceSettings } from "./topic_configs.ts";
 
 /** The timestamp of a message that has none, and the append time in a topic with `CreateTime`. */
 export const NO_TIMESTAMP = -1;
@@ -24,71 +24,89 @@ export class TimestampsRefused extends TimestampOutOfRange {
   }
 }
 
-/**
- * Returns the batch to append, and the time that its messages got if the topic uses
- * `LogAppendTime`. Throws if the topic's settings reject the batch.
- */
+export interface BatchToAppend {
+  readonly batch: Uint8Array;
+  /** The time that the messages get if the topic uses `LogAppendTime`. */
+  readonly logAppendTimeMs: number;
+  /** The work that remains to be done on a large batch, or null. */
+  readonly rule: LargeBatchRule | null;
+}
+
+/** Returns the batch to append. Throws if the topic's settings reject the batch. */
 export function applyTopicSettings(
-  configs: Pick<TopicConfigs, "cachedValue">,
+  settings: ProduceSettings,
   topic: string,
   batch: Uint8Array,
   nowMs: number,
-): { readonly batch: Uint8Array; readonly logAppendTimeMs: number } {
-  const limitOf = (name: string) => Number(configs.cachedValue(topic, name) ?? Infinity);
+): BatchToAppend {
+  const limitOf = (name: string) => Number(settings(name) ?? Infinity);
   const maxBytes = limitOf("max.message.bytes");
   // The partition applies higher limits itself, because the cache may lag behind a raise.
   if (batch.length > maxBytes && maxBytes < limits.batchBytes) {
     const reason = `the batch has ${batch.length} bytes, and max.message.bytes is ${maxBytes}`;
     throw new TrilogError("message_too_large", `Cannot produce to ${topic}: ${reason}`);
   }
-  if (configs.cachedValue(topic, "message.timestamp.type") === "LogAppendTime") {
-    return { batch: withTimestamp(batch, nowMs), logAppendTimeMs: nowMs };
+  if (settings("message.timestamp.type") === "LogAppendTime") {
+    if (!isLarge(batch)) {
+      return { batch: withTimestamp(batch, nowMs), logAppendTimeMs: nowMs, rule: null };
+    }
+    const rule: LargeBatchRule = (large, yieldNow) => largeWithTimestamp(large, nowMs, yieldNow);
+    return { batch, logAppendTimeMs: nowMs, rule };
   }
   const latestMs = nowMs + limitOf("message.timestamp.after.max.ms");
   const earliestMs = nowMs - limitOf("message.timestamp.before.max.ms");
-  if (latestMs < Infinity || earliestMs > -Infinity) requireBetween(batch, earliestMs, latestMs);
-  return { batch, logAppendTimeMs: NO_TIMESTAMP };
+  const isLimited = latestMs < Infinity || earliestMs > -Infinity;
+  const rule = isLimited ? requireBetween(batch, earliestMs, latestMs) : null;
+  return { batch, logAppendTimeMs: NO_TIMESTAMP, rule };
 }
 
-/** Validates a batch and returns its records, or null if it is large. */
-function recordsUnlessLarge(batch: Uint8Array): Iterable<StoredRecord> | null {
+/** Returns whether a batch is large, and validates it if it is not. */
+function isLarge(batch: Uint8Array): boolean {
   try {
     validateBatch(batch);
+    return false;
   } catch (thrown) {
-    if (isTooLarge(thrown)) return null;
+    if (isTooLarge(thrown)) return true;
     throw thrown;
   }
-  return recordsAsStored(batch);
 }
 
-function requireBetween(batch: Uint8Array, earliestMs: number, latestMs: number): void {
+/** Checks the timestamps of a batch. For a large batch, it returns the check instead. */
+function requireBetween(
+  batch: Uint8Array,
+  earliestMs: number,
+  latestMs: number,
+): LargeBatchRule | null {
   const isRefused = (ms: number) => ms !== NO_TIMESTAMP && (ms < earliestMs || ms > latestMs);
-  const records = recordsUnlessLarge(batch);
-  if (records === null) {
-    const { baseTimestampMs, maxTimestampMs } = readBatchHeader(batch);
-    if (isRefused(baseTimestampMs) || isRefused(maxTimestampMs)) throw new TimestampOutOfRange();
-    return;
+  if (!isLarge(batch)) {
+    const timesMs = Array.from(recordsAsStored(batch), ({ timestampMs }) => timestampMs);
+    refuse(timesMs.flatMap((timestampMs, index) => isRefused(timestampMs) ? [index] : []));
+    return null;
   }
-  const indexes = Array.from(records, ({ timestampMs }) => timestampMs)
-    .flatMap((timestampMs, index) => isRefused(timestampMs) ? [index] : []);
+  // A batch that was split is checked one part at a time, but clients count within the whole batch.
+  let checkedCount = 0;
+  return async (part, yieldNow) => {
+    const indexes = await refusedInLarge(part, isRefused, yieldNow);
+    refuse(indexes.map((index) => checkedCount + index));
+    checkedCount += readBatchHeader(part).count;
+    return part;
+  };
+}
+
+function refuse(indexes: readonly number[]): void {
   if (indexes.length > 0) throw new TimestampsRefused(indexes);
 }
 
 /**
  * Returns the batch with this timestamp in every record. Kafka sets a flag in the header instead,
- * which released builds and clients would refuse. A large batch is shifted, so that its latest
- * record has the timestamp.
+ * which released builds and clients would refuse.
  */
 function withTimestamp(batch: Uint8Array, timestampMs: number): Uint8Array {
-  const header = readBatchHeader(batch);
-  const records = recordsUnlessLarge(batch);
-  if (records === null) {
-    if (crc32c(batch, CRC_START) !== header.crc) throw new CorruptBatchError();
-    shiftTimestamps(batch, timestampMs - header.maxTimestampMs);
-    return batch;
-  }
   const builder = new BatchBuilder(batch.length);
-  for (const { key, value, headers } of records) builder.add(key, value, timestampMs, headers);
+  for (const { key, value, headers } of recordsAsStored(batch)) {
+    builder.add(key, value, timestampMs, headers);
+  }
+  const header = readBatchHeader(batch);
   const { producerId, producerEpoch, baseSequence, isTransactional, compression } = header;
   return builder.finish({ producerId, producerEpoch, baseSequence, isTransactional, compression });
 }

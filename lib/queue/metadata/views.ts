@@ -12,7 +12,7 @@ import type {
   TopicMetadata,
 } from "../protocol/mod.ts";
 import { isUntilDone } from "../protocol/topic_options.ts";
-import { raisedLimitOf } from "../protocol/message_limit.ts";
+import { isProduceOption, raisedLimitOf } from "../protocol/message_limit.ts";
 import { compactionOf } from "../protocol/compaction.ts";
 import type { Leader } from "./heartbeats.ts";
 import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
@@ -93,6 +93,7 @@ function assignedReplicasOf(
   const untilDone = isUntilDone(topicOptions.get(topic.name) ?? []);
   const compaction = compactionOf(topicOptions.get(topic.name) ?? []);
   const maxMessageBytes = raisedLimitOf(topicOptions.get(topic.name) ?? []);
+  const produceOptions = (topicOptions.get(topic.name) ?? []).filter(isProduceOption);
   return topic.partitions.flatMap((partition, number) => {
     if (!partition.placed.includes(replicaId)) return [];
     const { raftGroupId, epoch, replicas, initialMembers, retired } = partition;
@@ -121,6 +122,7 @@ function assignedReplicasOf(
       compaction,
       isRestoring: restoredTopics.get(topic.name)?.isOpen === false,
       maxMessageBytes,
+      produceOptions,
     }];
   });
 }

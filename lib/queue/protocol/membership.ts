@@ -14,6 +14,7 @@ import {
 } from "./method.ts";
 import { compactionSettings } from "./compaction.ts";
 import { topicSettings } from "./metadata.ts";
+import { topicOptions } from "./topic_options.ts";
 
 export const registerBrokerMethod = method("manager.register_broker", {
   ...serverFields,
@@ -113,6 +114,8 @@ const assignedReplica = t.record({
   isRestoring: t.since(THIRD_LEVEL, t.flag, false),
   /** The topic's limit on the size of messages if it has been raised, and 0 otherwise. */
   maxMessageBytes: t.since(THIRD_LEVEL, t.whole, 0),
+  /** The topic's options that apply to the batches of Kafka clients, or null if they are unknown. */
+  produceOptions: t.since(THIRD_LEVEL, t.nullable(topicOptions), null),
 });
 /**
  * The desired state of a partition on one broker. The broker hosts a replica if it is listed in

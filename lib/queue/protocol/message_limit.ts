@@ -19,9 +19,20 @@ export function raisedLimitOf(options: readonly TopicOption[]): number {
   return isRaised ? Math.min(bytes, limits.largeMessageBytes) : 0;
 }
 
+/** Returns whether an option affects which batches of Kafka clients are accepted, or their times. */
+export function isProduceOption({ name }: TopicOption): boolean {
+  return name === MAX_MESSAGE_BYTES || name === LARGE_MESSAGES ||
+    name.startsWith("message.timestamp.");
+}
+
 /** Returns the size of the largest value that trilog's own clients may send to a topic. */
 export function messageLimitOf(options: readonly TopicOption[]): number {
   return raisedLimitOf(options) || limits.messageBytes;
+}
+
+/** Returns the advice that follows the refusal of a message that is too large. */
+export function howToRaiseLimit(topic: string): string {
+  return `\`trilog topic alter ${topic} --max-message-bytes SIZE\` raises the limit up to 16 MiB`;
 }
 
 /** Throws `invalid_argument` unless a topic can have this limit. */

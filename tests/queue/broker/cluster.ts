@@ -266,6 +266,7 @@ export class FakeManagers {
       untilDone: false,
       isRestoring: false,
       maxMessageBytes: 0,
+      produceOptions: null,
       compaction: null,
       ...assigned,
     });

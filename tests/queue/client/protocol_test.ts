@@ -140,6 +140,7 @@ const samples: readonly Sample[] = [
           untilDone: true,
           isRestoring: false,
           maxMessageBytes: 0,
+          produceOptions: null,
           compaction: {
             dirtyPermille: 500,
             lagMs: 0,

@@ -1,8 +1,9 @@
 /** These tests check how a topic's size and timestamp settings apply to batches. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
+import { splitBatch } from "../../../lib/queue/batch/split.ts";
 import { applyTopicSettings, TimestampsRefused } from "../../../lib/queue/kafka/topic_rules.ts";
 import { batchWith } from "../batch/support.ts";
 
@@ -15,7 +16,7 @@ function batchAt(...timesMs: number[]): Uint8Array {
 /** Applies the given topic settings to a batch. */
 function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8Array) {
   return applyTopicSettings(
-    { cachedValue: (_, name) => settings[name] ?? null },
+    (name) => settings[name] ?? null,
     "t",
     batch,
     NOW_MS,
@@ -25,7 +26,7 @@ function applySettings(settings: Readonly<Record<string, string>>, batch: Uint8A
 Deno.test("a topic without these settings accepts every batch unchanged", () => {
   const batch = batchAt(1, NOW_MS + 1e12);
   const before = batch.slice();
-  assertEquals(applySettings({}, batch), { batch: before, logAppendTimeMs: -1 });
+  assertEquals(applySettings({}, batch), { batch: before, logAppendTimeMs: -1, rule: null });
 });
 
 Deno.test("a topic refuses a batch that is too large, too old or too far in the future", () => {
@@ -71,4 +72,16 @@ Deno.test("messages get the broker's time, and a corrupt batch is still detected
   damaged[damaged.length - 1] ^= 1;
   assertThrows(() => applySettings(stamped, damaged), Error, "checksum");
   assert(readBatchHeader(damaged).maxTimestampMs === 5);
+});
+
+Deno.test("the refused messages of a batch that was split are counted within the whole batch", async () => {
+  const value = new Uint8Array(400_000);
+  const messages = [NOW_MS, NOW_MS, 5].map((timestampMs) => ({ value, timestampMs }));
+  const batch = batchWith(messages, { compression: "gzip" });
+  const { rule } = applySettings({ "message.timestamp.before.max.ms": "1000" }, batch);
+  const yieldNow = () => Promise.resolve();
+  const check = async () => {
+    for (const part of await splitBatch(batch, yieldNow)) await rule!(part, yieldNow);
+  };
+  assertEquals((await assertRejects(check, TimestampsRefused)).indexes, [2]);
 });

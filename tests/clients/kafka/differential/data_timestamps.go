@@ -9,10 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	largeBatchNote = "large batch"
-	farFutureNote  = "two hours ahead, without a limit"
-)
+const farFutureNote = "two hours ahead, without a limit"
 
 func init() {
 	Register(Scenario{Name: "append-time", Runs: 2, Run: appendTime})
@@ -24,11 +21,6 @@ func init() {
 		Applies: func(d Difference) bool {
 			return d.Values[Kafka] == d.Values[Trilog].(int16)|LogAppendTimeFlag
 		},
-	}, Accepted{
-		API: "Fetch", Field: "Topics.Partitions.RecordBatches.Records.Timestamp",
-		When:    "With `LogAppendTime`, the messages of a batch above 1.06 MiB (uncompressed) keep their distances in time, and the latest has the broker's time.",
-		Reason:  "Rewriting such a batch would stall the broker. A batch with a single large message is not affected.",
-		Applies: func(d Difference) bool { return d.Note == largeBatchNote },
 	}, Accepted{
 		API: "Produce", Field: "Topics.Partitions.ErrorCode",
 		When:    "By default, trilog accepts a timestamp that is more than an hour ahead. Kafka refuses it (error 32).",
@@ -64,8 +56,13 @@ func appendTime(r *Run) {
 		Send[kmsg.Response](c, Same(listOffsetsRequest(topic, startedMs, -1)))
 	}
 	early.Value = make([]byte, 2<<20)
-	topic.Produce(c, 0, NewBatch(early, late))
-	Send[kmsg.Response](c, func(s Side) kmsg.Request { return topic.FetchRequest(s, int64(sequence)) }, Since(10), Note(largeBatchNote))
+	for _, codec := range []int16{Uncompressed, Gzip, Snappy, LZ4, Zstd} {
+		batch := NewBatch(early, late)
+		batch.Attributes = codec
+		topic.Produce(c, 0, batch, Since(7))
+		Send[kmsg.Response](c, func(s Side) kmsg.Request { return topic.FetchRequest(s, int64(sequence)) }, Since(10))
+		sequence += 2
+	}
 }
 
 func timestampLimits(r *Run) {
@@ -83,5 +80,9 @@ func timestampLimits(r *Run) {
 			limited.Produce(c, 0, batch, Note(names))
 		}
 	}
+	valid, old := Record{Value: make([]byte, 600_000), Timestamp: times["valid"]}, Record{Timestamp: times["old"]}
+	large := NewBatch(valid, old, valid)
+	large.Attributes = Gzip
+	limited.Produce(c, 0, large, Note("large batch"))
 	r.CreateTopic("default", 1).Produce(c, 0, NewBatch(Record{Timestamp: startedMs + 7_200_000}), Note(farFutureNote))
 }
