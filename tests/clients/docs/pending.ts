@@ -17,8 +17,6 @@ export const PENDING: readonly string[] = [
 
   "docs/example/README.md",
 
-  "docs/figures.md",
-
   "docs/guarantees.md",
 
   "docs/http-api.md",
