@@ -126,14 +126,16 @@ export function roundedSize(sizeBytes: number): string {
   return `${Math.round(sizeBytes)}B`;
 }
 
-/** Formats a rounded duration for display, such as `0.42ms`, `1.24s`, `3m 12s` or `5h 7m`. */
+/** Formats a rounded duration for display, such as `0.42ms`, `1.24s`, `5h 7m` or `90d 0h`. */
 export function roundedDuration(durationMs: number): string {
   if (durationMs < 1_000) return `${threeDigits(durationMs)}ms`;
   if (durationMs < 60_000) return `${threeDigits(durationMs / 1_000)}s`;
   const seconds = Math.round(durationMs / 1_000);
   if (seconds < 3_600) return `${Math.floor(seconds / 60)}m ${seconds % 60}s`;
   const minutes = Math.round(seconds / 60);
-  return `${Math.floor(minutes / 60)}h ${minutes % 60}m`;
+  if (minutes < 48 * 60) return `${Math.floor(minutes / 60)}h ${minutes % 60}m`;
+  const hours = Math.round(minutes / 60);
+  return `${Math.floor(hours / 24)}d ${hours % 24}h`;
 }
 
 /** Formats an integer with thousands separators, such as `1,234,567`. */

@@ -94,6 +94,8 @@ Deno.test("a formatted duration or size reads back as the same", () => {
 Deno.test("rounded forms keep three digits", () => {
   const durations = [0.42, 12.345, 999, 1_240, 192_000, 18_420_000].map(roundedDuration);
   assertEquals(durations, ["0.42ms", "12.3ms", "999ms", "1.24s", "3m 12s", "5h 7m"]);
+  const long = [47.5, 48, 71.75, 90 * 24 + 5].map((hours) => roundedDuration(hours * 3_600_000));
+  assertEquals(long, ["47h 30m", "2d 0h", "3d 0h", "90d 5h"]);
   const sizes = [0, 1_023, 1_536, 2 ** 20 * 123.4, 2 ** 30 * 1.456].map(roundedSize);
   assertEquals(sizes, ["0B", "1023B", "1.5KiB", "123MiB", "1.46GiB"]);
   assertEquals([0, 999, 1_000, 1_234_567].map(groupedNumber), ["0", "999", "1,000", "1,234,567"]);
