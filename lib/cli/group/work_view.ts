@@ -65,9 +65,9 @@ export function settingsLines(group: string, settings: JobGroupSettings): string
   const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;
   const { timeoutMs, rate, concurrency, keepDeadMs } = settings;
   const settingsText = [
-    `retries: ${retries}, after ${roundedDuration(backoffMs)} to ` +
-    roundedDuration(longestBackoffMs),
-    `lease ${roundedDuration(leaseMs)}`,
+    `retries: ${retries}, after ${formatDuration(backoffMs)} to ` +
+    formatDuration(longestBackoffMs),
+    `lease ${formatDuration(leaseMs)}`,
     `dead letters: ${deadLetters ?? "none"}`,
     ...ordered ? ["in order by key"] : [],
   ].join(", ");

@@ -204,13 +204,8 @@ async function workAll(
 }
 
 function summaryOf(counts: Counts): string {
-  const parts = Object.entries(counts).filter(([outcome, count]) =>
-    outcome === "done" || count > 0
-  );
-  const [[, done], ...others] = parts;
-  return [
-    `${counted(done, "job")} done`,
-    ...others.map(([outcome, count]) => `${count} ${outcome}`),
-  ]
+  const { done, failed, "put back": released, "given up": rejected } = counts;
+  const others = Object.entries({ failed, released, rejected }).filter(([, count]) => count > 0);
+  return [`${counted(done, "job")} done`, ...others.map(([name, count]) => `${count} ${name}`)]
     .join(", ");
 }
