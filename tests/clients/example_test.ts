@@ -1,6 +1,6 @@
 /**
  * This test installs the application of docs/example from the npm package, and kills its programs
- * and its servers with SIGKILL while users sign up. It also runs the program of docs/jobs/README.md.
+ * and its servers with SIGKILL while users sign up. It also runs the program of README.md.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -226,11 +226,11 @@ async function assertNothingLost({ first, provider, visitors }: Application): Pr
   assertEquals(ids, [`welcome:${UNKNOWN_USER}`, `tips:${UNKNOWN_USER}`]);
 }
 
-async function runFirstProgramOfGuide(harness: Harness, { project, first }: Application) {
-  const guide = Deno.readTextFileSync(join(ROOT, "docs", "jobs", "README.md"));
-  const program = /^```js\n(.*?)^```$/ms.exec(guide)![1].replace("127.0.0.1:9001", first);
-  Deno.writeTextFileSync(join(project, "guide.js"), program);
-  await startIn(harness, project, node!, "guide.js").line("stdout", /^Welcome, ann@example.com$/);
+async function runProgramOfReadme(harness: Harness, { project, first }: Application) {
+  const readme = Deno.readTextFileSync(join(ROOT, "README.md"));
+  const program = /^```js\n(.*?)^```$/ms.exec(readme)![1].replace("127.0.0.1:9001", first);
+  Deno.writeTextFileSync(join(project, "hello.mjs"), program);
+  await startIn(harness, project, node!, "hello.mjs").line("stdout", /^Welcome, ann@example.com \(attempt 2\)$/);
 }
 
 const { test } = skippedIf(!npm || !node || !python);
@@ -249,5 +249,5 @@ test("the example application loses no job while servers and workers are killed"
   await visitors.stop();
   await assertNothingLost(application);
   assertEquals(await mailer.process.terminate(), 0);
-  await runFirstProgramOfGuide(harness, application);
+  await runProgramOfReadme(harness, application);
 });

@@ -57,5 +57,5 @@ Deno.test("the guide lists every metric of jobs, and the alert rules use no othe
     ...ofLeaders.map((name) => `trilog_jobs_${name}`),
   ]);
   assertEquals(namesIn("jobs/operations.md"), exported);
-  assertEquals(namesIn("recipes.md").difference(exported), new Set());
+  assertEquals(namesIn("../deploy/prometheus-rules.yml").difference(exported), new Set());
 });
