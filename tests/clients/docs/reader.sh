@@ -113,6 +113,9 @@ _signal() {
 stop() { _signal INT "$*"; }
 crash() { _signal KILL "$*"; }
 
+# printed TEXT: prints the output so far of the terminal whose command contains the text.
+printed() { _find "$*" && cat "$_logs/terminal$_found"; }
+
 # _type_at ID: types the command at the prompt of the node with this id.
 _type_at() {
   _find "--id $1 "
