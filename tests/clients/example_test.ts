@@ -230,7 +230,10 @@ async function runProgramOfReadme(harness: Harness, { project, first }: Applicat
   const readme = Deno.readTextFileSync(join(ROOT, "README.md"));
   const program = /^```js\n(.*?)^```$/ms.exec(readme)![1].replace("127.0.0.1:9001", first);
   Deno.writeTextFileSync(join(project, "hello.mjs"), program);
-  await startIn(harness, project, node!, "hello.mjs").line("stdout", /^Welcome, ann@example.com \(attempt 2\)$/);
+  await startIn(harness, project, node!, "hello.mjs").line(
+    "stdout",
+    /^Welcome, ann@example.com \(attempt 2\)$/,
+  );
 }
 
 const { test } = skippedIf(!npm || !node || !python);

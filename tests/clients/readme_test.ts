@@ -77,7 +77,11 @@ test("the README's commands build trilog and install its library in a clean copy
   const installed = await run(harness, copy, `${install}${library}\ntrilog --version`);
   assertMatch(installed, /^\w*Client\ntrilog \d/m);
   const [example] = blocksOf("docs/example/README.md");
-  const packaged = await run(harness, copy, `${example}test -f web.js\nnpx --no trilog -- --version`);
+  const packaged = await run(
+    harness,
+    copy,
+    `${example}test -f web.js\nnpx --no trilog -- --version`,
+  );
   assertMatch(packaged, /^trilog \d/m);
   await run(harness, copy, demo);
 });

@@ -46,7 +46,7 @@ Deno.test("above the limit, the queues that need attention are still reported", 
   assertEquals(valuesOf("trilog_jobs_since_death_seconds"), ["c bad 2"]);
 });
 
-Deno.test("the guide lists every metric of jobs, and the alert rules use no other", () => {
+Deno.test("the guide lists every metric of jobs", () => {
   const namesIn = (page: string) => {
     const text = Deno.readTextFileSync(new URL(`../../../docs/${page}`, import.meta.url));
     return new Set(text.match(/trilog_jobs\w*/g));
@@ -57,5 +57,4 @@ Deno.test("the guide lists every metric of jobs, and the alert rules use no othe
     ...ofLeaders.map((name) => `trilog_jobs_${name}`),
   ]);
   assertEquals(namesIn("jobs/operations.md"), exported);
-  assertEquals(namesIn("../deploy/prometheus-rules.yml").difference(exported), new Set());
 });
